@@ -2,37 +2,37 @@ import PatinaIO
 import PatinaLogging
 import PatinaProtocol
 
-/// Keeps right what a node tells others as its address, as long as its configuration names none: names are resolved after the start,
-/// machines get other addresses, and some addresses reach only some of the others. Once others are there, it leaves the address alone.
+/// Keeps the node's advertised address correct when none is configured. Bootstrap names resolve only after startup, a machine's addresses
+/// change, and some addresses reach only some peers. The address is left alone while peers are connected.
 ///
-/// Confined to the driver's event loop. Unchecked for the same reason as its driver.
+/// Confined to the driver's event loop, which is why `Sendable` is unchecked.
 final class AddressKeeper: @unchecked Sendable {
-    /// Between two looks at the machine while the node is alone.
+    /// The interval between checks of the machine's addresses.
     private static let period = Duration.seconds(3)
-    /// Who hears nobody for so long tries another address.
+    /// A node that hears from no peer for this long tries another address.
     private static let patience = Duration.seconds(12)
 
     private let bound: Address
     private weak var driver: NodeDriver?
     private let loop: EventLoop
     private let logger: Logger
-    /// What each entry of the bootstrap list means.
+    /// The resolved addresses of each bootstrap entry.
     private var bootstrap: [[Address]]
-    /// The configuration names no address.
+    /// True if no address is configured.
     private var isChoosing: Bool
-    /// A member has come since the start.
+    /// A member has joined since startup.
     private var hasMet = false
-    /// Since when the node has told its address, or had lasting company.
+    /// When the current address was chosen, or last known to work.
     private var since = Instant.now
-    /// Since when others are there; nil while the node is alone.
+    /// Since when peers have been present; nil while the node is alone.
     private var company: Instant?
-    /// Addresses that were tried since others were there.
+    /// The addresses tried since peers were last present.
     private var attempts = 0
     private var next: Deadline?
 
     /// - Parameters:
     ///   - bound: the socket's address.
-    ///   - isChoosing: the configuration names no address to tell.
+    ///   - isChoosing: true if no advertised address is configured.
     init(bound: Address, isChoosing: Bool, bootstrap: [[Address]], driver: NodeDriver, logger: Logger) {
         self.bound = bound
         self.isChoosing = isChoosing
@@ -42,7 +42,7 @@ final class AddressKeeper: @unchecked Sendable {
         loop = driver.loop
     }
 
-    /// Looks again and again, until `stop`.
+    /// Checks the address periodically until `stop`.
     func start() {
         loop.preconditionCurrent()
         guard bound.isWildcard else { return }
@@ -61,19 +61,19 @@ final class AddressKeeper: @unchecked Sendable {
         if driver?.isAlone == true { choose() }
     }
 
-    /// The first member has come. Who knew nobody before learns by it in which network the others are.
+    /// Handles a member coming up. A node without bootstrap entries learns from its first peer which network the cluster uses.
     func met(_ member: MemberRecord) {
         defer { hasMet = true }
         guard !hasMet, bootstrap.isEmpty, isChoosing, bound.isWildcard else { return }
         let address = choice.candidates(bound: bound, bootstrap: [], members: [member.address])[0]
-        // Once what is to be sent now is on its way.
-        loop.execute { self.tell(address, because: "another node is reached from it") }
+        // Deferred, so that the current event's messages are sent first.
+        loop.execute { self.tell(address, because: "it is the source address towards the first peer") }
     }
 
-    /// The configuration was read again.
+    /// Applies a reloaded configuration.
     ///
-    /// - Parameter external: what it names now.
-    /// - Returns: the new address; nil when it is the old one.
+    /// - Parameter external: the configured address, if any.
+    /// - Returns: the new advertised address; nil if it is unchanged.
     func configured(_ external: Address?) -> Address? {
         isChoosing = external == nil
         if let external {
@@ -84,20 +84,19 @@ final class AddressKeeper: @unchecked Sendable {
         return choose()
     }
 
-    /// What may be wrong with the address when nobody answers; nil: nothing that is known.
+    /// A hint about the advertised address for when no peer responds; nil if there is none.
     var doubt: String? {
         guard let present else { return nil }
         if isChoosing, bound.isWildcard {
             return
-                "this node tells others \(present), which it has chosen itself: if they cannot reach that, "
-                + "name another in gossip.external_addr"
+                "this node advertises \(present), which it chose itself; if peers cannot reach that, set gossip.external_addr"
         }
-        guard isChoosing else { return "this node tells others \(present), as gossip.external_addr says: see that they can reach that" }
+        guard isChoosing else { return "this node advertises \(present) from gossip.external_addr; check that peers can reach it" }
         guard !AddressChoice.ofMachine.has(bound) else { return nil }
-        return "this machine has the address of gossip.bind_addr, \(bound), no more: name the one that it has, and start again"
+        return "this machine no longer has the address in gossip.bind_addr, \(bound); correct it and restart the agent"
     }
 
-    /// Of this machine, as it is now.
+    /// Uses the machine's current interfaces and the node's certificate.
     private var choice: AddressChoice {
         var choice = AddressChoice.ofMachine
         if let identity = driver?.running?.transport.identity { choice.isCertified = identity.names }
@@ -109,7 +108,7 @@ final class AddressKeeper: @unchecked Sendable {
     private func look() {
         guard isChoosing, let driver, let present else { return }
         guard driver.isAlone else {
-            // Members whose calls come in, but that cannot answer at the address that they are told, come and go every few seconds.
+            // Wait before trusting the address: peers that can reach this node only over their own connections flap every few seconds.
             if company == nil { company = .now }
             if let company, Instant.now - company >= Self.patience {
                 since = .now
@@ -127,15 +126,15 @@ final class AddressKeeper: @unchecked Sendable {
         let candidates = candidates(choice)
         since = .now
         let place = candidates.firstIndex(of: present).map { ($0 + 1) % candidates.count } ?? 0
-        // The log names each once: it may take days until others are there.
-        tell(candidates[place], because: attempts < candidates.count ? "nobody answers" : nil)
+        // Log each candidate only once, because the node may stay alone for days.
+        tell(candidates[place], because: attempts < candidates.count ? "no peer responds" : nil)
         attempts += 1
     }
 
     @discardableResult
     private func choose(_ choice: AddressChoice? = nil) -> Address? {
         guard isChoosing, bound.isWildcard else { return nil }
-        return tell(candidates(choice ?? self.choice)[0], because: "others are reached from it")
+        return tell(candidates(choice ?? self.choice)[0], because: "it is the source address towards the peers")
     }
 
     private func candidates(_ choice: AddressChoice) -> [Address] {
@@ -149,7 +148,7 @@ final class AddressKeeper: @unchecked Sendable {
         guard let driver, address != present else { return nil }
         since = .now
         if let reason {
-            logger.notice("telling others another address of this machine", metadata: ["address": "\(address)", "reason": "\(reason)"])
+            logger.notice("advertising another address of this machine", metadata: ["address": "\(address)", "reason": "\(reason)"])
         }
         driver.move(to: address)
         return address

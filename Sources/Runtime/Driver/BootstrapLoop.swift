@@ -2,10 +2,10 @@ import PatinaIO
 import PatinaLogging
 import PatinaProtocol
 
-/// Keeps a node's bootstrap addresses fresh: names may come to mean other machines, and the resolver may have been away.
+/// Resolves the bootstrap names periodically, because DNS records change and the resolver may have been unavailable.
 ///
-/// Confined to the driver's event loop; only the resolution itself, which blocks, is on a thread of its own, one at a time.
-/// Unchecked for the same reason as its driver: every method checks the loop.
+/// Confined to the driver's event loop, which is why `Sendable` is unchecked. Only the blocking lookup runs on another thread, one at a
+/// time.
 final class BootstrapLoop: @unchecked Sendable {
     private let resolver: BootstrapResolver
     private weak var driver: NodeDriver?
@@ -27,7 +27,7 @@ final class BootstrapLoop: @unchecked Sendable {
         told = resolver.literal
     }
 
-    /// Resolves now, unless that is under way, and again after a period. Does nothing when there are no names.
+    /// Resolves now, unless a lookup is running, and then periodically. Does nothing if the list has no names.
     func resolve() {
         loop.preconditionCurrent()
         guard resolver.hasNames, !isResolving, !isStopped else { return }
@@ -36,7 +36,7 @@ final class BootstrapLoop: @unchecked Sendable {
         let resolver = resolver
         startThread(named: "patina-resolver") { [self, loop] in
             let resolution = resolver.resolve()
-            // Dropped when the loop was stopped meanwhile.
+            // Dropped if the loop has stopped meanwhile.
             loop.execute { self.resolved(resolution) }
         }
     }
@@ -49,7 +49,7 @@ final class BootstrapLoop: @unchecked Sendable {
         next = loop.schedule(after: max(period, .milliseconds(10))) { [weak self] in self?.resolve() }
     }
 
-    /// What is being resolved is wanted no more.
+    /// Stops resolving, and discards the result of a running lookup.
     func stop() {
         loop.preconditionCurrent()
         isStopped = true
@@ -59,9 +59,9 @@ final class BootstrapLoop: @unchecked Sendable {
     private func tell(_ resolution: BootstrapResolver.Resolution, to driver: NodeDriver) {
         for (host, reason) in resolution.failures {
             guard let line = failures.line("\(reason)", of: host, ["host": "\(host)"], now: .now) else { continue }
-            logger.warning("a bootstrap name was not resolved", metadata: line)
+            logger.warning("failed to resolve a bootstrap name", metadata: line)
         }
-        // A resolver that is away must not make the node forget what it knew.
+        // Keep the known addresses while the resolver is unavailable.
         guard !resolution.addresses.isEmpty, resolution.addresses != told else { return }
         told = resolution.addresses
         driver.resolved(told, resolution.entries)

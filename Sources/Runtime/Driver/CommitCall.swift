@@ -2,14 +2,14 @@ import PatinaIO
 import PatinaProtocol
 import Synchronization
 
-/// Wakes the node's loop for local transactions that were left for it: once for a commit, however many share it. A node that knows no
-/// other has nobody to tell of them, and takes them in a few milliseconds later, many at a time.
+/// Wakes the node's event loop after local transactions commit, once per group commit. A node without peers has nothing to broadcast, so it
+/// handles its commits in batches a few milliseconds later.
 ///
-/// Unchecked because `nextLook` belongs to the loop.
+/// `Sendable` is unchecked because `nextLook` is confined to the loop.
 final class CommitCall: @unchecked Sendable {
-    /// How long a node without peers lets commits wait. Whatever else is handed to its loop has them handled first.
+    /// How long a node without peers lets commits wait. Any other work for its loop causes them to be handled first.
     private static let doze = Duration.milliseconds(4)
-    /// Between two looks of a node with peers whether it still has some.
+    /// How often a node with peers checks whether it still has any.
     private static let lookInterval = Duration.seconds(1)
 
     private let loop: EventLoop
@@ -18,10 +18,10 @@ final class CommitCall: @unchecked Sendable {
 
     init(_ loop: EventLoop) { self.loop = loop }
 
-    /// On the writer's thread, after the answers of a commit.
+    /// Called on the writer's thread after it has responded to a commit's transactions.
     func ring() { if !isDozing.load(ordering: .sequentiallyConsistent) { loop.wakeForWork() } }
 
-    /// On the loop, for each transaction.
+    /// Called on the loop for each transaction.
     func heard(isAlone: @autoclosure () -> Bool) {
         guard !isDozing.load(ordering: .relaxed), Instant.coarseNow >= nextLook else { return }
         guard isAlone() else {
@@ -29,7 +29,7 @@ final class CommitCall: @unchecked Sendable {
             return
         }
         isDozing.store(true, ordering: .sequentiallyConsistent)
-        // The loop looks for work after every deadline.
+        // The loop checks for pending work after every timer.
         loop.schedule(after: Self.doze) { [self] in isDozing.store(false, ordering: .sequentiallyConsistent) }
     }
 }

@@ -3,11 +3,12 @@ import PatinaLogging
 import PatinaProtocol
 import PatinaStore
 
-/// Has the rows of `__patina_members` written: at once when the writer has nothing of it in hand, and what changes meanwhile together.
+/// Writes membership changes to `__patina_members`. One write is in flight at a time, and changes that arrive meanwhile are merged into the
+/// next.
 ///
-/// Unchecked because the compiler does not know event loops: everything happens on `loop`.
+/// Confined to `loop`, which is why `Sendable` is unchecked.
 final class MemberWriter: @unchecked Sendable {
-    /// How long a write that failed is left alone.
+    /// The delay before a failed write is retried.
     private static let pause = Duration.seconds(1)
 
     private let loop: EventLoop
@@ -42,7 +43,7 @@ final class MemberWriter: @unchecked Sendable {
             return writeNext()
         }
         if case .closed = failure { return }
-        if !hasFailed { logger.warning("what queries see of the members is not up to date", metadata: ["reason": "\(failure)"]) }
+        if !hasFailed { logger.warning("failed to update __patina_members; retrying", metadata: ["reason": "\(failure)"]) }
         hasFailed = true
         var rest = changes
         if let waiting { rest.append(waiting) }

@@ -3,7 +3,7 @@ import PatinaProtocol
 import PatinaStore
 
 extension NodeDriver {
-    /// Tells a store with a tombstone retention whether the node has caught up, and learns from it whether the node was away too long.
+    /// Tells a store with a tombstone retention whether the node has caught up, and learns from it whether the node was offline too long.
     func reportProgressToStore() {
         guard configuration.store.forgetsDeletions, let hasFullHistory = running?.node.hasFullHistory,
             let audit = running?.node.auditStatus
@@ -17,7 +17,7 @@ extension NodeDriver {
 }
 
 extension WriterThread {
-    /// Runs in order with the node's store operations. `told` gets `Store.longAbsence`, also when the write fails; the next report retries.
+    /// Runs in order with the node's store tasks. `told` receives `Store.longAbsence` even if the write fails; the next report retries.
     fileprivate func noteProgress(hasFullHistory: Bool, isAudited: Bool, told: @escaping @Sendable (Duration?) -> Void) {
         let ignore: @Sendable (StoreError?) -> Void = { _ in }
         write(ignore) { store throws(StoreError) in

@@ -2,7 +2,7 @@ import PatinaProtocol
 import PatinaStore
 
 extension NodeDriver {
-    /// Rows that were there before became local versions: the first ones are broadcast, and peers ask for the rest.
+    /// Announces existing rows that became local versions. The first versions are broadcast, and peers fetch the rest by sync.
     func adopted(_ rows: AdoptedRows) {
         var rest = rows.chunks[...]
         while let id = rest.first?.id {
@@ -15,7 +15,7 @@ extension NodeDriver {
         }
     }
 
-    /// What the transport says.
+    /// Handles an event from the transport.
     func arrived(_ event: Event) {
         switch event {
         case .datagramReceived, .messageReceived, .sessionReceived:

@@ -2,32 +2,32 @@ import PatinaAccess
 import PatinaIO
 import PatinaProtocol
 
-/// What the node's loop knows of how this host is.
+/// The inputs of this node's health report, as kept on the node's loop.
 struct OwnCondition {
-    /// What is found out elsewhere, because it may take a while.
+    /// The inputs that are collected off the loop, because they may be slow.
     struct Findings: Equatable, Sendable {
         var healthProblems: [HealthProblem] = []
         var freeBytes: UInt64?
     }
 
-    /// So many looks after the start follow each other more closely, so that a new member is known soon.
+    /// The first checks after startup run more often, so that a new member's health is known soon.
     static let earlyLooks = 4
 
-    /// Nil before the first have come.
+    /// Nil until the first collection has finished.
     var findings: Findings?
     var isFinding = false
     var arrears = Arrears()
     var missingVersions: UInt64 = 0
     var lookedAt: Instant?
 
-    /// The missing versions that are worth telling. A busy node lacks some at most looks, and what it has told stands for minutes in a
-    /// large cluster.
+    /// The number of missing versions to report. A busy node nearly always lacks a few, and in a large cluster a report stays current for
+    /// minutes, so transient gaps are reported as zero.
     func lacking(hasCaughtUp: Bool) -> UInt64 { hasCaughtUp && arrears.behind == .zero ? 0 : missingVersions }
 }
 
-/// Tells the node how this host is, and operators how all are.
+/// Reports this node's health to the cluster, and the health of all hosts to operators.
 extension NodeDriver {
-    /// Looks at this host now, and again and again until the driver stops. Findings that take long hold nothing up.
+    /// Samples this host now and then periodically, until the driver stops. A slow `find` does not delay the reports.
     func keepReporting(looks: Int = 0, find: @escaping @Sendable () async -> OwnCondition.Findings?) {
         loop.preconditionCurrent()
         guard let lack = running?.node.lack else { return }
@@ -57,7 +57,7 @@ extension NodeDriver {
 
     private func report() {
         var told = condition(now: .now)
-        // Who is down, every node sees for itself; told by all, one death would change the conditions of the whole cluster.
+        // Every node detects failed members itself. If all reported them, one failure would change the health report of the whole cluster.
         told.healthProblems.removeAll { $0.kind == .cutOff }
         let lags = watch?.origins.lags(now: .now) ?? []
         send(.report(told, lags: lags))
@@ -75,7 +75,7 @@ extension NodeDriver {
         return condition
     }
 
-    /// In ascending order of actor; from memory.
+    /// All known hosts, ordered by actor ID. No peer is queried.
     func hosts() -> [HostReport] {
         loop.preconditionCurrent()
         guard let actor, let history else { return [] }
@@ -90,7 +90,7 @@ extension NodeDriver {
         }
         for known in running?.node.knownConditions ?? [] where known.record.actor != actor {
             if hosts[known.record.actor] == nil, let departure = known.departure {
-                // It was gone before this process came; others remember it.
+                // The member departed before this process started, and is known only from its gossiped health report.
                 let attributes = MemberAttributes(host: known.host, region: known.region)
                 var host = HostReport(
                     MemberReport(Member(record: known.record, incarnation: 0, state: departure.state, attributes: attributes)))

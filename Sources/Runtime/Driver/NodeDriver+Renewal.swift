@@ -2,13 +2,13 @@ import PatinaIO
 import PatinaProtocol
 import PatinaStore
 
-/// A node belongs to one cluster, and its ledger only grows. Where either has to be otherwise, another node takes its place, as after a
-/// restart; transport, store and doors go on.
+/// Replaces the `Node` value without restarting the process. A node belongs to one cluster and its ledger only grows, so changing either
+/// needs a new node. The transport, store and listeners keep running.
 ///
-/// Each `stored` below is the store's ledger, handed over from the writer's thread: the node has had every answer before it, and none
-/// behind it.
+/// Each `stored` parameter is the store's ledger, passed from the writer's thread in order with its replies: the node has seen every
+/// earlier reply and no later one.
 extension NodeDriver {
-    /// Says goodbye to the cluster, and looks for another at the same addresses. Does nothing for the present one.
+    /// Leaves the cluster gracefully and joins another at the same addresses. Does nothing for the current cluster.
     func join(cluster: UInt16, stored: VersionLedger) {
         loop.preconditionCurrent()
         let former = self.cluster.withLock { $0 }
@@ -20,19 +20,19 @@ extension NodeDriver {
         deliver(.commanded(.leave))
         isRenewing = false
         renewNode(network: configuration.network(of: cluster), ledger: stored)
-        logger.notice("this node is in another cluster now", metadata: ["cluster_id": "\(cluster)", "before": "\(former)"])
+        logger.notice("moved to another cluster", metadata: ["cluster_id": "\(cluster)", "before": "\(former)"])
     }
 
-    /// Has the node believe what the store knows, no more and no less.
+    /// Makes the node's ledger equal to the store's.
     func reconcile(stored: VersionLedger) {
         loop.preconditionCurrent()
         guard let ledger = running?.node.ledger, let network = running?.node.configuration.cluster, left.current == nil else { return }
         if stored.covers(ledger) { return learn(stored: stored) }
-        logger.warning("the node believed in versions that its database lacks: it joins again, and asks for them")
+        logger.warning("the node's ledger had versions that the database lacks; rejoining to fetch them")
         renewNode(network: network, ledger: stored)
     }
 
-    /// An operation of a former node is over. It may have changed the ledger.
+    /// Handles the reply to a task of a replaced node, which may have changed the ledger.
     func storedForFormerNode() {
         guard let writer = running?.writer else { return }
         Task {
@@ -66,7 +66,8 @@ extension NodeDriver {
         settings.generation = (former.node.member(settings.actor)?.record.generation ?? settings.generation) + 1
         settings.bootstrap = former.node.bootstrap
         settings.seed &+= 1
-        // The others may follow, those that said goodbye may have gone ahead, and it may be that no bootstrap address leads to them.
+        // Keep the old members as contacts: they may move to the new cluster too, those that left may already be there, and no bootstrap
+        // address may lead to them.
         let isMoving = network != former.node.configuration.cluster
         let contacts = others.filter { isMoving || $0.state != .left }.map(\.record) + former.node.unheardMembers
         var node = Node(configuration: settings, ledger: ledger, members: contacts)
@@ -74,10 +75,11 @@ extension NodeDriver {
         node.nextSession = former.node.nextSession
         for session in former.node.sessions { former.transport.resetSession(session) }
         if let recorder = former.recorder {
-            logger.warning("the recording ends here: it is of one node, and another takes its place")
+            logger.warning("recording stopped: an event log covers one node, and this node is being replaced")
             recorder.end()
         }
-        // The new node knows of no copy, and would never drop one: a half-made one holds the write-ahead log back, and both take room.
+        // The new node knows of no snapshot and would never drop one. A partial snapshot blocks WAL checkpoints, and both kinds use disk
+        // space.
         former.copies.stop()
         former.writer.perform(.snapshot(.dropTaken)) { _ in }
         watch?.hear(CopyTask.dropTaken, now: .now)
@@ -90,7 +92,7 @@ extension NodeDriver {
         compression?.renew(cluster: network)
         show(MemberChanges(forgotten: others.map(\.record.actor)))
         deliver(.started)
-        // The stored list is the former node's, and whoever sets a cluster id often restarts the agent next.
+        // The persisted member list is the old node's, and an operator who sets a cluster ID often restarts the agent next.
         deliver(.deadlinePassed(.node(.saveMembers)))
     }
 }

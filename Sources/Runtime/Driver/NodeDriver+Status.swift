@@ -11,7 +11,7 @@ extension NodeDriver.Running {
             return TelemetrySnapshot.Progress(
                 actor: actor, head: max(entry.head, needs.max ?? 0), needs: needs, partials: Array(entry.partials.keys))
         }
-        // Heads are what peers say: their sum may be any number.
+        // Heads come from peers, so their sum could overflow.
         let gaps = progress.reduce(UInt64(0)) { $0 + min($1.needs.count, .max - $0) }
         var status = TelemetrySnapshot(
             actor: node.configuration.actor, aliveMembers: core.aliveMembers, gaps: gaps,
@@ -25,20 +25,20 @@ extension NodeDriver.Running {
     }
 }
 
-/// What a driver is asked about its node.
+/// Read-only queries about the driver's node.
 extension NodeDriver {
     var members: [Member] {
         loop.preconditionCurrent()
         return running?.node.members ?? []
     }
 
-    /// Nil when the driver does not run.
+    /// Nil unless the driver is running.
     var actor: ActorID? { running?.node.configuration.actor }
 
     /// True while no other member is present.
     var isAlone: Bool { (running?.node.status.aliveMembers ?? 0) <= 1 }
 
-    /// Whether this node has had everything that its peers knew when it started, or there was nobody to have it from.
+    /// Whether this node has received everything that its peers knew when it started, or has found no peer.
     var hasCaughtUp: Bool {
         loop.preconditionCurrent()
         return watch?.isReady(isAlone: isAlone, now: .now) ?? false
@@ -52,7 +52,7 @@ extension NodeDriver {
             audit: running?.node.auditStatus ?? AuditStatus())
     }
 
-    /// Without its problems; nil when the driver does not run.
+    /// The status without its health problems; nil unless the driver is running.
     func status() -> TelemetrySnapshot? {
         let isReady = hasCaughtUp
         guard let watch else { return nil }

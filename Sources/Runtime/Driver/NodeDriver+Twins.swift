@@ -2,9 +2,10 @@ import PatinaLogging
 import PatinaProtocol
 import PatinaStore
 
-/// Somebody has copied this machine, or its database, and both run.
+/// Clone resolution: another running node has this node's actor ID, because the machine or its database was copied.
 extension NodeDriver {
-    /// Has the writer do what the node has decided. Asks again and again, while the disk is full for example: nobody else would.
+    /// Has the writer take the step that the node decided on. It retries, for example while the disk is full, because the node asks only
+    /// once.
     func carryOut(_ parting: Parting, _ writer: WriterThread, _ logger: Logger) {
         Task { [self] in
             var isTold = false
@@ -20,9 +21,9 @@ extension NodeDriver {
                     return
                 } catch {
                     if error.isFatal || error == .closed {
-                        return logger.error("cannot part from the copy", metadata: ["reason": "\(error)"])
+                        return logger.error("failed to resolve a duplicate actor ID", metadata: ["reason": "\(error)"])
                     }
-                    if !isTold { logger.error("cannot part from the copy yet: trying again", metadata: ["reason": "\(error)"]) }
+                    if !isTold { logger.error("failed to resolve a duplicate actor ID; retrying", metadata: ["reason": "\(error)"]) }
                     isTold = true
                     try? await Task.sleep(for: Store.partingPause)
                 }

@@ -5,14 +5,13 @@ import PatinaProtocol
 import PatinaStore
 import Synchronization
 
-/// Drives one `Node` for real: turns what happens into events, and effects into calls of the transport, the storage threads
-/// and the clock. Everything is on one event loop, so nothing is locked and events have one order. What operators are told is the
-/// business of a `NodeWatch`.
+/// Runs one `Node` in a real process. It feeds the node events from the transport, the store and timers, and performs its effects.
+/// Everything happens on one event loop, so nothing is locked and events are totally ordered. Logging and health reporting are left to
+/// `NodeWatch`.
 ///
-/// Unchecked because the compiler does not know event loops: every method but `init` checks that it runs on `loop`, and
-/// nothing is touched elsewhere.
+/// Confined to `loop`, which is why `Sendable` is unchecked. Its entry points check this.
 final class NodeDriver: @unchecked Sendable {
-    /// What a driver is given to work with, once the transport is bound.
+    /// The driver's dependencies, available once the transport is bound.
     struct Start: Sendable {
         var node: NodeConfiguration
         var ledger: VersionLedger
@@ -22,7 +21,7 @@ final class NodeDriver: @unchecked Sendable {
         var readers: ReaderPool
         var resolver: BootstrapResolver
         var recorder: EventRecorder?
-        /// What was kept of `AbsentVersions` when the node ran last.
+        /// The `AbsentVersions` that the previous run persisted.
         var absentVersions: [UInt8] = []
         var keptFiles: [KeptFile] = []
         /// `Store.problems`
@@ -42,44 +41,44 @@ final class NodeDriver: @unchecked Sendable {
 
     let loop: EventLoop
     private let commits: CommitCall
-    /// Completed when the farewell is on its way.
+    /// Completed when the graceful leave has been sent.
     let left = OneShot<Void>()
-    /// Where others reach this node; nil before the start. For any thread.
+    /// The advertised address; nil before the start. Readable from any thread.
     let address = Mutex<Address?>(nil)
-    /// The one that the node is in. For any thread.
+    /// The node's cluster ID. Readable from any thread.
     let cluster = Mutex<UInt16>(0)
     let configuration: RuntimeConfiguration
     let logger: Logger
-    /// Nil before `start` and after `stop`: what happens then is nobody's business.
+    /// Nil before `start` and after `stop`. Events are ignored then.
     var running: Running?
     /// Nil when `running` is.
     var watch: NodeWatch?
     var history: MemberHistory?
     private(set) var leads: ClockLeads
-    /// The node says goodbye, and another is about to take its place: nobody here is to take that for the end.
+    /// True while a node that is about to be replaced leaves its cluster, so that its notices are not mistaken for a shutdown.
     var isRenewing = false
     var ownCondition = OwnCondition()
-    /// Nodes that were here before the present one.
+    /// How often the node has been replaced. It identifies replies that belong to an earlier node.
     private var formerNodes = 0
-    /// Messages and sessions pass through it, in both directions. Nil when `running` is.
+    /// The layer that messages and sessions pass through in both directions. Nil when `running` is.
     private(set) var compression: PeerCompression?
     private var bootstrap: BootstrapLoop?
     private var effects = Effects()
-    /// Events that wait for the one that is being handled; more than one only while timers fire or a transport calls back.
+    /// Inputs that wait to be handled. There is more than one only while timers fire or the transport calls back.
     private var backlog = Queue<NodeInput>()
     private var isHandling = false
     private var timers = DeadlineHeap<Timer>()
     private var alarm: (at: Instant, deadline: Deadline)?
     private var waits = VersionWaits()
     private(set) var keeper: AddressKeeper?
-    /// The configuration names others, or the node knew some when it ended last.
+    /// True if bootstrap entries are configured, or the previous run knew other members.
     private(set) var expectsOthers = false
-    /// Those of its figures that are sums.
+    /// The metrics that the driver accumulates.
     private(set) var counted = NodeMetrics()
     private var isRepeatingAudit = false
-    /// What is known of absent versions will be written soon.
+    /// A write of the absent versions is scheduled.
     private var isKeepingAbsent = false
-    /// Until what has changed about them is written.
+    /// The delay before changed absent versions are persisted.
     private static let absentPause = Duration.seconds(2)
 
     init(_ configuration: RuntimeConfiguration, loop: EventLoop, logger: Logger) {
@@ -94,7 +93,7 @@ final class NodeDriver: @unchecked Sendable {
 
     func start(_ start: Start, in cluster: UInt16) {
         loop.preconditionCurrent()
-        precondition(running == nil, "a driver starts once")
+        precondition(running == nil, "a driver must be started only once")
         expectsOthers = start.members.contains { $0.actor != start.node.actor } || !configuration.bootstrap.isEmpty
         keeper = AddressKeeper(
             bound: start.transport.localAddress, isChoosing: configuration.advertised == nil, bootstrap: start.resolver.literalEntries,
@@ -129,7 +128,7 @@ final class NodeDriver: @unchecked Sendable {
         keeper?.start()
     }
 
-    /// Handles nothing any more. Stores that are under way are forgotten.
+    /// Stops handling events. Replies to outstanding store tasks are ignored.
     func stop() {
         loop.preconditionCurrent()
         running?.recorder?.end()
@@ -147,7 +146,7 @@ final class NodeDriver: @unchecked Sendable {
         waits.endAll()
     }
 
-    /// Another node has taken the place of the one that set the timers and was asked for confirmations.
+    /// Drops the timers and confirmation requests of a node that was replaced.
     func forgetNode(missing: [ActorID]) {
         formerNodes += 1
         timers.removeAll()
@@ -157,7 +156,7 @@ final class NodeDriver: @unchecked Sendable {
 
     // MARK: Events in
 
-    /// Hands an event to the node and does what the node wants, then the same with what happened meanwhile.
+    /// Passes an event to the node and performs its effects, and then does the same for inputs that arrived meanwhile.
     func deliver(_ event: Event) { take(.event(event)) }
 
     func send(_ command: NodeCommand) { take(.command(command)) }
@@ -187,7 +186,8 @@ final class NodeDriver: @unchecked Sendable {
         setAlarm()
     }
 
-    /// Delivers what the store has written, which somebody may wait for. Comes from the writer's thread, never within another event.
+    /// Delivers the result of a write, and resumes callers that wait for its versions. It is posted by the writer's thread, so it never
+    /// runs inside another event.
     private func deliverWritten(_ input: NodeInput) {
         take(input)
         if !waits.isEmpty, let ledger = running?.node.ledger { waits.look(at: ledger) }
@@ -195,7 +195,7 @@ final class NodeDriver: @unchecked Sendable {
 
     func storeUpdated(_ update: StoreUpdate) { deliverWritten(.storeUpdated(update)) }
 
-    /// Queries ask for gaps as well.
+    /// Publishes the absent versions to the readers, since SQL can query gaps, and persists them after a delay.
     private func passOnAbsentVersions() {
         if let versions = running?.node.absentVersions { running?.readers.source.note(versions) }
         guard !isKeepingAbsent else { return }
@@ -227,7 +227,7 @@ final class NodeDriver: @unchecked Sendable {
         deliverWritten(.storeReplied(token, reply))
     }
 
-    /// The database refused a write. It is tried again now and then, because nobody else might.
+    /// Records a failed write. A probe write is retried periodically, because otherwise nothing might show that the database has recovered.
     func writeFailed(_ reason: String) {
         loop.preconditionCurrent()
         if watch?.writes.failed(reason, now: .now) == true { tryToWriteLater() }
@@ -246,28 +246,29 @@ final class NodeDriver: @unchecked Sendable {
         }
     }
 
-    /// A process that stood still, or whose machine did, is late with everything that others did meanwhile. That is no lag.
+    /// Detects a stall of the process or the machine. Writes that peers made meanwhile arrive late, which must not count as replication
+    /// lag.
     private func notePause(now: Instant) {
         if let alarm, now - alarm.at >= Presence.pause { watch?.presence.stoodStill(until: now) }
     }
 
-    /// The bootstrap names were resolved. `entries`: what each entry of the list means.
+    /// Handles resolved bootstrap names. `entries` has the addresses of each entry.
     func resolved(_ addresses: [Address], _ entries: [[Address]]) {
         keeper?.resolved(entries)
         deliver(.bootstrapResolved(addresses))
     }
 
-    /// The configuration names another address, or none any more. Returns the new one; nil when it is the old one.
+    /// Applies a reloaded external address. Returns the new advertised address; nil if it is unchanged.
     func configured(_ external: Address?) -> Address? { keeper?.configured(external) }
 
-    /// Announces this node again, under a new generation, at addresses that are resolved now.
+    /// Rejoins the cluster under a new generation, and resolves the bootstrap names again.
     func rejoin() {
         loop.preconditionCurrent()
         deliver(.commanded(.rejoin))
         bootstrap?.resolve()
     }
 
-    /// Others reach this node at `address` from now on. What went over its connections came from where it was.
+    /// Advertises a new address. Existing connections are closed, because they use the old one.
     func move(to address: Address) {
         self.address.withLock { $0 = address }
         lookAtCertificates()
@@ -275,13 +276,13 @@ final class NodeDriver: @unchecked Sendable {
         send(.move(to: address))
     }
 
-    /// The certificates may be others, or the address that they have to name.
+    /// Checks the certificates again, since they or the advertised address may have changed.
     func lookAtCertificates() {
         guard let identity = running?.transport.identity, let address = address.withLock({ $0 }) else { return }
         watch?.look(at: identity, address: address)
     }
 
-    /// Closes every connection to other nodes; new ones are made when they are wanted.
+    /// Closes every connection to other nodes. New ones are opened on demand.
     func closeConnections() {
         loop.preconditionCurrent()
         running?.transport.closeConnections()
@@ -345,7 +346,7 @@ final class NodeDriver: @unchecked Sendable {
         }
     }
 
-    /// One deadline of the loop stands for the earliest timer. One that comes too early does no harm.
+    /// Arms one loop timer for the node's earliest timer. Firing too early is harmless.
     private func setAlarm() {
         guard running != nil, let earliest = timers.earliest else { return }
         if let alarm {
@@ -382,7 +383,7 @@ final class NodeDriver: @unchecked Sendable {
         configuration.observe?(notice)
     }
 
-    /// Whom a node misses that is alone. Who was never met has no name, and is missing all the same; who has said goodbye is not.
+    /// The members that an isolated node cannot reach, excluding those that left. If it has never met one, a placeholder stands for them.
     private var unreached: [ActorID] {
         let others = members.filter { $0.record.actor != actor }
         return others.isEmpty ? [.unmet] : others.filter { $0.state != .left }.map(\.record.actor)
@@ -398,7 +399,7 @@ final class NodeDriver: @unchecked Sendable {
         }
     }
 
-    /// The log has a line about audits now and then only, and the last findings must not wait for the next pass.
+    /// Audit log lines are rate-limited, and the last findings should not wait for the next pass.
     private func repeatAuditLater() {
         guard !isRepeatingAudit else { return }
         isRepeatingAudit = true
@@ -412,14 +413,14 @@ final class NodeDriver: @unchecked Sendable {
 
     // MARK: Those who wait
 
-    /// Tells `told` true once all versions are here, false when the node ends first.
+    /// Completes `told` with true once all versions are present, or with false if the node stops first.
     func wait(for versions: [ActorVersion], _ told: OneShot<Bool>) {
         loop.preconditionCurrent()
         guard let ledger = running?.node.ledger else { return told.complete(false) }
         waits.add(versions, ledger, told)
     }
 
-    /// Asks others for a version of this node. `number` of the request is given here.
+    /// Asks peers to confirm a version of this node. The request's `number` is assigned here.
     func confirm(_ request: ConfirmationRequest, _ told: OneShot<ConfirmedVersion>) {
         loop.preconditionCurrent()
         guard running != nil else { return told.complete(ConfirmedVersion(version: request.version, holders: [], missing: [])) }

@@ -5,7 +5,7 @@ import PatinaLogging
 import PatinaProtocol
 import PatinaStore
 
-/// What needs the database goes on the lane of the operator, so that it does not wait behind writes.
+/// Administration. Database work uses the writer's control lane, so that it does not queue behind client writes.
 extension NodeRuntime: Administration {
     package var cluster: UInt16 { driver.cluster.withLock { $0 } }
 
@@ -68,8 +68,8 @@ extension NodeRuntime: Administration {
         let read = OneShot<(files: DictionaryFiles, faults: [DictionaryError])>()
         startThread(named: "patina-dicts") { [settings = driver.configuration.compression] in read.complete(DictionaryFiles.read(settings))
         }
-        // In a task of its own, which nobody cancels.
-        guard let (files, faults) = await Task(operation: { await read.wait() }).value else { preconditionFailure("the thread answers") }
+        // Wait in a separate task, which is never cancelled.
+        guard let (files, faults) = await Task(operation: { await read.wait() }).value else { preconditionFailure("the dictionary thread must deliver a result") }
         if let fault = faults.first { throw fault }
         await ask { $0.compression?.replace(files) }
         return files.count
@@ -81,8 +81,7 @@ extension NodeRuntime: Administration {
         return answer
     }
 
-    /// Runs `first` on the writer's thread, and `then` on the node's loop: behind all that the store had to tell the node before, and in
-    /// front of all that comes later.
+    /// Runs `first` on the writer's thread and `then` on the node's loop, after every earlier store reply and before every later one.
     private func withStoreThenNode<Found: Sendable, Answer: Sendable>(
         _ first: @escaping @Sendable (Store) throws(StoreError) -> Found, _ then: @escaping @Sendable (NodeDriver, Found) -> Answer
     ) async throws(StoreError) -> Answer {
@@ -91,26 +90,26 @@ extension NodeRuntime: Administration {
             let found = try first(store)
             driver.loop.execute { answer.complete(then(driver, found)) }
         }
-        // The loop keeps the order, and may have ended.
+        // The loop runs work in order, so the result is ready by then, unless the loop has stopped.
         return try await whileRunning { _ in answer.current }
     }
 }
 
 extension WriterThread {
-    /// The cluster in which the node starts. The log says so where that is not what the configuration has.
+    /// The cluster ID to start with. A difference from the configured one is logged.
     func cluster(configured: UInt16, logger: Logger) async throws(StoreError) -> UInt16 {
         let cluster = try await request(lane: .control, timeout: nil) { (store: Store) throws(StoreError) in
             try store.cluster(configured: configured) { chosen in
-                logger.warning("this database was of cluster \(chosen), and is of \(configured) from now on, as gossip.cluster_id says")
+                logger.warning("moving this database from cluster \(chosen) to cluster \(configured), because gossip.cluster_id changed")
             }
         }
         if cluster != configured {
-            let words = "the cluster is the one that was set for this database"
+            let words = "using the cluster ID that was set for this database"
             let metadata: Logger.Metadata = ["cluster_id": "\(cluster)"]
             if configured == 0 {
                 logger.info("\(words)", metadata: metadata)
             } else {
-                logger.warning("\(words), not \(configured): change gossip.cluster_id, or take it out", metadata: metadata)
+                logger.warning("\(words), not \(configured); change or remove gossip.cluster_id", metadata: metadata)
             }
         }
         return cluster

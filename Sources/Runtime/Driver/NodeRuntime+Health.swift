@@ -6,12 +6,12 @@ import PatinaProtocol
 import PatinaStore
 import Synchronization
 
-/// Holds the `HealthMonitor` of a runtime for any thread, and adds to a look what the node's loop does not know.
+/// Thread-safe access to a runtime's `HealthMonitor`. It also adds the symptoms that the node's loop does not know of.
 final class SharedHealthMonitor: Sendable {
     struct Others { var symptoms: @Sendable () -> [Symptom] = { [] } }
 
     let watch: Mutex<HealthMonitor>
-    /// What the doors have to say.
+    /// The health checks that the agent has added.
     let others = Mutex(Others())
     let schemaFailure = Mutex<SchemaFailure?>(nil)
     private let watchdog: Watchdog
@@ -26,7 +26,7 @@ final class SharedHealthMonitor: Sendable {
     @discardableResult
     func take(_ look: HealthMonitor.Look) -> (problems: [String], freeBytes: UInt64?) {
         var look = look
-        // Its seconds change, and nothing else.
+        // Only the number of seconds changes, so the text without digits identifies the problem.
         look.symptoms += watchdog.overdue.map { Symptom(.other, $0, about: $0.filter { !$0.isNumber }) }
         look.symptoms += others.withLock { $0 }.symptoms()
         if let failure = schemaFailure.withLock({ $0 }) { look.symptoms.append(failure.symptom) }
@@ -42,14 +42,14 @@ extension NodeRuntime {
         return healthMonitor.watch.withLock { $0.healthProblems }
     }
 
-    /// From now on these count among the troubles of this host. `symptoms` is called often, on any thread, and must not block.
+    /// Adds a source of health problems. `symptoms` is called often, on any thread, and must not block.
     package func addHealthCheck(_ symptoms: @escaping @Sendable () -> [Symptom]) {
         healthMonitor.others.withLock { $0.symptoms = symptoms }
     }
 
-    /// Looks at subscriptions, and seldom at tables, which may have to be counted for it. Ends with the node.
+    /// Samples subscriptions periodically until the node stops, and tables less often, because they may need a scan.
     ///
-    /// All else is looked at for what the other members are told, so the log hears of a trouble also when nobody asks.
+    /// Everything else is sampled for the gossiped health report, so problems are logged even if no client asks.
     func startHealthSampling() {
         let settings = driver.configuration.healthSettings
         Task { [weak self] in
@@ -65,13 +65,12 @@ extension NodeRuntime {
 }
 
 extension NodeDriver {
-    /// Nil when the driver does not run.
+    /// Nil unless the driver is running.
     func sampleHealth() -> HealthMonitor.Look? {
         lookAtCertificates()
         guard let watch else { return nil }
         let (sight, now, wallClock) = (self.sight, Instant.now, configuration.store.wallClock)
         var look = HealthMonitor.Look(at: now, wall: wallClock() / 1_000_000, clocks: ClockJumps.read(wallClock))
-        // These begin with "the table NAME".
         look.symptoms = (running?.writer.pauseProblems ?? []).map { text in
             Symptom(.other, text, about: text.split(separator: " ").prefix(3).joined(separator: " "))
         }
@@ -82,7 +81,7 @@ extension NodeDriver {
         look.symptoms += Symptom.refusals(running?.node.refusedWrites ?? [], among: sight.members, isWaitingNamed: isWaitingNamed, now: now)
         look.symptoms += (history?.problems(among: sight.members) ?? []).enumerated().map { number, text in
             guard number < MemberHistory.namedDownLimit else { return Symptom(.cutOff, text, about: Symptom.rest) }
-            return Symptom(.cutOff, "\(text); start its agent, or look at the network between the two")
+            return Symptom(.cutOff, "\(text); start its agent, or check the network between the two hosts")
         }
         if let apart = leads.symptom(among: sight.members, now: now) { look.symptoms.append(apart) }
         look.hasCaughtUp = watch.company == .caughtUp

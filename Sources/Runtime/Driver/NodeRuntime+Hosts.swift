@@ -4,7 +4,7 @@ import PatinaProtocol
 import PatinaStore
 
 extension NodeRuntime {
-    /// How long a look waits for members that were just asked for their lags, and how often it sees whether they have answered.
+    /// How long a request waits for members to report their lag, and how often it polls for their responses.
     private static let lagPatience = Duration.milliseconds(400)
     private static let lagLook = Duration.milliseconds(20)
 
@@ -18,7 +18,7 @@ extension NodeRuntime {
         return await ask { $0.hosts() } ?? []
     }
 
-    /// From now on the other members hear how this one is.
+    /// Starts gossiping this node's health report.
     func reporting() -> NodeRuntime {
         let find: @Sendable () async -> OwnCondition.Findings? = { [weak self] in await self?.findings() }
         driver.loop.execute { [driver] in driver.keepReporting(find: find) }

@@ -1,7 +1,7 @@
 import PatinaIO
 import PatinaStore
 
-/// On the lane of the operator, so that it does not wait behind the writes that it is about.
+/// Pausing tables. It uses the writer's control lane, so that it does not queue behind the writes that it is meant to stop.
 extension NodeRuntime {
     package func tableSpreads() async throws(StoreError) -> [TableSpread] {
         try await writer.request(lane: .control, timeout: nil) { (store: Store) throws(StoreError) in try store.tableSpreads().tables }

@@ -15,7 +15,7 @@ extension WriterThread {
 }
 
 extension Store {
-    /// Drops the versions that have become complete here, and adopts what is left. Returns true when work was released.
+    /// Removes the entries whose versions are now complete, and applies the rest to the store. Returns true if work was released.
     @discardableResult
     fileprivate func review(_ quarantine: Quarantine) -> Bool {
         quarantine.prune { work in work.version.map { ledger.isComplete($0.actor, $0.version) } ?? false }
@@ -25,7 +25,7 @@ extension Store {
 
 extension NodeRuntime {
     private static let reviewPeriod = Duration.seconds(1)
-    /// After so many reviews, sync asks for quarantined versions again: one that has been overwritten comes as empty, which closes its gap.
+    /// After this many reviews, sync requests quarantined versions again. An overwritten version then arrives empty, which closes its gap.
     private static let reviewsPerFetch = 60
 
     /// Nil when the runtime was configured without one.
@@ -41,7 +41,7 @@ extension NodeRuntime {
 
     package var quarantinedItems: [QuarantinedItem] { quarantine?.reports.map { QuarantinedItem($0) } ?? [] }
 
-    /// Keeps the store in step with the quarantine. Entries only come at a start, so this ends with the last one.
+    /// Keeps the store consistent with the quarantine. Entries are added only at startup, so this stops when none is left.
     func keepReviewingQuarantine() {
         guard let quarantine, !quarantine.isEmpty else { return }
         Task { [writer, driver] in

@@ -2,24 +2,24 @@ import PatinaIO
 import PatinaProtocol
 import PatinaStore
 
-/// What callers may wait for, and ask about what is known.
+/// Waiting for versions to arrive here or to reach other members.
 extension NodeRuntime {
-    /// Whether this node has had everything that its peers knew when it started; stays true.
+    /// Whether this node has received everything that its peers knew when it started. Once true, it stays true.
     public func hasCaughtUp() async -> Bool { await ask { $0.hasCaughtUp } ?? false }
 
-    /// Waits until versions of any actors are here, so that queries see them. False when they are not within `patience`.
+    /// Waits until the versions are visible to local queries. Returns false after `patience`.
     public func waitUntilSeen(_ versions: [ActorVersion], patience: Duration) async -> Bool {
         let told = OneShot<Bool>()
         driver.loop.execute { [driver] in driver.wait(for: versions, told) }
         let isHere = await told.wait(atMost: patience) ?? false
-        // Whoever has stopped waiting is recognised by it.
+        // Completing the promise marks the wait as abandoned.
         told.complete(false)
         return isHere
     }
 
-    /// Waits until other members have a version of this node on their disks, as durable as their configuration says.
+    /// Waits until other members have stored a version of this node, as durably as they are configured to.
     ///
-    /// - Returns: who has it; fewer than were wanted when `patience` is over.
+    /// - Returns: the members that have it. After `patience` they may be fewer than requested.
     public func confirm(
         _ version: UInt64, by wanted: ConfirmationRequest.Wanted, isRegional: Bool, patience: Duration
     ) async -> ConfirmedVersion {

@@ -6,11 +6,12 @@ import PatinaProtocol
 import PatinaStore
 import Synchronization
 
-/// A node of the cluster with its database: opened, connected and running.
+/// A running cluster node with its database: the entry point of this module. It owns the writer, the readers, the subscriptions, the
+/// transport and the `NodeDriver`.
 ///
-/// Any task may use it. It must be shut down: what is released without `shutdown()` keeps its threads until the process ends.
+/// Any task may use it. Call `shutdown()` before releasing it, or its threads run until the process exits.
 public final class NodeRuntime: Sendable {
-    /// How long the steps of a shutdown may take; together 5 seconds, without a recording.
+    /// The timeouts of the shutdown steps. Without a recording they add up to 5 seconds.
     private enum Patience {
         static let commits = Duration.milliseconds(1_500)
         static let farewell = Duration.milliseconds(700)
@@ -24,9 +25,9 @@ public final class NodeRuntime: Sendable {
 
     /// The identity of the database.
     public let actor: ActorID
-    /// How often the database was opened, this time included.
+    /// How many times the database has been opened, including this time.
     public let generation: UInt64
-    /// The address that other nodes reach this one at.
+    /// The advertised address.
     public var gossipAddress: Address { driver.address.withLock { $0 } ?? transport.localAddress }
     private let configuration: RuntimeConfiguration
     let logger: Logger
@@ -37,7 +38,7 @@ public final class NodeRuntime: Sendable {
     let subscriptions: SubscriptionThread
     let census: TableCensus
     let refusedWrites = Mutex<[NodeMetrics.Refusal: UInt64]>([:])
-    /// Nil for a database that has no log.
+    /// Nil for a database without a WAL.
     private let checkpoints: CheckpointThread?
     /// Nil when nothing is recorded.
     private let recorder: EventRecorder?
@@ -46,7 +47,7 @@ public final class NodeRuntime: Sendable {
     private let fatal: OneShot<StoreError>
     private let isEnding = Mutex(false)
     private let ended = OneShot<Void>()
-    /// The loop, when the runtime has one of its own.
+    /// The event loop, if the runtime started its own.
     private let ownLoop: EventLoop?
 
     private init(
@@ -79,9 +80,9 @@ public final class NodeRuntime: Sendable {
 
     /// Opens the database, applies the schema, binds the socket and starts the node.
     ///
-    /// - Throws: `StoreError` for the database and the schema, `QUICError` for the socket and its certificates,
-    ///   `RuntimeError` for the rest. Nothing is left open then. If valid schema files cannot be applied to a database that already has
-    ///   replicated tables, the node starts with those tables and reports the failure among its problems.
+    /// - Throws: `StoreError` for the database and the schema, `QUICError` for the socket and its certificates, and `RuntimeError`
+    ///   otherwise. Nothing is left open then. If valid schema files cannot be applied to a database that already has replicated tables,
+    ///   the node starts with those tables and reports a health problem.
     public static func start(_ configuration: RuntimeConfiguration, logger: Logger) async throws -> NodeRuntime {
         var quic = configuration.quic
         quic.limits = configuration.limits
@@ -140,7 +141,7 @@ public final class NodeRuntime: Sendable {
             }
             subscriptions.start(opened.readers, path: configuration.subscriptionsFile, limits: configuration.subscriptions, logger: logger)
             for note in opened.problems + opened.notes + applied.notes { logger.warning("\(note)") }
-            if let damage = opened.damagedLog { logger.warning("the database was mended", metadata: ["reason": "\(damage)"]) }
+            if let damage = opened.damagedLog { logger.warning("repaired the database at startup", metadata: ["reason": "\(damage)"]) }
             for file in opened.keptFiles { logger.warning("\(file.description)") }
             let relief = LogRelief(
                 warningBytes: configuration.maintenance.logWarningBytes, writer: opened.writer,
@@ -170,12 +171,12 @@ public final class NodeRuntime: Sendable {
 
     // MARK: Data
 
-    /// Runs the statements as one transaction and returns once it is committed here; the cluster hears of it afterwards.
-    /// Cancelling the task interrupts a transaction that is not committed yet.
+    /// Runs the statements as one transaction and returns once it has committed locally. It is replicated afterwards. Cancelling the task
+    /// interrupts a transaction that has not committed yet.
     ///
-    /// - Parameter timeout: how long each statement, and making a version of the changes, may take; nil: as long as they need.
-    /// - Throws: `.busy` when too many wait already, `.interrupted` after the timeout, `.closed` after `shutdown()`, or
-    ///   what the database says. Nothing was changed then.
+    /// - Parameter timeout: the limit for each statement, and for encoding the changes as a version; nil for no limit.
+    /// - Throws: `.busy` if the queue is full, `.interrupted` after the timeout, `.closed` after `shutdown()`, or SQLite's error. Nothing
+    ///   was changed then.
     public func transact(_ statements: [Statement], timeout: Duration?) async throws(StoreError) -> TransactionOutcome {
         try await transact(statements, by: nil, timeout: timeout)
     }
@@ -185,7 +186,7 @@ public final class NodeRuntime: Sendable {
         let result: Result<TransactionOutcome, StoreError> = await withTaskCancellationHandler {
             await withCheckedContinuation { continuation in
                 transact(id, statements, by: bearer, timeout: timeout) { continuation.resume(returning: $0) }
-                // The handler below may have run before the transaction was there to be found.
+                // The cancellation handler may have run before the transaction was queued.
                 if Task.isCancelled { writer.cancel(id) }
             }
         } onCancel: {
@@ -194,18 +195,18 @@ public final class NodeRuntime: Sendable {
         return try result.get()
     }
 
-    /// As above, for whoever has nothing to wait with: `answer` is called once, on the writer's thread after the commit, or at once when
-    /// the transaction is refused. The next transaction waits until it returns.
+    /// The callback form of `transact`. `answer` is called once, on the writer's thread after the commit, or immediately if the transaction
+    /// is refused. It blocks the next transaction until it returns.
     ///
-    /// - Parameter key: of a transaction that may come again, and is run once only.
-    /// - Returns: what interrupts a transaction that is not committed yet.
+    /// - Parameter key: an idempotency key. A transaction that is resent with the same key runs only once.
+    /// - Returns: a function that interrupts the transaction if it has not committed yet.
     func transact(
         _ statements: [Statement], key: RequestKey? = nil, by bearer: Bearer? = nil, timeout: Duration?,
         answer: @escaping @Sendable (Result<TransactionOutcome, StoreError>) -> Void
     ) -> @Sendable () -> Void {
         let id = JobID.next()
         transact(id, statements, key: key, by: bearer, timeout: timeout) { [self] result in
-            // What the end of the node took back is worth another try elsewhere.
+            // A transaction that the shutdown rolled back is reported as `.closed`, so that the client retries on another node.
             if case .failure(.interrupted) = result, isEnding.withLock({ $0 }) { answer(.failure(.closed)) } else { answer(result) }
         }
         return { [writer] in writer.cancel(id) }
@@ -218,7 +219,7 @@ public final class NodeRuntime: Sendable {
         writer.transact(id, statements, key: key, by: bearer, timeout: timeout) { [self, driver] result in
             if case .failure(let error) = result { refusedWrites.withLock { $0[NodeMetrics.Refusal(error), default: 0] += 1 } }
             answer(result)
-            // Here, so that the cluster hears of the commits in their order. The loop is woken by a `CommitCall`.
+            // Posted from the writer's thread, so that versions are broadcast in commit order. `CommitCall` wakes the loop.
             switch result {
             case .success(let outcome):
                 if !outcome.chunks.isEmpty { driver.loop.leave { driver.transactionCommitted(outcome.chunks) } }
@@ -228,24 +229,23 @@ public final class NodeRuntime: Sendable {
         }
     }
 
-    /// Starts a query; the columns are known when this returns, the rows follow at the pace of the consumer.
+    /// Starts a query. The columns are known when this returns, and rows follow at the consumer's pace.
     ///
-    /// - Parameter timeout: how long it may wait for a connection, how long SQLite may take for the first row, and for each that follows;
-    ///   nil: as long as it needs.
-    /// - Throws: `.busy` when too many wait already, `.closed` after `shutdown()`, or what preparing the statement gave.
+    /// - Parameter timeout: the limit for getting a connection, for the first row, and for each further row; nil for no limit.
+    /// - Throws: `.busy` if the queue is full, `.closed` after `shutdown()`, or the error from preparing the statement.
     public func stream(_ statement: Statement, timeout: Duration?) async throws(StoreError) -> QueryStream {
         try await readers.stream(statement, timeout: timeout)
     }
 
-    /// As above, in the form that doors know.
+    /// Like `stream`, in the form that listeners use.
     public func query(_ statement: Statement, timeout: Duration?) async throws(StoreError) -> RowBatches {
         RowBatches(try await stream(statement, timeout: timeout))
     }
 
-    /// Brings the database to the schema of `files`.
+    /// Migrates the database to the schema in `files`.
     ///
-    /// - Parameter allowDestructive: also drops columns and tables and changes columns; what they held is lost on this node.
-    /// - Throws: `.schema` with file and line for what is not possible; nothing has changed then.
+    /// - Parameter allowDestructive: also drops tables and columns and changes columns. Their data is lost on this node.
+    /// - Throws: `.schema`, with the file and line, for an unsupported change. Nothing has changed then.
     public func reloadSchema(_ files: [SchemaFile], allowDestructive: Bool = false) async throws(StoreError) -> SchemaReport {
         let driver = driver
         return try await writer.request(lane: .control, timeout: nil) { (store: Store) throws(StoreError) in
@@ -255,17 +255,17 @@ public final class NodeRuntime: Sendable {
         }
     }
 
-    /// Digest of all replicated rows: equal on nodes whose tables are equal. Reads everything, on the writer's thread.
+    /// A digest of all replicated rows, equal on nodes whose tables are equal. It scans the whole database on the writer's thread.
     public func contentFingerprint() async throws(StoreError) -> Fingerprint {
         try await writer.request(lane: .control, timeout: nil) { (store: Store) throws(StoreError) in try store.contentFingerprint() }
     }
 
     // MARK: Cluster
 
-    /// Every member that is remembered, this node included, in ascending order of actor. Empty after `shutdown()`.
+    /// Every known member including this node, ordered by actor ID. Empty after `shutdown()`.
     public func members() async -> [Member] { await ask { $0.members } ?? [] }
 
-    /// A snapshot of the node; nil after `shutdown()`.
+    /// The node's current status; nil after `shutdown()`.
     public func status() async -> TelemetrySnapshot? {
         guard let seen = await ask({ ($0.status(), $0.sampleHealth()) }), var status = seen.0, let look = seen.1 else { return nil }
         (status.problems, status.freeBytes) = healthMonitor.take(look)
@@ -276,18 +276,18 @@ public final class NodeRuntime: Sendable {
     /// Takes a new generation and joins the cluster again.
     public func rejoin() async { await ask { $0.rejoin() } }
 
-    /// Tells other nodes a new address of this one, if there is one.
+    /// Applies a new external address, and announces the advertised address if it changes.
     ///
-    /// - Parameter external: as `RuntimeConfiguration.advertised`. Nil: one that this machine has; the present one, while it has that.
-    /// - Returns: the new address; nil when it is the old one.
+    /// - Parameter external: as `RuntimeConfiguration.advertised`. With nil, the current address is kept if this machine has it.
+    /// - Returns: the new address; nil if it is unchanged.
     public func advertise(_ external: Address?) async -> Address? {
         await ask { $0.configured(external) } ?? nil
     }
 
-    /// Compares all rows with those of other members, now; the status tells what comes of it.
+    /// Starts comparing all rows with those of other members. The status shows the outcome.
     public func beginAudit() async { await ask { $0.send(.audit) } }
 
-    /// Closes every connection to other nodes. They are made anew when they are wanted, which is at once.
+    /// Closes every connection to other nodes. New ones are opened on demand, which is almost immediately.
     public func closeConnections() async { await ask { $0.closeConnections() } }
 
     /// Returns after a round trip through the node's loop.
@@ -296,14 +296,14 @@ public final class NodeRuntime: Sendable {
     @discardableResult
     func ask<Answer: Sendable>(_ question: @escaping @Sendable (NodeDriver) -> Answer) async -> Answer? {
         let driver = driver
-        // Fails only when the loop has ended, and the node with it.
+        // Fails only if the loop, and with it the node, has stopped.
         return try? await driver.loop.submit { question(driver) }
     }
 
     // MARK: End
 
-    /// Waits until the storage breaks (disk full, I/O error, corruption) and tells how; nil when the runtime was shut down, or
-    /// the task cancelled, first. A process should end then: what it would answer is no longer worth anything.
+    /// Waits for a fatal storage error, such as an I/O error or corruption, after which the process should exit. A full disk is not fatal:
+    /// writes fail and a health problem is reported. Returns nil if the runtime is shut down or the task is cancelled first.
     public func untilFatal() async -> StoreError? {
         if let failure = fatal.current { return failure }
         return await withTaskGroup(of: StoreError?.self) { group in
@@ -317,49 +317,49 @@ public final class NodeRuntime: Sendable {
         }
     }
 
-    /// Finishes the transactions that were accepted, says goodbye to the cluster, and closes everything; at most 5 seconds.
-    /// Queries are ended at once. A second call waits for the first.
+    /// Finishes accepted transactions, leaves the cluster gracefully and closes everything, within 5 seconds. Queries are cancelled
+    /// immediately. A second call waits for the first.
     public func shutdown() async {
         let isFirst = isEnding.withLock { isEnding in
             defer { isEnding = true }
             return !isEnding
         }
-        // In a task of its own: the caller's being cancelled must not cut it short.
+        // A separate task, so that cancelling the caller does not cut the shutdown short.
         if isFirst { await Task { await end() }.value }
         _ = await ended.wait()
     }
 
     private func end() async {
-        // Queries first: they hold connections, and their consumers are going away. Their rows are nobody's commits.
+        // Queries first: they hold connections, their clients are going away, and no data is lost with them.
         async let queriesEnded = readers.close(atMost: Patience.readers)
         async let censusEnded = census.close(atMost: Patience.readers)
         await writer.drain(atMost: Patience.commits)
-        if await !subscriptions.close(atMost: Patience.subscriptions) { logger.warning("the subscriptions did not end in time") }
-        // The loop has the events of all commits by now, so the farewell goes out after the last broadcast.
+        if await !subscriptions.close(atMost: Patience.subscriptions) { logger.warning("shutdown: timed out closing the subscriptions") }
+        // The loop has the events of all commits by now, so the leave message follows the last broadcast.
         let driver = driver
         _ = try? await driver.loop.submit { driver.deliver(.commanded(.leave)) }
-        if await driver.left.wait(atMost: Patience.farewell) == nil { logger.warning("the cluster could not be told goodbye") }
+        if await driver.left.wait(atMost: Patience.farewell) == nil { logger.warning("shutdown: the graceful leave timed out") }
         let transport = transport
         let transportClosed = try? await driver.loop.submit { transport.shutdown() }
         let isTransportClosed = await transportClosed?.wait(atMost: Patience.transport) != nil
-        if !isTransportClosed { logger.warning("the transport did not close in time") }
+        if !isTransportClosed { logger.warning("shutdown: timed out closing the transport") }
         _ = try? await driver.loop.submit { driver.stop() }
-        if let recorder, await !recorder.close(atMost: Patience.recording) { logger.warning("the recording did not end in time") }
-        // The writer last: the last connection to close empties the write-ahead log.
-        if await !queriesEnded { logger.warning("a query did not end in time") }
-        if await !censusEnded { logger.warning("counting rows did not end in time") }
-        if let checkpoints, await !checkpoints.close(atMost: Patience.checkpoint) { logger.warning("a checkpoint did not end in time") }
-        if await !writer.close(atMost: Patience.store) { logger.warning("the database did not close in time") }
+        if let recorder, await !recorder.close(atMost: Patience.recording) { logger.warning("shutdown: timed out closing the event log") }
+        // The writer closes last, because the last connection to close checkpoints the WAL.
+        if await !queriesEnded { logger.warning("shutdown: timed out waiting for a query") }
+        if await !censusEnded { logger.warning("shutdown: timed out waiting for a row count") }
+        if let checkpoints, await !checkpoints.close(atMost: Patience.checkpoint) { logger.warning("shutdown: timed out waiting for a checkpoint") }
+        if await !writer.close(atMost: Patience.store) { logger.warning("shutdown: timed out closing the database") }
         watchdog.stop()
         ended.complete(())
-        // A storage thread that is late hands its result to a loop that is gone, which drops it. A transport that is late needs its loop,
-        // which then stays until the process ends.
+        // A stopped loop drops the results of late storage threads. A late transport still needs the loop, which then runs until the
+        // process exits.
         if isTransportClosed { await ownLoop?.stop() }
     }
 }
 
 extension WriterThread.Opened {
-    /// Starts the thread that moves the log, and lets the writer do what nobody waits for, now that there is somebody to tell.
+    /// Starts the checkpoint thread and the writer's background maintenance, now that a driver can receive their results.
     fileprivate func startCheckpoints(
         _ configuration: RuntimeConfiguration, _ relief: LogRelief, logger: Logger, fatal: OneShot<StoreError>, driver: NodeDriver
     ) -> CheckpointThread? {
@@ -375,7 +375,7 @@ extension WriterThread.Opened {
 }
 
 extension RuntimeConfiguration {
-    /// The file of the log of subscriptions.
+    /// The path of the subscription log's database.
     var subscriptionsFile: String? {
         guard case .file(let path) = location else { return nil }
         guard let subscriptionsPath else { return path + "-subscriptions" }

@@ -4,48 +4,48 @@ import PatinaLogging
 import PatinaProtocol
 import PatinaStore
 
-/// Everything that a `NodeRuntime` is told when it starts.
+/// The configuration of a `NodeRuntime`.
 public struct RuntimeConfiguration: Sendable {
     /// The database.
     public var location: StoreLocation
-    /// How it is opened. Its `limits` are replaced by `limits` below; who follows it and who moves its log is the runtime's business.
+    /// The store's options. The runtime overrides `limits`, the commit feed and checkpointing.
     public var store = StoreOptions()
     public var writer = WriterBounds()
     public var readers = ReaderBounds()
-    /// The directory of the log of subscriptions, made when it is missing; nil: the log lies beside the database.
+    /// The directory of the subscription log, created if it is missing. With nil, the log is next to the database.
     public var subscriptionsPath: String?
     public var maintenance = MaintenanceConfiguration()
-    /// Bounds of followed queries.
+    /// The limits of subscriptions.
     public var subscriptions = SubscriptionLimits()
-    /// Bytes of changes that wait until followed queries have been brought up to date with earlier ones. Beyond them queries run whole.
+    /// The bytes of changes that may queue while subscriptions process earlier ones. Beyond this, their queries are rerun in full.
     public var unfollowedBytes = 64 << 20
     /// Applied before the node starts.
     public var schema: [SchemaFile] = []
-    /// Whether that may drop columns and tables, and change columns.
+    /// Whether applying `schema` may drop tables and columns, and change columns.
     public var allowDestructiveSchema = false
-    /// The socket, who is trusted, and the bounds of the transport. Its `limits` are replaced by `limits` below.
+    /// The transport's socket, security and limits. The runtime overrides its `limits`.
     public var quic: QUICConfiguration
-    /// The address that other nodes reach this one at. Port 0: the one that was bound. Nil: the bound address, or, when
-    /// that is a wildcard, an address of one of the machine's interfaces.
+    /// The address that other nodes use to reach this one. Port 0 means the bound port. Nil means the bound address or, for a wildcard, the
+    /// address of one of the machine's interfaces.
     public var advertised: Address?
-    /// Where to look for the cluster: `host:port`, `address:port`, `[address]:port`; the port may be left out (4001).
-    /// Names are resolved again and again: by the system, or by the DNS server whose address stands behind an `@`.
+    /// The nodes to join through: `host:port`, `address:port` or `[address]:port`. The default port is 4001. Names are resolved
+    /// periodically, by the system or by the DNS server whose address follows an `@`.
     public var bootstrap: [String] = []
 
-    /// Whether an entry of `bootstrap` can be understood. Nobody is asked for its name.
+    /// Checks the syntax of a `bootstrap` entry without resolving it.
     public static func check(bootstrap entry: String) throws(RuntimeError) { _ = try BootstrapEntry(entry) }
 
-    /// Nodes of different clusters ignore each other. One that an operator has set since this was changed comes first.
+    /// The cluster ID. Nodes of different clusters ignore each other. An ID that an operator set after this last changed takes precedence.
     public var cluster: UInt16 = 0
-    /// Those of one cluster with different ones, or with one and without, ignore each other as well.
+    /// The member ID. Nodes of one cluster also ignore each other if theirs differ, or if only one has one.
     package var member: UInt16?
-    /// `__corro_members` has its times in the forms of Corrosion.
+    /// Formats the times in `__corro_members` as Corrosion does.
     package var hasCorrosionForms = false
-    /// What other nodes are told of this one beside its address.
+    /// The attributes that this node gossips with its address.
     public var attributes = MemberAttributes()
-    /// What they are told of the program: its version.
+    /// The program version that the health report carries.
     package var build = ""
-    /// How often the node looks at how it is. Others hear of it when it has changed.
+    /// How often the node samples its own health. It is gossiped when it changes.
     package var conditionPeriod = Duration.seconds(3)
     public var membership = MembershipConfiguration()
     public var broadcast = BroadcastConfiguration()
@@ -55,39 +55,39 @@ public struct RuntimeConfiguration: Sendable {
     package var healthSettings = HealthSettings()
     /// Nil: crashes are not recorded, and the process keeps its signal handlers.
     package var quarantine: Quarantine?
-    /// How often bootstrap names are resolved, and how often while this node is alone.
+    /// How often bootstrap names are resolved, normally and while this node is alone.
     public var resolvePeriod = Duration.seconds(60)
     public var resolvePeriodAlone = Duration.seconds(5)
-    /// Seeds the node's random decisions; nil draws one from the system.
+    /// The seed of the node's random decisions; nil takes one from the system.
     public var seed: UInt64?
-    /// Drives the node. Nil: a loop with a thread of its own, so that nothing else delays the protocol.
+    /// The event loop for the node. With nil, it gets its own, so that nothing else delays the protocol.
     public var loop: EventLoop?
-    /// Where to record everything that the node handles and wants; nil: nowhere.
+    /// Where to record the node's events and effects; nil disables recording.
     public var recording: RecordingConfiguration?
-    /// Receives everything that the node tells of itself, on the event loop. Must not block.
+    /// Receives every notice of the node, on the event loop. Must not block.
     public var observe: (@Sendable (Notice) -> Void)?
 
     /// - Parameters:
     ///   - location: the database.
-    ///   - quic: the socket and who is trusted.
+    ///   - quic: the socket and its security.
     public init(location: StoreLocation, quic: QUICConfiguration) {
         self.location = location
         self.quic = quic
     }
 
-    /// What nodes that talk with each other have in common: both numbers in one. Members of one cluster with different numbers never
-    /// share it, nor do different clusters while all numbers are below 255.
+    /// Combines the cluster ID and the member ID into the number that peers must share. Different member IDs of one cluster never collide,
+    /// nor do different clusters while all IDs are below 255.
     package static func network(cluster: UInt16, member: UInt16?) -> UInt16 { cluster ^ (member.map { $0 &+ 1 } ?? 0).byteSwapped }
 
     func network(of cluster: UInt16) -> UInt16 { Self.network(cluster: cluster, member: member) }
 }
 
 extension RuntimeConfiguration {
-    /// The address to tell others. `bound` has the port that the system chose.
+    /// The address to advertise. `bound` has the port that the system chose.
     ///
     /// - Parameters:
-    ///   - members: addresses of members that are remembered.
-    ///   - isCertified: whether the node's certificate names the host of an address.
+    ///   - members: the addresses of persisted members.
+    ///   - isCertified: returns whether the node's certificate names an address.
     func advertisedAddress(
         bound: Address, members: [Address] = [], isCertified: @escaping (Address) -> Bool = { _ in false }, logger: Logger? = nil
     ) -> Address {
@@ -100,7 +100,7 @@ extension RuntimeConfiguration {
         choice.isCertified = isCertified
         let chosen = choice.candidates(bound: bound, bootstrap: known, members: members)[0]
         logger?.notice(
-            "the socket listens on all interfaces and no external address is configured; advertising the one from which others are reached",
+            "gossip is bound to all interfaces and no external address is configured; advertising the source address towards the peers",
             metadata: ["bound": "\(bound)", "advertised": "\(chosen)"])
         return chosen
     }

@@ -44,7 +44,7 @@ private struct RuntimeSQLAccess: SQLAccess {
     }
 
     func subscribeToChanges(after last: UInt64?, into sink: any ChangeFeedSink) async throws(StoreError) -> @Sendable () -> Void {
-        // The first who asks makes the node keep a history.
+        // The first subscriber makes the node start keeping a change history.
         if let rights = bearer?.rights, rights.followsNothing {
             throw .forbidden("the token \(rights.name) may not follow any table", sql: nil)
         }

@@ -1,7 +1,8 @@
 import PatinaLogging
 import PatinaStore
 
-/// Valid schema files could not be applied, and the node runs with the tables that it had. It is a problem until a reload succeeds.
+/// The failure to apply valid schema files, after which the node runs with its existing tables. It is a health problem until a reload
+/// succeeds.
 struct SchemaFailure: Sendable {
     let symptom: Symptom
 
@@ -16,12 +17,12 @@ struct SchemaFailure: Sendable {
             about: "schema files")
     }
 
-    /// Problems reach all members, and tokens that may not read the tables. An error that can quote a key or a value stays in the log.
+    /// Health problems reach all members, and tokens that may not read the tables. An error that could quote a key or value is only logged.
     private static func publicReason(_ error: StoreError) -> String {
-        let pointer = "the agent's log has the reason"
+        let pointer = "see the agent's log for the reason"
         return switch error {
         case .refusedSchema: String(error.description.prefix { $0 != "\n" })
-        case .schema(let file, let line, _): "\(file):\(line): the database does not accept this definition, and \(pointer)"
+        case .schema(let file, let line, _): "\(file):\(line): the database rejects this definition; \(pointer)"
         default: error.isPassing ? error.description : pointer
         }
     }
@@ -51,7 +52,7 @@ extension NodeRuntime {
         return self
     }
 
-    /// Applies reloaded files and notes the outcome. To be called on the writer's thread.
+    /// Applies reloaded files and records the outcome. Call it on the writer's thread.
     func applySchema(_ files: [SchemaFile], allowDestructive: Bool, to store: Store) throws(StoreError) -> SchemaReport {
         // The agent creates its built-in tables in this way too, which says nothing about the configured files.
         if !files.isEmpty, files.allSatisfy(driver.configuration.store.builtInTables.contains) {

@@ -3,14 +3,14 @@ import PatinaIO
 import PatinaLogging
 import PatinaProtocol
 
-/// What a driver needs of the network. `QUICEndpoint` is the real one; tests also use a loopback within the process.
+/// The network operations that the driver needs. `QUICEndpoint` is the real implementation, and tests also use an in-process loopback.
 ///
-/// Everything but `localAddress` happens on the event loop that the transport was bound on. A transport tells its
-/// `QUICEndpoint.Listener` what arrives, and numbers the sessions that peers open.
+/// Everything except `localAddress` is confined to the event loop that the transport was bound on. A transport reports incoming data to its
+/// `QUICEndpoint.Listener`, and assigns IDs to the sessions that peers open.
 protocol Transport: AnyObject, Sendable {
     var localAddress: Address { get }
     var counters: QUICCounters { get }
-    /// What it shows others, and trusts, at present; nil where there is no such thing.
+    /// The current TLS credentials; nil for a transport without TLS.
     var identity: TLSIdentity? { get }
     func sendDatagram(to address: Address, _ bytes: [UInt8])
     func sendMessage(to address: Address, _ bytes: [UInt8])
@@ -18,15 +18,15 @@ protocol Transport: AnyObject, Sendable {
     func writeSession(_ session: SessionID, _ bytes: [UInt8])
     func finishSession(_ session: SessionID)
     func resetSession(_ session: SessionID)
-    /// What is sent to this address from now on, until it is told lost, is not to wait for a handshake.
+    /// Keeps the connection to this address open, so that later sends need no handshake, until the peer is reported as lost.
     func keepConnection(to address: Address, now: Instant)
-    /// Closes every connection; new ones are made when they are wanted.
+    /// Closes every connection. New ones are opened on demand.
     func closeConnections()
-    /// The member at this address does not answer: a connection to it that has fallen silent is closed.
+    /// The member at this address is suspected: replaces its connections if they are silent.
     func renewConnections(to address: Address)
-    /// The member at this address is there again: nothing waits any longer because attempts to reach it have failed.
+    /// The member at this address is up again: resets its reconnect backoff.
     func endPauses(towards address: Address)
-    /// Passes on what is queued, within a bound of its own, and closes the socket; that completes the result.
+    /// Sends queued data within a timeout and closes the socket, which completes the result.
     func shutdown() -> OneShot<Void>
 }
 

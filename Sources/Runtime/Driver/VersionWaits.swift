@@ -1,9 +1,9 @@
 import PatinaIO
 import PatinaProtocol
 
-/// Who waits until versions are here, or confirmed by others. Belongs to the node's loop.
+/// The requests that wait for versions to arrive here, or to be confirmed by other members. Confined to the node's loop.
 struct VersionWaits {
-    /// Requests that wait for versions at the same time; one more is told at once that they are not here.
+    /// The maximum number of requests that wait for versions. Further ones fail immediately.
     static let limit = 65_536
 
     private struct Arrival {
@@ -14,15 +14,15 @@ struct VersionWaits {
     private var arrivals: [Arrival] = []
     private var confirmations: [UInt64: OneShot<ConfirmedVersion>] = [:]
     private var nextNumber: UInt64 = 0
-    /// What was known when `arrivals` were last looked at.
+    /// The ledger's fingerprint when `arrivals` were last checked.
     private var seen = Fingerprint.zero
 
-    /// Tells `told` true once the ledger has all versions.
+    /// Completes `told` with true once the ledger has all versions.
     mutating func add(_ versions: [ActorVersion], _ ledger: VersionLedger, _ told: OneShot<Bool>) {
-        // Versions count from 1: before the first there is nothing to wait for.
+        // Versions start at 1, so version 0 needs no wait.
         let versions = versions.filter { $0.version > 0 }
         if versions.allSatisfy({ ledger.isComplete($0.actor, $0.version) }) { return told.complete(true) }
-        // Who has stopped waiting makes room.
+        // Remove abandoned waits to make space.
         if arrivals.count >= Self.limit { arrivals.removeAll { $0.told.current != nil } }
         guard arrivals.count < Self.limit else { return told.complete(false) }
         seen = ledger.fingerprint
@@ -42,7 +42,7 @@ struct VersionWaits {
         }
     }
 
-    /// Returns the number of the request that `told` waits for.
+    /// Registers `told`, and returns the number for its request.
     mutating func addConfirmation(_ told: OneShot<ConfirmedVersion>) -> UInt64 {
         nextNumber += 1
         confirmations[nextNumber] = told
@@ -59,7 +59,7 @@ struct VersionWaits {
         endConfirmations(missing: [])
     }
 
-    /// The node that was asked for them is gone.
+    /// Fails all confirmation requests, because their node has stopped or was replaced.
     mutating func endConfirmations(missing: [ActorID]) {
         // unordered: each is told the same.
         for (_, told) in confirmations { told.complete(ConfirmedVersion(version: 0, holders: [], missing: missing)) }

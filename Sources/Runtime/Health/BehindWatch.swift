@@ -1,18 +1,18 @@
 import PatinaProtocol
 
-/// Whether this node has lacked for too long what others have written.
+/// Detects that this node has lacked other nodes' writes for too long.
 struct BehindWatch {
-    /// A first load may stand still for so many times as long: nothing counts while a copy is on its way.
+    /// The initial sync may stall this many times longer, because no version completes during a snapshot transfer.
     static let loadingPatience = 10
 
     private var missing: UInt64 = 0
-    /// When the number of missing versions fell last, or was nothing.
+    /// When the number of missing versions last fell, or was zero.
     private var gained: Instant?
     private var isBehind = false
 
     /// - Parameters:
-    ///   - behind: for how long the node has lacked the oldest of the `missing` versions.
-    ///   - awake: for how long the process has run without standing still: what it missed before, it has had no time to fetch.
+    ///   - behind: how long the oldest of the `missing` versions has been missing.
+    ///   - awake: how long the process has run without a stall. It had no chance to fetch what it missed before that.
     mutating func look(
         behind: Duration, missing: UInt64, hasCaughtUp: Bool, awake: Duration, _ settings: HealthSettings, now: Instant
     ) -> Symptom? {
@@ -27,8 +27,8 @@ struct BehindWatch {
         }
         guard isBehind else { return nil }
         let text =
-            "this host is behind: it has lacked writes of others for more than \(Symptom.words(settings.behind)), so its readers see old "
-            + "rows. Look at its other problems, its disk and its network; `patina sync generate` says whose writes are missing"
+            "replication lag on this host exceeds \(Symptom.words(settings.behind)), so its queries return stale rows. Check "
+                + "its other problems, its disk and its network; `patina sync generate` shows whose writes are missing"
         return Symptom(.behind, text, about: "own", age: behind)
     }
 }

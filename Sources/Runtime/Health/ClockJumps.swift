@@ -1,18 +1,18 @@
 import Glibc
 import PatinaProtocol
 
-/// Whether the wall clock was set: it has then gone another way than the time since the machine was started.
+/// Detects steps of the wall clock by comparing it with the time since boot.
 struct ClockJumps {
     /// Both clocks at one moment, in nanoseconds.
     struct Reading {
         var wall: Int64
-        /// Goes on while the machine sleeps, as the wall clock does.
+        /// `CLOCK_BOOTTIME`, which advances during suspend, as the wall clock does.
         var boot: Int64
     }
 
-    /// A clock that is drawn to the right time gains or loses up to a twelfth (chrony).
+    /// Tolerates slewing of a tenth of the elapsed time. chrony slews by up to a twelfth.
     private static let slew: Int64 = 10
-    /// A process that was interrupted for longer between the two clocks has no reading, in nanoseconds.
+    /// A reading is discarded if more than this many nanoseconds passed between the two clock reads.
     private static let interruption: Int64 = 50_000_000
 
     private var last: Reading?
@@ -40,7 +40,8 @@ struct ClockJumps {
         guard let jump, now - jump.at < settings.memory else { return nil }
         let way = jump.by > .zero ? "forward by \(Symptom.words(jump.by))" : "back by \(Symptom.words(.zero - jump.by))"
         return Symptom(
-            .clock, "the clock of this host jumped \(way): see that it is right now, and that one service keeps it so (`timedatectl`)",
+            .clock, "the clock of this host jumped \(way); check that it is correct now, and that exactly one service synchronises it "
+                + "(`timedatectl`)",
             about: "jump")
     }
 }

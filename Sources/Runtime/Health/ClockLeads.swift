@@ -1,9 +1,9 @@
 import PatinaProtocol
 
-/// Members whose writes are dated later than they arrive. That proves two clocks to be apart; a late write proves nothing, so of two
-/// hosts it is the one with the earlier time that notices. Belongs to the node's loop.
+/// Detects clock skew from writes whose timestamps are in this host's future. A late write proves nothing, so of two hosts only the one
+/// with the earlier clock notices. Confined to the node's loop.
 struct ClockLeads {
-    /// More are not remembered: so many show whose clock is the wrong one.
+    /// The number of members tracked, which is enough to show whose clock is wrong.
     static let limit = 3
 
     private let tolerance: Int64
@@ -33,11 +33,11 @@ struct ClockLeads {
         let present = leads.filter { now - $0.at < memory }
         guard let least = present.map(\.by).min() else { return nil }
         let names = present.map { lead in members.first { $0.record.actor == lead.actor }?.attributes.host ?? "\(lead.actor)" }
-        // Two hosts may follow one wrong time server: only more make it likely that the fault is here.
+        // Two hosts may share one wrong time server. Only more make it likely that this host's clock is wrong.
         let advice = present.count < Self.limit ? "find which of these clocks is wrong and set it" : "check and set the clock of this host"
         let text =
-            "clocks are apart: writes of \(names.joined(separator: ", ")) are dated \(Symptom.words(least)) ahead of this host's time; "
-            + "\(advice), and have one service keep it right (`timedatectl`)"
+            "clock skew: writes from \(names.joined(separator: ", ")) are dated \(Symptom.words(least)) ahead of this host's "
+                + "time; \(advice), and keep it synchronised (`timedatectl`)"
         return Symptom(.clock, text, about: "apart")
     }
 }

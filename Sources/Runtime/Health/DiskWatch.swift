@@ -1,10 +1,10 @@
 import PatinaProtocol
 
-/// Whether the disk of the database is nearly full, or will be.
+/// Detects that the database's disk is nearly full, or will be soon.
 struct DiskWatch {
-    /// For so long it has to lose room without a break.
+    /// Free space must fall steadily for this long before a forecast is made.
     static let window = Duration.seconds(3_600)
-    /// Who is short of room has to get back this part of the threshold more.
+    /// Hysteresis: a low disk must exceed the threshold by an eighth to recover.
     private static let margin: UInt64 = 8
 
     private var trend = Trend(window: DiskWatch.window)
@@ -19,12 +19,12 @@ struct DiskWatch {
             let mean = rates.reduce(0, +) / Double(rates.count)
             isFilling = isFilling ? -mean * notice * 2 > Double(free) : -slowest * notice > Double(free)
         }
-        let advice = "make room or enlarge it; on a full one nothing can be written"
+        let advice = "free some space or enlarge the disk, because writes fail when it is full"
         var symptoms: [Symptom] = []
         if isLow { symptoms.append(Symptom(.disk, "the disk of \(path) has only \(free >> 20) MiB left: \(advice)", about: "low")) }
         if isFilling {
-            let pace = "at the pace of the last hour it is full within \(Symptom.words(settings.diskNotice))"
-            symptoms.append(Symptom(.disk, "the disk of \(path) fills, \(pace): \(advice)", about: "filling"))
+            let pace = "at the last hour's rate it will be full within \(Symptom.words(settings.diskNotice))"
+            symptoms.append(Symptom(.disk, "the disk of \(path) is filling up, and \(pace): \(advice)", about: "filling"))
         }
         return symptoms
     }

@@ -1,15 +1,15 @@
 import PatinaAccess
 import PatinaProtocol
 
-/// Large tables that get more rows without a break.
+/// Detects large tables that grow continuously.
 struct GrowthWatch {
-    /// By this part a table has to grow within the window; once it is named, by half of it.
+    /// The fraction by which a table must grow within the window to be reported. Half of it keeps the problem open.
     static let share = 0.1
 
     /// One for each replicated table.
     private var tables: [String: (trend: Trend, isGrowing: Bool)] = [:]
 
-    /// - Parameter hasCaughtUp: false: rows come because they were missing, which says nothing of the table.
+    /// - Parameter hasCaughtUp: if false, rows arrive because the node is catching up, which says nothing about the table.
     mutating func look(at present: [DatabaseStatistics.Table], hasCaughtUp: Bool, _ settings: HealthSettings, now: Instant) -> [Symptom] {
         let known = tables
         tables = [:]
@@ -32,11 +32,11 @@ struct GrowthWatch {
             tables[table.name] = (trend, isGrowing)
             guard isGrowing else { continue }
             let text =
-                "the table \(table.name) has grown for \(Symptom.words(settings.tableGrowth)) without a break, from "
-                + "\(UInt64(trend.ends.first)) to \(UInt64(trend.ends.last)) rows: find its writer and delete what nobody needs, or name "
-                + "it in troubles.growing_tables"
+                "the table \(table.name) has grown continuously for \(Symptom.words(settings.tableGrowth)), from "
+                    + "\(UInt64(trend.ends.first)) to \(UInt64(trend.ends.last)) rows: find its writer and delete obsolete rows, or "
+                    + "list it in troubles.growing_tables"
             symptoms.append(Symptom(.growingTable, text, about: table.name))
         }
-        return Symptom.limited(symptoms, more: "more tables grow")
+        return Symptom.limited(symptoms, more: "more tables are growing")
     }
 }

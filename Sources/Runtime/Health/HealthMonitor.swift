@@ -2,27 +2,28 @@ import PatinaAccess
 import PatinaLogging
 import PatinaProtocol
 
-/// All that finds troubles over time, and the book of them. It has no loop, no lock and no clock.
+/// Turns periodic samples of a node into its list of health problems, using the detectors in this folder. It is a plain value without a
+/// loop, lock or clock.
 struct HealthMonitor {
-    /// What is seen at one moment.
+    /// The state of the node at one moment.
     struct Look: Sendable {
         var at: Instant
         /// Milliseconds since 1970.
         var wall: Int64
-        /// Those that need no memory.
+        /// The symptoms that are evident without history.
         var symptoms: [Symptom] = []
         var clocks: ClockJumps.Reading?
         var disk: (path: String, free: UInt64)?
         var hasCaughtUp = true
         var behind = Duration.zero
         var missingVersions: UInt64 = 0
-        /// Rows that audits have mended here since the start.
+        /// The rows that audits have repaired here since startup.
         var mended: UInt64 = 0
-        /// The node has said goodbye: that it hears nobody is no news.
+        /// The node has left the cluster, so having no peers is expected.
         var hasLeft = false
     }
 
-    /// A look that is so late shows that the process stood still.
+    /// A sample that is this late shows that the process stalled.
     static let lateness = Duration.seconds(5)
 
     private let settings: HealthSettings
@@ -34,15 +35,15 @@ struct HealthMonitor {
     private var growth = GrowthWatch()
     private var subscribers = SubscriberWatch()
     private var mended: (rows: UInt64, at: Instant?) = (0, nil)
-    /// What the last readings showed.
+    /// The symptoms from the last samples of tables and subscriptions.
     private var growing: [Symptom] = []
     private var slow: [Symptom] = []
-    /// What the last look showed that needs memory.
+    /// The symptoms that the detectors found in the last sample.
     private var remembered: [Symptom] = []
     private var hasCaughtUp = false
     private var tablesRead: Instant
     private var looked: Instant
-    /// When the process was started, or went on.
+    /// When the process started, or resumed after a stall.
     private var woke: Instant
 
     init(_ settings: HealthSettings, now: Instant, logger: Logger) {
@@ -54,9 +55,9 @@ struct HealthMonitor {
 
     var healthProblems: [HealthProblem] { book.healthProblems }
 
-    /// - Returns: `problems`: the sentences of this moment, with today's figures and without any patience.
+    /// - Returns: the texts for the status field `problems`, with current numbers and without debouncing.
     mutating func take(_ look: Look) -> [String] {
-        // Many ask at once, and one may be overtaken: what it saw is past.
+        // Concurrent requests can deliver samples out of order. A stale one must not update the state.
         guard look.at >= looked, !look.hasLeft else { return (look.symptoms + remembered + growing + slow).map(\.text) }
         let (now, awake) = (look.at, awake(at: look.at))
         looked = now
@@ -68,21 +69,22 @@ struct HealthMonitor {
         ]
         remembered += others.compactMap(\.self)
         let all = look.symptoms + remembered + growing + slow
-        // Who has just come to has not met the others yet.
+        // A node that has just started or resumed has not had time to reach its peers.
         book.enter(all, doubting: awake < NodeWatch.patienceForOthers ? .cutOff : nil, now: now, wall: look.wall, logger)
         return all.map(\.text)
     }
 
-    /// Seldom, because they may have to be counted for it; but whoever has purged one that is named must not wait for that.
+    /// Whether a sample of the tables is due. That is rare, since it may need a scan, but frequent while a table is reported, so that a
+    /// cleanup shows quickly.
     func wantsTables(now: Instant) -> Bool { !growing.isEmpty || now - tablesRead >= settings.tablePeriod }
 
-    /// The next look has what this shows.
+    /// Takes table statistics. Their symptoms appear with the next sample.
     mutating func take(tables: [DatabaseStatistics.Table], now: Instant) {
         tablesRead = now
         growing = growth.look(at: tables, hasCaughtUp: hasCaughtUp, settings, now: now)
     }
 
-    /// The same.
+    /// Takes subscription statistics. Their symptoms appear with the next sample.
     mutating func take(subscriptions: [DatabaseStatistics.Subscription], now: Instant) {
         let awake = awake(at: now)
         slow = subscribers.look(at: subscriptions, awake: awake, settings, now: now)
@@ -94,12 +96,12 @@ struct HealthMonitor {
     }
 
     private mutating func mending(_ rows: UInt64, now: Instant) -> Symptom? {
-        // The count begins anew with a node that takes the place of another.
+        // The count restarts when the node is replaced.
         mended = (rows, rows > mended.rows ? now : mended.at)
         guard let at = mended.at, now - at < settings.memory else { return nil }
         return Symptom(
             .differingRows,
-            "rows here differed from those of most other nodes, and were mended: find who writes the database past the agent, or check "
-                + "its disk (`patina db check`)")
+            "rows on this host differed from those of most other nodes and were repaired: check for programs that write to the "
+                + "database directly, and for disk faults (`patina db check`)")
     }
 }

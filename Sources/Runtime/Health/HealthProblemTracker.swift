@@ -2,9 +2,9 @@ import PatinaAccess
 import PatinaLogging
 import PatinaProtocol
 
-/// Makes troubles of symptoms: knows since when each is there, tells the log when it begins and ends, and keeps its words steady.
+/// Turns symptoms into health problems: tracks when each began, logs its start and end, and keeps its text stable.
 struct HealthProblemTracker {
-    /// Every member hears of every change of a text, so the figures in one are renewed no more often.
+    /// Every change of a text is gossiped to all members, so the numbers in it are updated at most this often.
     static let figuresPause = Duration.seconds(60)
 
     private struct Entry {
@@ -13,13 +13,13 @@ struct HealthProblemTracker {
         let since: Int64
         let began: Instant
         var worded: Instant
-        /// The first look that did not find it any more.
+        /// The time of the first sample that no longer had the symptom.
         var missed: Instant?
     }
 
-    /// A trouble is over when it has been gone for so long: one that comes and goes is one trouble.
+    /// A problem ends after it has been absent for this long, so that a flapping one counts as one.
     let calm: Duration
-    /// In the order in which they began; as many as there are symptoms, which their sources limit.
+    /// In the order in which they began. The sources of symptoms limit their number.
     private var entries: [Entry] = []
 
     init(calm: Duration) { self.calm = calm }
@@ -28,7 +28,7 @@ struct HealthProblemTracker {
 
     /// - Parameters:
     ///   - wall: milliseconds since 1970.
-    ///   - doubted: a kind of which none begins now.
+    ///   - doubted: a kind for which no new problem is opened now.
     mutating func enter(_ symptoms: [Symptom], doubting doubted: HealthProblem.Kind? = nil, now: Instant, wall: Int64, _ logger: Logger) {
         for index in entries.indices { entries[index].missed = entries[index].missed ?? now }
         for symptom in symptoms {
@@ -36,15 +36,15 @@ struct HealthProblemTracker {
                 Self.renew(&entries[index], with: symptom, now: now)
             } else if symptom.kind != doubted {
                 entries.append(Entry(symptom: symptom, since: wall - symptom.age.milliseconds, began: now - symptom.age, worded: now))
-                logger.warning("trouble: \(symptom.text)", metadata: ["kind": symptom.kind.rawValue])
+                logger.warning("health problem: \(symptom.text)", metadata: ["kind": symptom.kind.rawValue])
             }
         }
         entries.removeAll { [calm] entry in
             guard let missed = entry.missed, now - missed >= calm else { return false }
-            // It may only have lost its place among those that are named.
+            // It may only have dropped out of the listed ones, so do not log it as resolved.
             if symptoms.contains(where: { $0.kind == entry.symptom.kind && $0.subject == Symptom.rest }) { return true }
             logger.notice(
-                "trouble is over",
+                "health problem resolved",
                 metadata: ["kind": entry.symptom.kind.rawValue, "lasted": Symptom.words(missed - entry.began), "was": entry.symptom.text])
             return true
         }

@@ -1,32 +1,32 @@
 import PatinaProtocol
 
-/// From where on something is a trouble: `[troubles]` of an agent.
+/// The thresholds of health problems, from an agent's `[troubles]` section.
 package struct HealthSettings: Hashable, Sendable {
-    /// With less room the disk is nearly full.
+    /// With less free space, the disk is nearly full.
     package var freeBytes: UInt64 = 256 << 20
-    /// A disk that will be full so soon is named; zero: none is.
+    /// A disk that is forecast to be full within this time is reported. Zero disables the forecast.
     package var diskNotice = Duration.seconds(6 * 3_600)
-    /// For so long the node may lack what it knows of.
+    /// The tolerated replication lag.
     package var behind = Duration.seconds(60)
-    /// For so long a listener may take nothing, or fall back.
+    /// How long a subscriber may stall or fall behind.
     package var subscriber = Duration.seconds(60)
-    /// By so much a clock may jump, or be ahead.
+    /// The tolerated clock step or skew.
     package var clock = Duration.seconds(2)
-    /// For so long what happened at a moment is named: a jump, a write from the future, a mended row.
+    /// How long a one-time event stays reported: a clock step, a write from the future, a repaired row.
     package var memory = Duration.seconds(600)
-    /// Smaller tables may grow as they like.
+    /// The growth of smaller tables is ignored.
     package var tableRows: UInt64 = 1_000_000
-    /// For so long a table may grow without a break.
+    /// How long a table may grow continuously.
     package var tableGrowth = Duration.seconds(86_400)
-    /// Those that are meant to grow.
+    /// The tables that are expected to grow.
     package var growingTables: [String] = []
 
     package init() {}
 
-    /// Between two looks that nobody has asked for.
+    /// The interval between background samples.
     var period: Duration { min(.seconds(3), max(.milliseconds(250), min(behind, memory, readingPeriod * 2) / 4)) }
 
-    /// Between two looks at subscriptions, and at tables.
+    /// The intervals between samples of subscriptions, and of tables.
     var readingPeriod: Duration { min(.seconds(30), max(.milliseconds(250), min(subscriber / 2, tablePeriod))) }
     var tablePeriod: Duration { tableGrowth / (Trend.parts * 4) }
 }

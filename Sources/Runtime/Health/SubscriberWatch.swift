@@ -1,15 +1,15 @@
 import PatinaAccess
 import PatinaProtocol
 
-/// Subscriptions with a listener that takes no changes, or fewer than come.
+/// Detects subscriptions with a client that has stopped reading, or reads more slowly than changes arrive.
 struct SubscriberWatch {
-    /// Changes that a listener may have before it without anybody watching it; one that is named has to get below a tenth of them.
+    /// A backlog below this many changes is ignored. A reported subscription must get below a tenth of it to recover.
     static let backlog: UInt64 = 1_000
 
     private struct Entry {
-        /// Since when the backlog is large, and has not shrunk.
+        /// Since when the backlog has been large without shrinking.
         var large: Instant?
-        /// Looks since then at which it was larger than at the one before.
+        /// The number of samples since then in which it grew.
         var rises = 0
         var backlog: UInt64 = 0
         var isSlow = false
@@ -18,7 +18,7 @@ struct SubscriberWatch {
     /// One for each subscription that has a backlog.
     private var entries: [String: Entry] = [:]
 
-    /// - Parameter awake: for how long the process has run without standing still: before that no listener was offered anything.
+    /// - Parameter awake: how long the process has run without a stall. Clients could not read anything before that.
     mutating func look(at subscriptions: [DatabaseStatistics.Subscription], awake: Duration, _ settings: HealthSettings, now: Instant)
         -> [Symptom]
     {
@@ -35,7 +35,7 @@ struct SubscriberWatch {
                 entry.rises += 1
             }
             entry.backlog = each.backlog
-            // One rise may be two bursts, each met by a look.
+            // A single rise could be two separate bursts that each coincided with a sample.
             let falling = entry.rises >= 2 ? now - (entry.large ?? now) : .zero
             entry.isSlow =
                 min(max(each.stalled, falling), awake) >= settings.subscriber
@@ -43,10 +43,10 @@ struct SubscriberWatch {
             entries[each.id] = entry
             guard entry.isSlow else { continue }
             let text =
-                "a listener of the subscription \(each.id) does not keep up with its changes, and acts on old rows: restart or mend that "
-                + "program; `patina subs info --id \(each.id)` shows its query"
+                "a client of the subscription \(each.id) does not keep up with its changes and sees stale rows: restart or fix "
+                    + "that client; `patina subs info --id \(each.id)` shows its query"
             symptoms.append(Symptom(.slowSubscriber, text, about: each.id, age: each.stalled))
         }
-        return Symptom.limited(symptoms.sorted { $0.subject < $1.subject }, more: "more subscriptions have slow listeners")
+        return Symptom.limited(symptoms.sorted { $0.subject < $1.subject }, more: "more subscriptions have slow clients")
     }
 }

@@ -1,11 +1,12 @@
 import PatinaProtocol
 
-/// A number over a window of time, in a few parts: what moves in every one of them goes on, what moved once was a load or a purge.
+/// Samples a number over a time window that is divided into parts. A change in every part is a trend; a change in one is a bulk load or a
+/// purge.
 struct Trend {
     static let parts = 8
 
     private let part: Duration
-    /// The oldest first, at least `part` apart, and one more than there are parts at most.
+    /// Oldest first and at least `part` apart. There are at most `parts + 1`.
     private var samples: [(at: Instant, value: Double)] = []
 
     init(window: Duration) { part = window / Self.parts }
@@ -16,7 +17,7 @@ struct Trend {
         samples.append((now, Double(value)))
     }
 
-    /// The change in a second, for each part, the oldest first; nil until the window is full.
+    /// The change per second in each part, oldest first; nil until the window is full.
     var rates: [Double]? {
         guard samples.count > Self.parts else { return nil }
         return zip(samples, samples.dropFirst()).map { ($1.value - $0.value) / (($1.at - $0.at) / Duration.seconds(1)) }

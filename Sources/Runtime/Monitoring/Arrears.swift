@@ -1,26 +1,26 @@
 import PatinaProtocol
 
-/// For how long a node has lacked what it still lacks.
+/// Measures replication lag as the time for which the oldest missing version has been missing.
 ///
-/// A busy node lacks something at every look, but never the same thing at two. So each look leaves a mark of what was lacking then, and the
-/// node is behind by the age of the oldest mark that is not made good. That is exact to the time between two looks.
+/// A busy node lacks something in every sample, but not the same thing in two. Each sample therefore leaves a mark of what was missing, and
+/// the lag is the age of the oldest mark that is still open. The resolution is the sampling interval.
 struct Arrears {
-    /// Beyond so many marks every second one goes: the longer it lasts, the coarser.
+    /// Beyond this many marks, every second one is dropped, so a longer lag is measured more coarsely.
     static let markLimit = 64
-    /// Anything shorter is how replication works.
+    /// A shorter lag is normal and is reported as zero.
     static let least = Duration.seconds(2)
 
     private struct Mark {
         var at: Instant
         var lack: Lack
 
-        /// Versions are given out in ascending order: what is missing below the highest of then was missing then.
+        /// Versions are assigned in ascending order, so a gap below the mark's highest version already existed at the mark's time.
         func isOpen(beside now: Lack) -> Bool {
             now.stored < lack.queued
                 || lack.spans.contains { actor, span in now.spans[actor].map { $0.lowerBound <= span.upperBound } ?? false }
         }
 
-        /// What was on its way to the store may be among the versions that are missing now.
+        /// Adds the current gaps to the mark, since they may include chunks that were queued for the store at its time.
         mutating func adopt(_ now: Lack) {
             guard lack.stored < lack.queued else { return }
             for (actor, span) in now.spans where span.upperBound > lack.spans[actor]?.upperBound ?? 0 { lack.spans[actor] = span }
@@ -31,7 +31,7 @@ struct Arrears {
     private var hasStoreDropped = false
     private(set) var behind = Duration.zero
 
-    /// The store has failed to write chunks, or refused one: they have left its queue, and are lacking as before.
+    /// Records that the store failed to write or refused chunks. They have left its queue and are still missing.
     mutating func storeDropped() { hasStoreDropped = true }
 
     mutating func look(at lack: Lack, now: Instant) {

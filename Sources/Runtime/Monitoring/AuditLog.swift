@@ -1,16 +1,16 @@
 import PatinaLogging
 import PatinaProtocol
 
-/// Rows that differ from those of other nodes may be many, and have one cause: the log has the first, and then their number now and then.
+/// Logs audit findings. Many differing rows usually have one cause, so it logs the first finding and then counts at intervals.
 struct AuditLog {
-    /// Between two lines.
+    /// The minimum interval between log lines.
     static let pause = Duration.seconds(60)
 
     private var findings: UInt64 = 0
-    /// Rows that were right at others, at the last line about them.
+    /// The number of repaired and unrepairable rows at the last line about them.
     private var told: UInt64 = 0
     private var toldAt: Instant?
-    /// The last look came too soon for a line, and there has to be another one.
+    /// The last findings were suppressed by the rate limit and still have to be logged.
     private(set) var isBehind = false
 
     mutating func look(at status: AuditStatus, now: Instant, _ logger: Logger) {
@@ -22,7 +22,8 @@ struct AuditLog {
         guard status.repaired + status.refused > told else { return }
         told = status.repaired + status.refused
         logger.warning(
-            "rows here differed from those of most other nodes; was the database written past the agent, or is its disk failing?",
+            "rows on this host differed from those of most other nodes; check for programs that write to the database "
+                + "directly, and for disk faults",
             metadata: [
                 "mended": "\(status.repaired)", "open": "\(status.unresolved.count)", "not mended": "\(status.refused)",
             ])

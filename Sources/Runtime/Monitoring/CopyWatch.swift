@@ -2,12 +2,12 @@ import PatinaAccess
 import PatinaLogging
 import PatinaProtocol
 
-/// What the log and the status say of copies of the database. A node thinks of one a few times a minute at most.
+/// Logs snapshot transfers and tracks their progress for the status. They are rare enough to need no rate limit.
 struct CopyWatch {
-    /// Between two lines about how much has come.
+    /// The interval between progress lines.
     static let pause = Duration.seconds(10)
 
-    /// Of the copy that the node takes.
+    /// The snapshot that the node is receiving.
     private(set) var progress: IncomingSnapshot?
     private var toldAt = Instant.zero
 
@@ -15,29 +15,29 @@ struct CopyWatch {
         switch news {
         case .begun(let giver, let offset, let databaseBytes):
             if offset == 0, let progress, progress.bytes > 0 {
-                let reason = progress.giver == giver ? "its giver has it no more" : "another member gives one"
+                let reason = progress.giver == giver ? "the sender no longer has it" : "another member is sending one"
                 logger.warning(
-                    "what had come of the copy is dropped: \(reason)",
+                    "discarding the partial snapshot: \(reason)",
                     metadata: ["from": "\(progress.giver)", "bytes": "\(progress.bytes)"])
             }
             (progress, toldAt) = (IncomingSnapshot(giver: giver, databaseBytes: databaseBytes, bytes: offset), now)
             logger.info(
-                offset == 0 ? "taking a copy of the database" : "going on with the copy of the database",
+                offset == 0 ? "receiving a snapshot" : "resuming the snapshot transfer",
                 metadata: ["from": "\(giver)", "database_bytes": "\(databaseBytes)", "offset": "\(offset)"])
         case .installed(let giver, let bytes):
             progress = nil
-            logger.info("the copy of the database is installed", metadata: ["from": "\(giver)", "bytes": "\(bytes)"])
-        case .declined(let reason): logger.info("catching up by versions, without a copy", metadata: ["reason": "\(reason)"])
+            logger.info("snapshot installed", metadata: ["from": "\(giver)", "bytes": "\(bytes)"])
+        case .declined(let reason): logger.info("catching up by sync, without a snapshot", metadata: ["reason": "\(reason)"])
         case .abandoned(let reason):
             progress = nil
-            logger.warning("the copy of the database is given up: catching up by versions", metadata: ["reason": "\(reason)"])
+            logger.warning("snapshot transfer abandoned; catching up by sync", metadata: ["reason": "\(reason)"])
         case .making(let databaseBytes):
-            logger.info("making a copy of the database for another node", metadata: ["database_bytes": "\(databaseBytes)"])
-        case .notMade(let reason): logger.warning("no copy of the database could be made", metadata: ["reason": "\(reason)"])
+            logger.info("creating a snapshot for another node", metadata: ["database_bytes": "\(databaseBytes)"])
+        case .notMade(let reason): logger.warning("failed to create a snapshot", metadata: ["reason": "\(reason)"])
         }
     }
 
-    /// The store is given this to do.
+    /// Observes a task that is passed to the store.
     mutating func hear(_ task: CopyTask, now: Instant, _ logger: Logger) {
         switch task {
         case .write(let offset, let piece):
@@ -45,11 +45,11 @@ struct CopyWatch {
             guard let progress, now - toldAt >= Self.pause else { return }
             toldAt = now
             logger.info(
-                "the copy of the database is on its way",
+                "snapshot transfer in progress",
                 metadata: ["from": "\(progress.giver)", "bytes": "\(progress.bytes)", "database_bytes": "\(progress.databaseBytes)"])
         case .install:
             progress?.isInstalling = true
-            logger.info("installing the copy of the database: local transactions wait for that")
+            logger.info("installing the snapshot; local transactions wait until it is done")
         case .dropTaken: progress = nil
         case .assess, .estimate, .make, .read, .dropMade: break
         }

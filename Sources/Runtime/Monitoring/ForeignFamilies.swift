@@ -1,14 +1,14 @@
 import PatinaProtocol
 
-/// Members whose addresses the socket of this node cannot reach: IPv6, from a socket that is bound to an IPv4 address.
+/// Detects members that advertise an IPv6 address while this node's socket is bound to IPv4, so that it cannot reach them.
 struct ForeignFamilies {
-    /// More are not named: one shows what is wrong.
+    /// The number of members tracked. One is enough to show the misconfiguration.
     private static let limit = 16
 
     private var addresses: [ActorID: Address] = [:]
 
-    /// - Parameter members: whoever is remembered. The others need no place any more.
-    /// - Returns: what to say of the member; nil when it can be reached, or was named already.
+    /// - Parameter members: all known members. Entries for others may be dropped.
+    /// - Returns: the message to log; nil if the member is reachable or was already reported.
     mutating func came(_ member: MemberRecord, bound: Address?, among members: [Member]) -> String? {
         guard let bound, bound.ipv4 != nil, member.address.ipv4 == nil else {
             addresses[member.actor] = nil
@@ -24,13 +24,13 @@ struct ForeignFamilies {
         return Self.words(member.actor, member.address)
     }
 
-    /// A sentence for each that is still remembered.
+    /// One message for each such member that is still known.
     func problems(_ members: [Member]) -> [String] {
         members.compactMap { member in addresses[member.record.actor].map { Self.words(member.record.actor, $0) } }
     }
 
     private static func words(_ actor: ActorID, _ address: Address) -> String {
-        "the member \(actor) tells the address \(address), which the IPv4 socket of this node cannot reach: give that one an IPv4 "
-            + "address in gossip.external_addr, or this one gossip.bind_addr = \"[::]:\(BootstrapEntry.defaultPort)\""
+        "the member \(actor) advertises \(address), which this node's IPv4 socket cannot reach: give that member an IPv4 "
+            + "address in gossip.external_addr, or set gossip.bind_addr = \"[::]:\(BootstrapEntry.defaultPort)\" here"
     }
 }

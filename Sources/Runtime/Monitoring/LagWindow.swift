@@ -1,11 +1,11 @@
 import PatinaProtocol
 
-/// How long other nodes' transactions took to get here, over the last two minutes.
+/// A sliding histogram of replication lag: how long other nodes' transactions took to arrive, over the last two minutes.
 ///
-/// A histogram in slots of 20 seconds, of which the oldest is dropped as time goes on. Buckets grow by an eighth of a power of
-/// two, so that an answer is at most 12.5 % above the truth; the memory is fixed.
+/// It has slots of 20 seconds, of which the oldest is dropped as time passes. There are eight buckets per power of two, so a percentile is
+/// at most 12.5 % too high. Its memory is fixed.
 struct LagWindow {
-    /// How far back lags count.
+    /// The length of the window.
     static let length = Duration.seconds(120)
     private static let slotLength = Duration.seconds(20)
     private static let slotCount = 7
@@ -20,7 +20,7 @@ struct LagWindow {
 
     private var slots = [Slot](repeating: Slot(), count: LagWindow.slotCount)
 
-    /// Takes note of one version that was applied `lag` after its transaction. Negative lags (clocks differ) count as zero.
+    /// Records a version that was applied `lag` after its commit. Negative lags, from clock skew, count as zero.
     mutating func record(_ lag: Duration, now: Instant) {
         let index = now.nanoseconds / Self.slotLength.nanoseconds
         let position = Int(index % Int64(Self.slotCount))
@@ -33,7 +33,7 @@ struct LagWindow {
         slots[position].total += 1
     }
 
-    /// The lag that 99 of 100 versions did not exceed; nil when no version came within the window.
+    /// The 99th percentile; nil if no version arrived within the window.
     func percentile99(now: Instant) -> Duration? { percentile(99, now: now) }
 
     /// - Parameter percent: 1 to 100.
@@ -52,7 +52,7 @@ struct LagWindow {
         preconditionFailure("the buckets of a lag window hold fewer versions than its total")
     }
 
-    /// Bucket 0...7: that many microseconds. From then on eight buckets a power of two.
+    /// Buckets 0 to 7 are whole microseconds. Above that there are eight buckets per power of two.
     private static func bucket(of lag: Duration) -> Int {
         let microseconds = UInt64(max(0, lag.nanoseconds)) / 1_000
         guard microseconds >= 8 else { return Int(microseconds) }
@@ -69,15 +69,14 @@ struct LagWindow {
 }
 
 extension LagWindow {
-    /// How long each version that `result` completed was on its way: from the commit at its origin, as the chunks'
-    /// timestamps tell, to `wall`, nanoseconds since 1970. Versions of which nothing in `chunks` tells are left out, and so
-    /// are those whose clock is so far ahead that it would be refused.
+    /// The lag of each version that `result` completed, from its chunks' commit timestamp to `wall`, in nanoseconds since 1970. Versions
+    /// without a chunk in `chunks` are omitted, as are those whose timestamp is beyond the clock's drift limit.
     static func lags(of chunks: [Chunk], in result: StoreReply, wall: Int64) -> [(actor: ActorID, lag: Duration)] {
         guard case .applied(let changes, _) = result else { return [] }
         var lags: [(actor: ActorID, lag: Duration)] = []
         for change in changes {
             guard case .completed(let actor, let versions) = change else { continue }
-            // A version completes once, and its chunks follow each other: the last one is what made it whole.
+            // Count each version once. Its chunks are adjacent.
             var last: UInt64?
             for chunk in chunks where chunk.id.actor == actor && versions.contains(chunk.id.version) && chunk.id.version != last {
                 last = chunk.id.version

@@ -2,27 +2,28 @@ import PatinaAccess
 import PatinaProtocol
 import PatinaStore
 
-/// What has been seen of each member over time, which the node has no use for and operators ask. Belongs to the node's loop.
+/// The history of each member that operators can query but the protocol does not need: state changes, round-trip times and the last sync.
+/// Confined to the node's loop.
 struct MemberHistory {
-    /// Round trips that are kept of a member.
+    /// The number of round-trip times kept per member.
     static let roundTripLimit = 20
-    /// How long the members of a cluster that the node has left are still told.
+    /// How long the members of a previous cluster are still listed after the node has moved.
     static let leftBehindTime = Duration.seconds(60)
-    /// Members that `problems` names as down; the rest are counted.
+    /// How many down members `problems` lists. The rest are counted.
     static let namedDownLimit = 10
 
     private struct Entry {
         var report: MemberReport
-        /// The stamp of the generation before the present one.
+        /// The timestamp of the member's previous generation.
         var former = HybridTimestamp.zero
-        /// Milliseconds since 1970 at which it was taken for alive last; nil before it was taken for anything else.
+        /// When the member was last considered alive, in milliseconds since 1970; nil if it always has been.
         var lastAlive: Int64?
     }
 
-    /// For queries.
+    /// The part that SQL queries can read.
     let notes: MemberNotes
     private let wallClock: @Sendable () -> Int64
-    /// As many as the node remembers members.
+    /// One for each member that the node knows.
     private var entries: [ActorID: Entry] = [:]
     private var leftBehind: (reports: [MemberReport], until: Instant) = ([], .zero)
 
@@ -32,7 +33,7 @@ struct MemberHistory {
         self.wallClock = wallClock
     }
 
-    /// - Parameter member: what the node knows of an actor.
+    /// - Parameter member: looks up a member in the node.
     mutating func show(_ changes: MemberChanges, member: (ActorID) -> Member?) {
         for actor in changes.forgotten { set(nil, of: actor) }
         for row in changes.rows {
@@ -58,7 +59,7 @@ struct MemberHistory {
         set(entry, of: actor)
     }
 
-    /// The node goes to another cluster. These are the other members that were present.
+    /// Records that the node moves to another cluster. `others` are the live members that it leaves behind.
     mutating func move(to cluster: UInt16, leaving others: [Member], now: Instant) {
         let reports = others.map { member in
             var report = entry(for: member).report
@@ -69,21 +70,22 @@ struct MemberHistory {
         notes.cluster = cluster
     }
 
-    /// Of these members, and of those that were left behind and have not followed.
+    /// Reports on `members`, and on members of the previous cluster that have not moved too.
     func reports(of members: [Member], now: Instant) -> [MemberReport] {
         let behind = now < leftBehind.until ? leftBehind.reports : []
         let here = Set(members.map(\.record.actor))
         return members.map { entry(for: $0).report } + behind.filter { !here.contains($0.member.record.actor) }
     }
 
-    /// Of a member that is not alive: when the first doubt came, a second or two after its last word.
+    /// When a member that is not alive was first suspected, which is a second or two after its last message.
     func lastAlive(_ actor: ActorID) -> Int64? { entries[actor]?.lastAlive }
 
-    /// A sentence for each member that went without a goodbye, the latest first. One at whose address another takes part was replaced.
+    /// One message for each member that failed without leaving, most recent first. A member whose address another live member has is
+    /// considered replaced.
     func problems(among members: [Member]) -> [String] {
         guard members.contains(where: { $0.state == .down }) else { return [] }
         let taken = Set(members.filter(\.state.isPresent).map(\.record.address))
-        // It stays replaced when its successor says goodbye, as at each restart.
+        // It stays replaced when its successor leaves, as happens at each restart.
         let goodbyes = Dictionary(
             members.filter { $0.state == .left }.map { ($0.record.address, entry(for: $0).report.since ?? 0) }, uniquingKeysWith: max)
         let down = members.filter { $0.state == .down && !taken.contains($0.record.address) }
@@ -92,13 +94,14 @@ struct MemberHistory {
             .sorted { $0.since > $1.since }
         let lines = down.prefix(Self.namedDownLimit).map { each -> String in
             let name = each.member.attributes.host ?? "the member \(each.member.record.actor)"
-            return "\(name) is down since \(utcText(unixMilliseconds: each.since)): it does not answer at \(each.member.record.address)"
+            return "\(name) has been down since \(utcText(unixMilliseconds: each.since)): it does not respond at "
+                + "\(each.member.record.address)"
         }
         let rest = down.count - lines.count
-        return rest > 0 ? lines + ["more members are down: \(rest); the table __patina_members has them all"] : lines
+        return rest > 0 ? lines + ["more members are down: \(rest); the table __patina_members lists them all"] : lines
     }
 
-    /// What is kept of a member, brought up to date.
+    /// The member's entry, updated with its current state.
     private func entry(for member: Member) -> Entry {
         let (known, wall) = (entries[member.record.actor], wallClock())
         var entry = known ?? Entry(report: MemberReport(member))
@@ -110,13 +113,13 @@ struct MemberHistory {
         let isNew = known == nil || before.record.generation != member.record.generation
         if isNew { entry.former = entry.report.identity }
         if let stamp = Self.stamp(of: member) ?? (isNew ? HybridTimestamp(unixNanoseconds: wall) : nil) {
-            // Its clock may have been set back.
+            // Keep the timestamp increasing even if the member's clock was set back.
             entry.report.identity = max(stamp, HybridTimestamp(ntp64: min(entry.former.ntp64, .max - 1) + 1))
         }
         return entry
     }
 
-    /// The same at every node. Generations count in the bits below a millisecond.
+    /// A timestamp for the member's generation that every node computes alike. The generation goes into the bits below a millisecond.
     private static func stamp(of member: Member) -> HybridTimestamp? {
         guard let life = member.attributes.life else { return nil }
         let milliseconds = Int64(min(life.startedAt, UInt64(UInt32.max) * 1_000))

@@ -1,26 +1,26 @@
 import PatinaProtocol
 
-/// What can be seen of a node at one moment, as far as its problems follow from it.
+/// The facts about a node at one moment from which health problems follow, with the texts of those problems.
 struct NodeSight {
     var members: [Member] = []
     /// No other member is present.
     var isAlone = false
-    /// The configuration, or the last run, knows others.
+    /// Bootstrap entries are configured, or the previous run knew other members.
     var expectsOthers = false
-    /// Who answers at the address that this node tells others, as a peer says.
+    /// The other node that a peer found at this node's advertised address.
     var addressHolder: ActorID?
-    /// Who sent something of another cluster last.
+    /// The address of the last node of another cluster that sent a message.
     var stranger: Address?
-    /// What may be wrong with the address that this node tells.
+    /// A hint about the advertised address.
     var addressDoubt: String?
-    /// Versions that wait for the schema, and what for.
+    /// The number of deferred versions, and what one of them needs from the schema.
     var waitingVersions = 0
     var waitingReason: String?
-    /// Values and rows that no table takes as they are.
+    /// The number of held values and rows, which the tables cannot store as written.
     var heldValues = 0
     var audit = AuditStatus()
 
-    /// Why nobody answers, as far as this node can know; nil when somebody does, or nobody is expected to.
+    /// The likely reason why no peer responds; nil if one does, or none is expected.
     var loneliness: String? {
         guard isAlone, expectsOthers else { return nil }
         return addressDoubt.map { "\(silence); \($0)" } ?? silence
@@ -28,34 +28,35 @@ struct NodeSight {
 
     private var silence: String {
         if let addressHolder {
-            return "this node tells the address of \(addressHolder), so nobody reaches it: give each its own gossip.external_addr"
+            return "this node advertises the address of \(addressHolder), so no peer can reach it: give each node its own "
+                + "gossip.external_addr"
         }
         if let stranger {
-            return "no other member answers, but a node of another cluster does, at \(stranger): "
-                + "its gossip.cluster_id or gossip.member_id is not that of this node"
+            return "no other member responds, but a node of another cluster does, at \(stranger): its gossip.cluster_id or "
+                + "gossip.member_id differs from this node's"
         }
-        return "no other member answers, although gossip.bootstrap, or the last run, knows some: "
-            + "what is written here stays here until one does"
+        return "no other member responds, although gossip.bootstrap or the previous run lists some: local writes are not replicated "
+            + "until one does"
     }
 
-    /// What this node does not take yet, mostly for want of a table or column; nil when nothing waits.
+    /// The problem text for deferred versions, which mostly lack a table or column; nil if there are none.
     var unfitting: String? {
         guard waitingVersions > 0 else { return nil }
-        let subject = waitingVersions == 1 ? "1 transaction of another node waits" : "\(waitingVersions) transactions of other nodes wait"
-        // What has waited for a pause has no reason, nor has anything right after a start: the schema may be as it should.
-        guard let waitingReason else { return "\(subject) to be merged: if that lasts, `patina db waiting` says what for" }
-        return "\(subject) for a table or column that this node does not have (\(waitingReason)): "
-            + "give it the schema files of the others, and run `patina reload`"
+        let subject = waitingVersions == 1 ? "1 transaction from another node is waiting" : "\(waitingVersions) transactions from other nodes are waiting"
+        // There is no reason for versions that waited for a pause, or right after startup. The schema may then be correct.
+        guard let waitingReason else { return "\(subject) to be merged: if this persists, `patina db waiting` shows why" }
+        return "\(subject) for a table or column that this node does not have (\(waitingReason)): give it the schema files of the "
+            + "other nodes and run `patina reload`"
     }
 
-    /// What the tables here show otherwise than it was written; nil when nothing is held.
+    /// The problem text for held values; nil if there are none.
     var refusal: String? {
         guard heldValues > 0 else { return nil }
         if heldValues == 1 {
-            return "1 value or row of another node is not taken by the tables here as they are: `patina db waiting` lists it "
-                + "with the reason; give all nodes the same schema, or write it again so that it fits"
+            return "1 value or row from another node does not fit this node's tables: `patina db waiting` lists it with the reason; "
+                + "give all nodes the same schema, or write it again so that it fits"
         }
-        return "\(heldValues) values or rows of other nodes are not taken by the tables here as they are: `patina db waiting` lists them "
-            + "with the reasons; give all nodes the same schema, or write them again so that they fit"
+        return "\(heldValues) values or rows from other nodes do not fit this node's tables: `patina db waiting` lists them with the "
+            + "reasons; give all nodes the same schema, or write them again so that they fit"
     }
 }

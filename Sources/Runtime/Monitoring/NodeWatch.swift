@@ -3,20 +3,20 @@ import PatinaLogging
 import PatinaProtocol
 import PatinaStore
 
-/// Hears what a node says and comments on it for operators: lines of the log, numbers, and what they should look at.
+/// Observes a node's notices and notifications, and turns them into log lines, counters and symptoms of health problems.
 ///
-/// It has no loop, no lock and no clock, and changes nothing about the node.
+/// It is a plain value without a loop, lock or clock, and never affects the node.
 struct NodeWatch {
-    /// Whether the node has had what others know.
+    /// Whether the node has caught up with its peers since startup.
     enum Company: Equatable {
         case wanted(since: Instant)
-        /// It has found nobody, and goes on without.
+        /// It found no peer, and continues alone.
         case missing
-        /// Or it expects nobody.
+        /// It has caught up, or expects no peers.
         case caughtUp
     }
 
-    /// A node that finds nobody for so long is as good as its cluster gets.
+    /// A node that finds no peer within this time is considered ready.
     static let patienceForOthers = Duration.seconds(10)
 
     private(set) var company: Company
@@ -24,7 +24,7 @@ struct NodeWatch {
     var presence = Presence()
     var origins = OriginLags()
     var writes = WriteFailures()
-    /// What the store had to say when it was opened.
+    /// The problems that the store reported when it was opened.
     var storeProblems: [String] = []
     var keptFiles: [KeptFile] = []
 
@@ -45,7 +45,7 @@ struct NodeWatch {
 
     /// - Parameters:
     ///   - bound: the address of the node's socket.
-    ///   - expectsOthers: false: there is nothing to catch up with.
+    ///   - expectsOthers: if false, there is nothing to catch up with.
     init(of actor: ActorID, bound: Address, expectsOthers: Bool, now: Instant, logger: Logger) {
         self.actor = actor
         self.bound = bound
@@ -56,7 +56,7 @@ struct NodeWatch {
 
     // MARK: What it hears
 
-    /// - Parameter members: all that the node remembers; asked for only when one comes or goes.
+    /// - Parameter members: all known members. Evaluated only when a member comes up or goes down.
     mutating func hear(_ notice: Notice, among members: @autoclosure () -> [Member], now: Instant) {
         counters.add(notice)
         switch notice {
@@ -74,7 +74,8 @@ struct NodeWatch {
             presence.went(member.actor)
             if let holder = addresses.holder(insteadOf: member, members()), holder != actor {
                 logger.error(
-                    "a member tells an address at which another one answers, so nobody reaches it: give each its own gossip.external_addr",
+                    "a member is unreachable because another node responds at its advertised address: give each node its own "
+                        + "gossip.external_addr",
                     metadata: ["address": "\(member.address)", "unreachable": "\(member.actor)", "answers": "\(holder)"])
             }
         case .memberLeft(let member):
@@ -82,13 +83,13 @@ struct NodeWatch {
             presence.went(member.actor)
             addresses.left(member)
         case .refuted(let incarnation):
-            logger.info("others thought this node was gone; told them otherwise", metadata: ["incarnation": "\(incarnation)"])
+            logger.info("refuted a suspicion about this node", metadata: ["incarnation": "\(incarnation)"])
         case .malformed(let address, let reason):
-            logger.debug("input was not understood", metadata: ["from": "\(address)", "reason": "\(reason)"])
+            logger.debug("dropped malformed input from a peer", metadata: ["from": "\(address)", "reason": "\(reason)"])
         case .chunkRefused(let chunk, let reason):
             if let line = refusals.line(reason, ["chunk": "\(chunk)"], now: now) { logger.warning("a change was refused", metadata: line) }
         case .storeFailed(let reason):
-            if let line = failures.line(reason, now: now) { logger.error("the store failed", metadata: line) }
+            if let line = failures.line(reason, now: now) { logger.error("a storage operation failed", metadata: line) }
         case .left, .versionApplied, .confirmed: break
         }
     }
@@ -106,13 +107,13 @@ struct NodeWatch {
             hadTwin = true
             guard let address = parting.address else {
                 return logger.error(
-                    "another process had this node's identity: its machine or database was copied",
-                    metadata: ["actor": "\(actor)", "consequence": "it has taken a new identity"])
+                    "another process had this node's actor ID: the machine or its database was cloned",
+                    metadata: ["actor": "\(actor)", "consequence": "the other process has taken a new actor ID"])
             }
-            let loser = parting.step == .giveUpIdentity ? "this node" : "the other one"
+            let loser = parting.step == .giveUpIdentity ? "this node" : "the other process"
             logger.error(
-                "another process has this node's identity: its machine or database was copied",
-                metadata: ["address": "\(address)", "actor": "\(actor)", "consequence": "\(loser) takes a new identity"])
+                "another process has this node's actor ID: the machine or its database was cloned",
+                metadata: ["address": "\(address)", "actor": "\(actor)", "consequence": "\(loser) takes a new actor ID"])
         case .snapshot(let news): copies.hear(news, now: now, logger)
         case .absentVersionsChanged: break
         }
@@ -120,9 +121,9 @@ struct NodeWatch {
 
     mutating func hear(_ task: CopyTask, now: Instant) { copies.hear(task, now: now, logger) }
 
-    /// Versions of others were merged, each so long after its commit.
+    /// Records the replication lag of merged versions.
     mutating func merged(_ lags: [(actor: ActorID, lag: Duration)], among members: @autoclosure () -> [Member], now: Instant) {
-        // Who objected to a suspicion by way of others may never answer this node itself.
+        // A member that refuted a suspicion through other nodes may never respond to this node directly.
         for each in lags where presence.isAway(each.actor) {
             if members().contains(where: { $0.record.actor == each.actor && $0.state == .alive }) { presence.came(each.actor, at: now) }
         }
@@ -132,12 +133,12 @@ struct NodeWatch {
         }
     }
 
-    /// Says what others will hold against the certificates that the node shows at present, and remembers it for `problems`.
+    /// Logs why peers will reject the node's current certificates, and keeps that as a health problem.
     mutating func look(at identity: TLSIdentity, address: Address) {
         for problem in certificates.look(at: identity, address: address) { logger.warning("\(problem)") }
     }
 
-    /// Takes `Store.longAbsence`.
+    /// Records `Store.longAbsence`.
     mutating func note(longAbsence absence: Duration?) {
         let symptom = absence.map(Symptom.longAbsence)
         if let symptom, longAbsence == nil { logger.warning("\(symptom.text)") }
@@ -146,32 +147,32 @@ struct NodeWatch {
 
     // MARK: What it is asked
 
-    /// Whether the node has had everything that its peers knew when it started, or there was nobody to have it from.
+    /// Whether the node has received everything that its peers knew when it started, or has given up looking for peers.
     mutating func isReady(isAlone: Bool, now: Instant) -> Bool {
         guard case .wanted(let since) = company else { return true }
         guard isAlone, now - since >= Self.patienceForOthers else { return false }
         company = .missing
         presence.caughtUp(at: now)
-        logger.info("no other member was found: going on with what is here")
+        logger.info("no other member was found; continuing with the local data")
         return true
     }
 
     func lag99(now: Instant) -> Duration? { lag.percentile99(now: now) }
 
-    /// What stands between this node and members, beside that some are down.
+    /// The connectivity problems between this node and other members, apart from members that are down.
     func obstacles(_ sight: NodeSight) -> [Symptom] {
         let unreachable = addresses.unreachable(sight.members, own: actor, isAlone: sight.isAlone).map { actor, holder in
-            "the member \(actor) tells the address of \(holder), so nobody reaches it: give each its own gossip.external_addr"
+            "the member \(actor) advertises the address of \(holder), so no peer can reach it: give each node its own gossip.external_addr"
         }
         let alone = sight.loneliness.map { [Symptom(.cutOff, $0, about: "alone")] } ?? []
         return (unreachable + families.problems(sight.members)).map { Symptom(.cutOff, $0) } + alone
     }
 
-    /// What an operator should look at.
+    /// All symptoms that this value knows of.
     func symptoms(_ sight: NodeSight) -> [Symptom] {
         var symptoms = obstacles(sight)
         symptoms += certificates.problems.map { Symptom(.certificate, $0) }
-        let twin = "another process had this node's identity: its machine or database was copied, and the log says more"
+        let twin = "another process had this node's actor ID: the machine or its database was cloned; see the log for details"
         let others: [(kind: HealthProblem.Kind, subject: String, text: String?)] = [
             (.other, "twin", hadTwin ? twin : nil),
             (writes.isLockedOut ? .other : .disk, "writes", writes.problem), (.unapplied, "schema", sight.unfitting),

@@ -1,21 +1,21 @@
 import PatinaAccess
 import PatinaProtocol
 
-/// How long writes took to get here, by the region in which they were made, and in a small cluster by their host.
+/// Replication lag by the region in which a write was made and, in a small cluster, by its host.
 struct OriginLags {
-    /// Hosts have windows of their own up to so many members that take part.
+    /// Hosts have their own windows in clusters of up to this many live members.
     static let hostLimit = 50
-    /// Regions that have one; writes of any further one are not counted.
+    /// The maximum number of regions with a window. Writes from further regions are not counted.
     static let regionLimit = 64
 
-    /// As many as the node remembers members.
+    /// One for each member that the node knows.
     private var members: [ActorID: (region: String, isPresent: Bool)] = [:]
     private var present = 0
-    /// Of those that wrote lately.
+    /// One for each origin with recent writes.
     private var windows: [(origin: ArrivalLag.Origin, window: LagWindow, total: LagTotal)] = []
-    /// The totals of windows that were given up, for at most `regionLimit` regions.
+    /// The totals of discarded windows, for at most `regionLimit` regions.
     private var formerTotals: [String: LagTotal] = [:]
-    /// Where in `windows` the writes of a member count, so that a write costs one look-up.
+    /// Each member's indexes in `windows`, so that a write costs one lookup.
     private var places: [ActorID: [Int]] = [:]
 
     mutating func show(_ changes: MemberChanges) {
@@ -53,7 +53,7 @@ struct OriginLags {
         return found
     }
 
-    /// Of the last two minutes. Whoever wrote nothing in them gives its window up.
+    /// The lags of the last two minutes. Windows without a write in that time are discarded.
     mutating func lags(now: Instant) -> [ArrivalLag] {
         let lags = windows.compactMap { origin, window, _ -> ArrivalLag? in
             guard let median = window.percentile(50, now: now), let high = window.percentile(99, now: now) else { return nil }
@@ -70,7 +70,7 @@ struct OriginLags {
         return lags
     }
 
-    /// Since the start, by region.
+    /// The totals since startup, by region.
     var totals: [String: LagTotal] {
         var totals = formerTotals
         for (origin, _, total) in windows {

@@ -1,32 +1,33 @@
 import PatinaProtocol
 
-/// Tells lag from catching up: what others wrote before this node was there, or before it could hear them, had no way to be here sooner.
+/// Separates replication lag from catching up. A write made while this node was down or cut off from its origin could not have arrived
+/// sooner, and does not count as lag.
 struct Presence {
-    /// A process that does nothing for so long, although something was due, has stood still.
+    /// A timer that fires this late shows that the process stalled.
     static let pause = Duration.seconds(1)
 
-    /// Probe periods without a word from anybody after which the node was cut off: in each of them it asks, and is asked.
+    /// After this many probe periods without any message the node counts as cut off, since it probes and is probed in each.
     private static let silentPeriods = 3
-    /// Members of which it is remembered that they cannot be heard; beyond them one is forgotten.
+    /// The maximum size of `away`. Beyond it an arbitrary entry is dropped.
     private static let awayLimit = 4_096
 
-    /// When the node had what its peers knew; nil before.
+    /// When the node caught up or last resumed; nil before it has caught up.
     private var since: Instant?
-    /// When each member came up here, or was heard again; as many as there are members.
+    /// When each member came up, or became reachable again.
     private var members: [ActorID: Instant] = [:]
-    /// Those that cannot be heard. What they wrote may arrive before the news that they are back.
+    /// The unreachable members. Their writes may arrive before the gossip that they are back.
     private var away: Set<ActorID> = []
-    /// When anybody was heard last.
+    /// When the last message from any peer arrived.
     private var heardAt: Instant?
 
     mutating func caughtUp(at now: Instant) { since = now }
 
-    /// The process could hear nobody before this.
+    /// Records that the process could not receive anything before `now`.
     mutating func stoodStill(until now: Instant) { if since != nil { since = now } }
 
-    /// Something came from another node.
+    /// Records a message from another node.
     ///
-    /// - Parameter period: in which each node probes a member.
+    /// - Parameter period: the SWIM probe period.
     mutating func heardSomebody(at now: Instant, period: Duration) {
         if let heardAt, now - heardAt > period * Self.silentPeriods { stoodStill(until: now) }
         heardAt = now
@@ -39,17 +40,17 @@ struct Presence {
 
     func isAway(_ actor: ActorID) -> Bool { away.contains(actor) }
 
-    /// A member answered. After a suspicion that is how it comes back.
+    /// Records a probe response, which is how a suspected member comes back.
     mutating func answered(_ actor: ActorID, at now: Instant) { if away.contains(actor) { came(actor, at: now) } }
 
-    /// A member is suspected, or is gone.
+    /// Records that a member is suspected, down or has left.
     mutating func went(_ actor: ActorID) {
         members[actor] = nil
         if away.count >= Self.awayLimit { away.removeFirst() }
         away.insert(actor)
     }
 
-    /// - Parameter lag: how long a version of the member took to be applied here, which is now.
+    /// Whether a version of `actor` that was just applied, `lag` after its commit, counts as replication lag.
     func counts(_ lag: Duration, of actor: ActorID, now: Instant) -> Bool {
         guard let since, !away.contains(actor) else { return false }
         return now - lag >= max(since, members[actor] ?? since)

@@ -1,12 +1,12 @@
 import PatinaProtocol
 
-/// Finds members whose configuration tells the address of another one: a file that was copied. Nobody reaches them there.
+/// Detects members that advertise another member's address, typically from a copied configuration file, and are therefore unreachable.
 ///
-/// A machine that is set up anew shares its address with its former self for a while. There the former one goes.
+/// A reinstalled machine also shares its address with its old identity for a while, but there it is the older member that goes down.
 struct SharedAddresses {
-    /// Members that joined while another one was there at their address, which is the value.
+    /// For each member that joined at an address already in use, the member that was using it.
     private var earlier: [ActorID: ActorID] = [:]
-    /// Those that went down for that reason, with who answered instead, in ascending order.
+    /// The members that went down for that reason, each with the member that responds instead, in ascending order.
     private var hidden: [(ActorID, ActorID)] = []
 
     mutating func joined(_ member: MemberRecord, _ members: [Member]) {
@@ -20,11 +20,11 @@ struct SharedAddresses {
         hidden.removeAll { $0.0 == member.actor }
     }
 
-    /// Those that nobody reaches, with who answers instead, as long as both are remembered and the latter answers.
+    /// The unreachable members with the members that respond instead, as long as both are known and the latter is alive.
     ///
     /// - Parameters:
-    ///   - own: this node. Who went down at its address is its own former self, as long as others are there.
-    ///   - isAlone: this node reaches nobody.
+    ///   - own: this node. While it has peers, a member that went down at its address is its own old identity.
+    ///   - isAlone: this node reaches no peer.
     func unreachable(_ members: [Member], own: ActorID?, isAlone: Bool) -> [(ActorID, ActorID)] {
         hidden.filter { actor, holder in
             (holder != own || isAlone) && members.contains { $0.record.actor == actor }
@@ -32,7 +32,7 @@ struct SharedAddresses {
         }
     }
 
-    /// Who answers at the address of a member that went down; nil when it is its own.
+    /// The other member that responds at the address of one that went down; nil if there is none.
     mutating func holder(insteadOf member: MemberRecord, _ members: [Member]) -> ActorID? {
         guard let holder = earlier.removeValue(forKey: member.actor) else { return nil }
         let answers = members.contains { $0.record.actor == holder && $0.state == .alive && $0.record.address == member.address }

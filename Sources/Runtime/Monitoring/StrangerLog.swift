@@ -1,9 +1,9 @@
 import PatinaLogging
 import PatinaProtocol
 
-/// Names each node of another cluster once.
+/// Logs each node of another cluster once.
 struct StrangerLog {
-    /// More are not named: a wrong number shows with the first.
+    /// The number of addresses logged. The first is enough to show a wrong cluster ID.
     private static let toldMaximum = 16
 
     private var told: Set<Address> = []
@@ -11,7 +11,7 @@ struct StrangerLog {
     mutating func look(at stranger: Address, _ logger: Logger) {
         guard told.count < Self.toldMaximum, told.insert(stranger).inserted else { return }
         logger.warning(
-            "ignoring a node of another cluster: its gossip.cluster_id or gossip.member_id is not that of this node",
+            "ignoring a node of another cluster: its gossip.cluster_id or gossip.member_id differs from this node's",
             metadata: ["address": "\(stranger)"])
     }
 }

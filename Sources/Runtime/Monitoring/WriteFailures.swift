@@ -1,34 +1,33 @@
 import PatinaProtocol
 
-/// Whether the database takes what it is given: while it does not, this node looks well to whoever only reads.
+/// Tracks whether writes to the database fail. Without this, such a node would look healthy to clients that only read.
 struct WriteFailures {
-    /// Peers' changes are tried again more often than this. When none has failed for so long, something small is written to find out.
+    /// Merges are retried more often than this. If no write has failed for this long, a small probe write checks for recovery.
     static let pause = Duration.seconds(20)
 
     private var last: (reason: String, at: Instant)?
 
-    /// - Returns: true when all was well before.
+    /// - Returns: true for the first failure after a success.
     mutating func failed(_ reason: String, now: Instant) -> Bool {
         defer { last = (reason, now) }
         return last == nil
     }
 
-    /// What somebody wanted to have written was written.
+    /// Records a successful write.
     mutating func succeeded() { last = nil }
 
-    /// True when nobody has tried for long.
+    /// True if no write has been attempted for `pause` since the last failure.
     func needsTrial(now: Instant) -> Bool { last.map { now - $0.at >= Self.pause } ?? false }
 
-    /// It is another program that keeps this one from writing, and not the disk.
+    /// The cause is another process's lock, not the disk. The text is SQLite's.
     var isLockedOut: Bool { last?.reason.contains("database is locked") == true }
 
-    private var advice: String { isLockedOut ? " by another program, which has a transaction open: end that, or the program" : "" }
+    private var advice: String { isLockedOut ? " by another program with an open transaction: end the transaction or stop the program" : "" }
 
-    /// For an operator; nil when all is well.
+    /// The problem text; nil if writes succeed.
     var problem: String? {
         last.map {
-            "the database cannot be written: \($0.reason)\(advice). What is written here is refused, and what others write "
-                + "is missing"
+            "the database cannot be written: \($0.reason)\(advice). Local writes fail, and writes from other nodes are not applied"
         }
     }
 }

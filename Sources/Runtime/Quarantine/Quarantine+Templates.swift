@@ -2,11 +2,11 @@ import PatinaIO
 import PatinaProtocol
 import PatinaStore
 
-/// Guards the renderings of templates, each of which has a thread.
+/// Guards template renderings, each of which runs on its own thread.
 extension Quarantine {
     /// How long an isolated rendering waits for the others to finish before it runs beside them.
     private static let turnTimeout = Duration.seconds(5)
-    /// A change of a longer source does not release its template.
+    /// The maximum size of a source that is hashed. Editing a larger one does not release its template.
     private static let sourceBytes = 16 << 20
 
     static func templateID(_ source: String, _ destination: String) -> UInt64 {
@@ -16,8 +16,8 @@ extension Quarantine {
         return hasher.finish().low
     }
 
-    /// Notes that the calling thread renders a template until `endRendering`. Returns false when this text of the template is
-    /// quarantined. Blocks.
+    /// Records that the calling thread renders a template until `endRendering`. Returns false if this text of the template is quarantined.
+    /// Blocks.
     package func beginRendering(source: String, destination: String) -> Bool {
         var text = Fingerprint.Hasher()
         text.combine(Self.readRegularFile(source, limit: Self.sourceBytes) ?? [])

@@ -5,10 +5,11 @@ import PatinaProtocol
 import PatinaStore
 import Synchronization
 
-/// Keeps an agent's `QuarantineList` in a file beside the database, for any thread (`docs/internals/quarantine.md`). No failure of its
-/// files stops the agent. A runtime that is given one handles the fatal signals of the whole process.
+/// The crash-loop defence (`docs/internals/quarantine.md`). It records what the agent was doing when it crashed, and persists the resulting
+/// `QuarantineList` next to the database. It is thread-safe, and a failure of its files never stops the agent. A runtime with a quarantine
+/// handles the fatal signals of the whole process.
 package final class Quarantine: Sendable {
-    /// How long work runs one unit at a time after a start or a retry, if such work has crashed lately.
+    /// How long work runs one unit at a time after a start or a retry, if such work has crashed recently.
     static let isolationPeriod = Duration.seconds(60)
     /// A longer file is damaged.
     private static let fileBytes = 1 << 20
@@ -31,7 +32,7 @@ package final class Quarantine: Sendable {
     /// What the file holds; nil when that is unknown. Its lock keeps saves in order.
     private let saved = Mutex<QuarantineList?>(nil)
 
-    /// Touches no file yet.
+    /// Does not access any file.
     package init(database: String, templates: [(source: String, destination: String)], logger: Logger) {
         listPath = database + "-quarantine"
         crashPath = database + "-crash"
@@ -41,7 +42,7 @@ package final class Quarantine: Sendable {
 
     // MARK: Start
 
-    /// Reads what earlier processes left and begins to record crashes. Call it while holding the database's lock. Blocks.
+    /// Reads what earlier processes left, and starts recording crashes. Call it while holding the database's lock. Blocks.
     func open() {
         let (build, now) = (Self.currentBuild(), unixMilliseconds())
         let found = readList(build: build)
@@ -115,7 +116,7 @@ package final class Quarantine: Sendable {
         return reports
     }
 
-    /// Forgets old suspects, and work that no longer needs to be done.
+    /// Removes old suspects, and work that no longer needs to be done.
     func prune(isObsolete: (GuardedWork) -> Bool) {
         let hasChanged = state.withLock { state in
             let count = state.list.entries.count
@@ -151,7 +152,7 @@ package final class Quarantine: Sendable {
 
     // MARK: Questions
 
-    /// What is quarantined, the oldest first.
+    /// The quarantined work, oldest first.
     package var reports: [QuarantineReport] { state.withLock { $0.list.quarantined }.map(report) }
 
     var isEmpty: Bool { state.withLock { $0.list.entries.isEmpty } }

@@ -1,13 +1,13 @@
 import PatinaStore
 
-/// Decides from the crashes of earlier processes which work is suspect and which is quarantined (`docs/internals/quarantine.md`). It has no
-/// clock and no files; times are milliseconds since 1970.
+/// Decides from the crashes of earlier processes which work is suspect and which is quarantined (`docs/internals/quarantine.md`). It is a
+/// plain value without a clock or files. Times are milliseconds since 1970.
 package struct QuarantineList: Hashable, Sendable {
-    /// Quarantined versions and rows. One more stops all merges, because each of them has cost a restart.
+    /// The maximum number of quarantined versions and rows. One more stops all merges, because each has cost a restart.
     package static let limit = 32
-    /// Suspects; the oldest makes room for a new one.
+    /// The maximum number of suspects. A new one evicts the oldest.
     static let suspectLimit = 64
-    /// How long a crash is held against work that is not quarantined.
+    /// How long a crash counts against work that is not quarantined.
     static let suspicionMilliseconds: Int64 = 24 * 3_600 * 1_000
     /// Crashes outside any single version, with no culprit found in between, after which all merges stop.
     static let unexplainedCrashLimit = 3
@@ -27,9 +27,9 @@ package struct QuarantineList: Hashable, Sendable {
         /// False for a suspect, which is still tried.
         package var isQuarantined = false
         package var crashes = 0
-        /// Of the last crash, as `Crash.signal`.
+        /// The signal of the last crash, as in `Crash.signal`.
         package var signal: Int32 = 0
-        /// Of the last crash, or of the release from quarantine.
+        /// The time of the last crash, or of the release from quarantine.
         package var time: Int64 = 0
     }
 
@@ -90,9 +90,9 @@ package struct QuarantineList: Hashable, Sendable {
         return released
     }
 
-    /// A process starts. Another build may have fixed the cause, so it tries everything again.
+    /// Handles the start of a process. A different build may have fixed the cause, so it retries everything.
     ///
-    /// - Parameter crash: that of the last process, and the build that it ran.
+    /// - Parameter crash: the crash of the previous process, and the build that it ran.
     mutating func start(build: UInt64, after crash: (crash: Crash, build: UInt64)?, at now: Int64) {
         if self.build != build { release(at: now) }
         self.build = build
@@ -103,12 +103,12 @@ package struct QuarantineList: Hashable, Sendable {
         prune(at: now) { _ in false }
     }
 
-    /// Forgets old suspects, and work that no longer needs to be done.
+    /// Removes old suspects, and work that no longer needs to be done.
     mutating func prune(at now: Int64, isObsolete: (GuardedWork) -> Bool) {
         entries.removeAll { isObsolete($0.work) || !$0.isQuarantined && !Self.isRecent($0, at: now) }
     }
 
-    /// Whether renderings, or else merges, have crashed lately, so that a start runs them one at a time.
+    /// Whether renderings, or otherwise merges, have crashed recently, so that they must run one at a time after a start.
     func callsForIsolation(ofTemplates: Bool, at now: Int64) -> Bool {
         entries.contains { ($0.work.kind == .template) == ofTemplates && Self.isRecent($0, at: now) }
     }

@@ -2,13 +2,13 @@ import Glibc
 import PatinaProtocol
 import PatinaStore
 
-/// An entry of the quarantine in the words that operators see.
+/// Describes a quarantine entry for operators: its ID, its cause and what to do.
 package struct QuarantineReport: Hashable, Sendable {
     package let entry: QuarantineList.Entry
     /// The source of a template; nil for other work.
     package let template: String?
 
-    /// What `patina quarantine retry` takes.
+    /// The argument for `patina quarantine retry`.
     package var id: String { Self.id(of: entry.work) }
 
     static func id(of work: GuardedWork) -> String {
@@ -33,7 +33,7 @@ package struct QuarantineReport: Hashable, Sendable {
         return switch work.kind {
         case .version: "merging version \(work.third) of \(ActorID(high: work.first, low: work.second))"
         case .row: "writing a held or repaired row of table \(work.table ?? "")"
-        case .merges: "merging changes of other nodes"
+        case .merges: "merging changes from other nodes"
         case .snapshot: "installing a snapshot"
         case .template: "rendering the template \(template ?? id)"
         }
@@ -51,7 +51,7 @@ package struct QuarantineReport: Hashable, Sendable {
                     "this node merges nothing, because no single version explains the crashes or more than \(QuarantineList.limit) do",
                     "fix the cause"
                 )
-            case .snapshot: ("this node catches up by versions", "fix the cause")
+            case .snapshot: ("this node catches up by sync", "fix the cause")
             case .template: ("its file stays as it is", "change the template, or fix its rows")
             }
         let crash = entry.signal == 0 ? "ended the agent with a database corruption error" : "crashed the agent with \(cause)"

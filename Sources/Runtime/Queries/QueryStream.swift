@@ -4,11 +4,11 @@ import PatinaProtocol
 import PatinaStore
 import Synchronization
 
-/// The result of a query: the names of its columns, and its rows in batches as they are read.
+/// The result of a query: its column names, and its rows as an asynchronous sequence of batches.
 ///
-/// May be iterated once. The query advances no more than a few batches ahead of the iteration; it ends, and its connection
-/// is free again, when the last row was read, when the iterating task is cancelled, or when the stream and its iterator are
-/// released. An error in the middle is thrown after the rows before it.
+/// It may be iterated once. The query runs at most a few batches ahead of the consumer. It ends and frees its connection after the last
+/// row, when the iterating task is cancelled, or when the stream and its iterator are released. An error is thrown after the rows that
+/// precede it.
 public struct QueryStream: AsyncSequence, Sendable {
     /// Rows, each with a value for every column. Never empty.
     public typealias Element = [[Value]]
@@ -36,12 +36,12 @@ public struct QueryStream: AsyncSequence, Sendable {
         }
     }
 
-    /// The most batches that ever waited for this consumer.
+    /// The largest number of batches that were ever buffered for this consumer.
     var highWater: Int { handle.rows.highWater }
 }
 
 extension ReaderPool {
-    /// Starts a query whose rows are awaited. The columns are known when this returns.
+    /// Starts a query with an asynchronous consumer. The columns are known when this returns.
     func stream(_ statement: Statement, by bearer: Bearer? = nil, timeout: Duration?) async throws(StoreError) -> QueryStream {
         let rows = RowBuffer()
         let handle = QueryHandle(rows: rows, query: query(statement, by: bearer, timeout: timeout, into: rows), pool: self)
@@ -49,7 +49,7 @@ extension ReaderPool {
     }
 }
 
-/// The consumer's hold on a running query: releasing it ends the query.
+/// The consumer's reference to a running query. Releasing it cancels the query.
 private final class QueryHandle: Sendable {
     let rows: RowBuffer
     private let query: RunningQuery
@@ -80,16 +80,16 @@ private final class QueryHandle: Sendable {
     }
 }
 
-/// Keeps the rows of a query for a task that awaits them, a few batches at most.
+/// Buffers a few batches of a query's rows between the reader thread and the consuming task.
 final class RowBuffer: RowSink {
     typealias Batch = [[Value]]
     fileprivate typealias Answer = Result<Batch?, StoreError>
     fileprivate typealias Consumer = CheckedContinuation<Answer, Never>
 
-    /// A batch is passed on when it holds so many rows, or about so many bytes of values.
+    /// A batch is delivered at this many rows, or at about this many bytes.
     static let batchRows = 256
     static let batchBytes = 128 * 1_024
-    /// Batches that wait for the consumer before the query rests.
+    /// The number of buffered batches at which the query is suspended.
     static let batchLimit = 2
 
     fileprivate struct State {
@@ -99,7 +99,7 @@ final class RowBuffer: RowSink {
         var batches = Queue<Batch>()
         var consumer: Consumer?
         var resume: (@Sendable () -> Void)?
-        /// Nothing follows what waits.
+        /// The final result, delivered after the buffered batches.
         var ending: Answer?
         var highWater = 0
     }
@@ -182,7 +182,7 @@ extension RowBuffer.State {
         return rows
     }
 
-    /// What a consumer gets now; nil: it has to wait.
+    /// The consumer's next result; nil if it has to wait.
     fileprivate mutating func next() -> RowBuffer.Answer? {
         if let batch = batches.popFirst() { return .success(batch) }
         return ending
@@ -205,7 +205,7 @@ extension RowBatches {
         self.init(columns: stream.columns) { () throws(StoreError) in try await source.iterator.next() }
     }
 
-    /// Unchecked: batches are never pulled concurrently.
+    /// `Sendable` is unchecked because batches are never requested concurrently.
     private final class Source: @unchecked Sendable {
         var iterator: QueryStream.AsyncIterator
 

@@ -1,18 +1,18 @@
-/// What queries, and the reads that other nodes ask for, may take.
+/// The limits of the reader pool, which serves client queries and peers' sync reads.
 public struct ReaderBounds: Hashable, Sendable {
-    /// Connections, and threads, at most; at least 2.
+    /// The maximum number of connections and of threads. At least 2.
     public var connections = 64
     /// Queries that wait for a connection. The next one gets `StoreError.busy`.
     public var waitingQueries = 1_024
-    /// Sync reads that wait; the node asks for no more than it serves sessions, this is the last resort.
+    /// Sync reads that may wait. This is a last resort, since the node issues at most one per served session.
     var waitingReads = 256
-    /// A query whose client takes nothing for so long is ended: an open statement keeps the write-ahead log from being cut.
+    /// A query whose client reads nothing for this long is cancelled, because an open statement prevents WAL checkpoints.
     public var patience = Duration.seconds(300)
-    /// The same while others wait because all connections are taken.
+    /// The same timeout while other queries wait for a connection.
     var pressedPatience = Duration.seconds(5)
 
     public init() {}
 
-    /// Connections that queries never get.
+    /// The connections reserved for sync reads.
     var reserved: Int { connections > 4 ? 2 : 1 }
 }

@@ -2,15 +2,15 @@ import PatinaIO
 import PatinaProtocol
 import PatinaStore
 
-/// How closely a pool is looked after. In quiet times nobody does.
+/// How often the reader pool's supervisor thread runs. It does not run while the pool is idle.
 enum Supervision: Sendable {
     case none
-    /// Only queries that rest are to be looked at.
+    /// Only suspended queries need checking.
     case slow
-    /// There are jobs, one of which may take long.
+    /// Jobs are queued or running, and one may turn out to be slow.
     case close
 
-    /// What has to be done to have somebody look after it.
+    /// What the caller must do to get the supervisor's attention.
     enum Wake: Sendable { case none, start, hurry }
 
     var interval: Duration { self == .close ? .milliseconds(10) : .milliseconds(250) }
@@ -28,11 +28,11 @@ enum Supervision: Sendable {
     }
 }
 
-/// What keeps one query from standing in the way of others: a thread that wakes a few times a second while there is reason to.
+/// The supervisor thread, which keeps slow queries and slow clients from blocking others.
 extension ReaderPool {
-    /// A job that takes longer gives way to others.
+    /// The thread of a job that runs longer than this gets a lower priority.
     private static let long = Duration.milliseconds(50)
-    /// Looks without a reason before supervision ends.
+    /// The number of idle checks after which the supervisor exits.
     private static let patienceOfSupervisor = 100
 
     func supervise(_ wake: Supervision.Wake) {
@@ -58,7 +58,7 @@ extension ReaderPool {
             let now = Instant.now
             let (running, expired, isCrowded, isOver) = state.withLock { state -> ([RunningQuery], [RunningQuery], Bool, Bool) in
                 let isBusy = giveWay(&state, now)
-                // Nobody was free since the last look: all threads have long jobs.
+                // No job was taken since the last check, so all threads have long jobs.
                 let jobs = state.jobs - (state.isPaused ? state.queries.count : 0)
                 let isStuck = jobs > 0 && state.taken == taken && state.threads.count < bounds.connections
                 if isStuck || (state.idleThreads < jobs && state.threads.count < usualThreads) { startReading(&state) }
@@ -74,22 +74,22 @@ extension ReaderPool {
                 if isOver { state.supervision = .none }
                 return (state.open.filter { $0.place == .running }, expired, isCrowded, isOver)
             }
-            // A query that has to end is work for a thread that waits.
+            // A cancelled query needs a thread to finish it.
             if !running.isEmpty { state.withLockSignalling { _ in } }
             for query in running { query.passOnColumns(now: now) }
             for query in expired {
-                query.sink.close(.busy(message: "no connection to the database was free within \(query.timeout ?? .zero)"))
+                query.sink.close(.busy(message: "no database connection became free within \(query.timeout ?? .zero)"))
             }
             if isCrowded, warned.map({ .now - $0 > .seconds(10) }) ?? true {
                 warned = .now
                 logger.warning(
-                    "queries wait, because others have all connections to the database", metadata: ["connections": "\(bounds.connections)"])
+                    "queries are waiting because all database connections are in use", metadata: ["connections": "\(bounds.connections)"])
             }
             if isOver { return }
         }
     }
 
-    /// Lets threads with long jobs give way to all others. True when any thread has a job.
+    /// Lowers the priority of threads with long jobs. Returns true if any thread has a job.
     private func giveWay(_ state: inout State, _ now: Instant) -> Bool {
         var isBusy = false
         for thread in state.threads {
@@ -102,16 +102,16 @@ extension ReaderPool {
         return isBusy
     }
 
-    /// Queries whose clients took nothing for longer than `patience` are ended by a thread.
+    /// Queues for cancellation the queries whose clients have read nothing for `patience`.
     private func endResting(_ state: inout State, _ now: Instant, patience: Duration) {
         for query in state.open where query.place == .resting && now - query.since > patience {
-            query.verdict = .busy(message: "nobody took a row of this query for \(patience)")
+            query.verdict = .busy(message: "the query was cancelled because its client read no rows for \(patience)")
             query.place = .running
             state.resumed.append(query)
         }
     }
 
-    /// Queries that have waited for a connection for as long as they may.
+    /// Removes the queries that timed out waiting for a connection.
     private func takeExpired(_ state: inout State, _ now: Instant) -> [RunningQuery] {
         var expired: [RunningQuery] = []
         var index = 0

@@ -2,16 +2,16 @@ import PatinaIO
 import PatinaProtocol
 import PatinaStore
 
-/// A thread that reads. Its members are only touched under the pool's lock.
+/// The state of one reader thread. It is accessed only under the pool's lock.
 final class ReaderThread: @unchecked Sendable {
     var number: ThreadNumber?
-    /// Since when it does what it does; nil while it waits.
+    /// When its current job started; nil while it is idle.
     @exclusivity(unchecked) var since: Instant?
-    /// It gives way to others, because its job takes long. Nobody can take that back, so it ends with the job.
+    /// Its priority was lowered because of a long job. That cannot be undone, so the thread exits after the job.
     @exclusivity(unchecked) var isSpent = false
-    /// Set while it waits for the next request of a client, in the place of the event loop. It is not counted as idle then.
+    /// Set while it waits for a client's next request instead of the event loop. It does not count as idle then.
     @exclusivity(unchecked) var loan: Loan?
-    /// The query that it has read from that client.
+    /// The query that it read from that client.
     @exclusivity(unchecked) var asked: JobID?
 }
 
@@ -21,10 +21,10 @@ extension ReaderPool {
         case read(Read, ReaderConnection?)
     }
 
-    /// A connection that is free, or the right to open one.
+    /// An idle connection, or permission to open one.
     private struct Seat { let opened: ReaderConnection? }
 
-    /// Connections that stay open while nobody needs them.
+    /// The maximum number of idle connections.
     private static let keptConnections = 8
 
     func startReading(_ state: inout State) {
@@ -47,7 +47,7 @@ extension ReaderPool {
         }
         state.withLock { state in
             state.threads.removeAll { $0 === thread }
-            // A thread inherits the priority of the one that starts it: in the place of a spent one the supervisor does.
+            // A new thread inherits its creator's priority, so the supervisor starts the replacement for a deprioritised thread.
             guard !thread.isSpent || state.isStopped else { return }
             if state.idleThreads < state.jobs, state.threads.count < usualThreads { startReading(&state) }
         }
@@ -58,13 +58,13 @@ extension ReaderPool {
 
     private enum Look: Sendable {
         case nothing
-        /// What the client has asked for.
+        /// The query that the client sent.
         case own(Work)
-        /// The socket has to go back first.
+        /// Other work is waiting, so the socket must be returned first.
         case other
     }
 
-    /// Waits for the next query of the client that the thread keeps answering; nil when there is no such client, or other work.
+    /// Waits for the next query on a borrowed socket. Returns nil if there is no such socket, or if other work is waiting.
     private func nextOfClient(_ thread: ReaderThread, _ attendant: Attendant) -> Work? {
         while let loan = attendant.loan() {
             let look = state.withLock { state -> Look in
@@ -91,7 +91,7 @@ extension ReaderPool {
         return nil
     }
 
-    /// Waits for work; nil when the thread is to end.
+    /// Waits for work; nil if the thread must exit.
     private func next(_ thread: ReaderThread) -> Work? {
         var isIdle = false
         let work: Work?? = state.wait { state -> Work?? in
@@ -134,7 +134,7 @@ extension ReaderPool {
         return .query(query)
     }
 
-    /// Nil when there are too many.
+    /// Nil at the connection limit.
     private func takeConnection(_ state: inout State) -> Seat? {
         if let connection = state.idle.popLast() { return Seat(opened: connection) }
         guard state.connections < bounds.connections else { return nil }
@@ -142,7 +142,7 @@ extension ReaderPool {
         return Seat(opened: nil)
     }
 
-    /// Gives a connection back, or the right to have one.
+    /// Returns a connection, or the permission to open one.
     private func giveBack(_ connection: ReaderConnection?, _ change: (inout State) -> Void = { _ in }) {
         let (isKept, isAwaited) = state.withLock { state in
             change(&state)
@@ -176,7 +176,7 @@ extension ReaderPool {
         }
     }
 
-    /// A sync read that takes longer than this is given up; the peer asks again.
+    /// A sync read that takes longer than this fails, and the peer retries.
     private static let readTimeout = Duration.seconds(30)
 
     private func perform(_ query: RunningQuery, on thread: ReaderThread, _ attendant: Attendant) {
@@ -187,7 +187,7 @@ extension ReaderPool {
             // SQLite does not know why it was interrupted.
             failure = error == .interrupted ? state.withLock { _ in query.verdict } ?? error : error.ofReader
             if case .corrupt = error {
-                // Pages are damaged, which no request can bring about: whoever goes on writing makes it worse.
+                // No request can cause corruption, and further writes would make it worse.
                 fatal.complete(error)
             } else if error.isFatal {
                 warn(of: error)
@@ -195,7 +195,7 @@ extension ReaderPool {
         }
         query.connection?.gate.leave()
         let connection = query.finish()
-        // The client asks again as soon as it has the end. A thread that gives way may not run again for long after sending that.
+        // The client sends its next request as soon as it has the result. A deprioritised thread may not run again for a long time.
         if state.withLock({ _ in thread.isSpent }) { attendant.retire() }
         query.sink.close(failure)
         giveBack(connection) { state in
@@ -204,7 +204,7 @@ extension ReaderPool {
         }
     }
 
-    /// A query that got no file, memory or room cannot end the agent: whether the disk is sound the writer finds out.
+    /// A query that ran out of files, memory or disk space must not stop the agent. The writer finds out whether the disk is sound.
     private func warn(of error: StoreError) {
         let isDue = state.withLock { state in
             if let last = state.warned, .now - last < .seconds(10) { return false }
@@ -212,10 +212,10 @@ extension ReaderPool {
             return true
         }
         guard isDue else { return }
-        logger.warning("a query could not read the database", metadata: ["reason": "\(error)", "advice": "patina db check finds damage"])
+        logger.warning("a query could not read the database", metadata: ["reason": "\(error)", "advice": "run `patina db check` to look for corruption"])
     }
 
-    /// True when all rows were given; false when the query rests, and somebody else may have it already.
+    /// Returns true when all rows were delivered, and false if the query was suspended. Another thread may already have resumed it then.
     private func read(_ query: RunningQuery) throws(StoreError) -> Bool {
         if query.connection == nil {
             let connection = try ReaderConnection(source, watchdog: watchdog)
@@ -232,7 +232,7 @@ extension ReaderPool {
         }
     }
 
-    /// Lets a query rest until its client wants more; false when it does already, or has gone.
+    /// Suspends a query until its client wants more rows. Returns false if the client already does, or the query was cancelled.
     private func rest(_ query: RunningQuery) -> Bool {
         let (isResting, wake) = state.withLock { state -> (Bool, Supervision.Wake) in
             guard query.place == .running, query.verdict == nil else {

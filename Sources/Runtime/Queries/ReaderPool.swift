@@ -3,11 +3,11 @@ import PatinaLogging
 import PatinaProtocol
 import PatinaStore
 
-/// Read-only connections, and threads that read with them.
+/// A pool of read-only connections, and the threads that run queries and sync reads on them.
 ///
-/// There are as many threads as processors, which is best for short queries. When all of them are taken by long ones, more are started,
-/// and the long ones give way to the others. A query whose client is slow keeps its connection, which is cheap, and no thread. The last
-/// connections are kept for the reads that other nodes' sync asks for, so that queries cannot keep the cluster from converging.
+/// It normally has one thread per CPU, which is best for short queries. When long queries occupy all threads, more are started and the long
+/// ones get a lower priority. A query with a slow client keeps its connection, which is cheap, but no thread. The last connections are
+/// reserved for peers' sync reads, so that queries cannot keep the cluster from converging.
 final class ReaderPool: Sendable {
     struct Read: Sendable {
         var task: StoreTask
@@ -16,10 +16,10 @@ final class ReaderPool: Sendable {
 
     struct State: Sendable {
         var queries = Queue<RunningQuery>()
-        /// Queries that rested, and whose clients want more.
+        /// Suspended queries whose clients want more rows.
         var resumed = Queue<RunningQuery>()
         var reads = Queue<Read>()
-        /// Those that have a connection, whatever they do with it.
+        /// The queries that hold a connection, running or suspended.
         var open: [RunningQuery] = []
         var idle: [ReaderConnection] = []
         /// Connections that are open, or being opened.
@@ -28,20 +28,20 @@ final class ReaderPool: Sendable {
         var idleThreads = 0
         /// Connections that serve peers.
         var reading: [ReaderConnection] = []
-        /// Jobs that threads have taken so far.
+        /// The number of jobs that threads have taken.
         var taken: UInt64 = 0
-        /// Queries that were asked for so far.
+        /// The number of queries submitted.
         var begun: UInt64 = 0
         var supervision = Supervision.none
         var isStopped = false
-        /// No query begins; they wait.
+        /// New queries wait instead of starting.
         var isPaused = false
-        /// When the log last said that a query could not read.
+        /// When a read failure was last logged.
         var warned: Instant?
 
         var jobs: Int { queries.count + resumed.count + reads.count }
 
-        /// True when a thread of the pool has read the request of the only query that waits: it takes that itself, and nobody is woken.
+        /// Returns true if a pool thread itself read the request for the only queued query. That thread takes it, and no other is woken.
         func leave(_ job: JobID?, toThreadWith loan: Loan?) -> Bool {
             guard let loan, let job, jobs == 1, queries.first?.job == job, let thread = threads.first(where: { $0.loan === loan }) else {
                 return false
@@ -50,7 +50,7 @@ final class ReaderPool: Sendable {
             return true
         }
 
-        /// Has one of the threads that wait for a client look for other work.
+        /// Makes one thread that waits on a client's socket look for other work.
         func recallThread() { threads.first { $0.loan != nil }?.loan.take()?.recall() }
     }
 
@@ -60,10 +60,10 @@ final class ReaderPool: Sendable {
     let watchdog: Watchdog
     let logger: Logger
     let fatal: OneShot<StoreError>
-    /// True: the supervisor is to look at once.
+    /// Set to true to run the supervisor immediately.
     let alarm = Monitor(false)
     let closed = OneShot<Void>()
-    /// Threads for short queries.
+    /// The number of threads for short queries.
     let usualThreads: Int
 
     init(source: ReaderSource, bounds: ReaderBounds, watchdog: Watchdog, fatal: OneShot<StoreError>, logger: Logger) {
@@ -79,16 +79,16 @@ final class ReaderPool: Sendable {
 
     // MARK: Requests, from any thread
 
-    /// Starts a query, whose rows go to `sink`.
+    /// Starts a query whose rows go to `sink`.
     ///
-    /// - Parameter timeout: how long it may wait for a connection, then for the first row, and for each that follows; nil: without end.
-    /// - Returns: what `cancel` takes.
+    /// - Parameter timeout: the limit for getting a connection, for the first row, and for each further row; nil for no limit.
+    /// - Returns: the handle for `cancel`.
     func query(_ statement: Statement, by bearer: Bearer? = nil, timeout: Duration?, into sink: any RowSink) -> RunningQuery {
         let query = RunningQuery(statement, by: bearer, timeout: timeout, sink: sink)
         let refusal = submit(adding: query.job) { state -> StoreError? in
             if state.isStopped { return .closed }
             state.begun &+= 1
-            guard state.queries.count < bounds.waitingQueries else { return .busy(message: "too many queries wait for the database") }
+            guard state.queries.count < bounds.waitingQueries else { return .busy(message: "too many queries are waiting for the database") }
             state.queries.append(query)
             return nil
         }
@@ -96,18 +96,18 @@ final class ReaderPool: Sendable {
         return query
     }
 
-    /// Reads versions for a peer; `completion` is called on a reader's thread, or at once when the request is refused.
+    /// Runs a sync read or an audit step. `completion` is called on a reader thread, or immediately if the task is refused.
     func read(_ task: StoreTask, completion: @escaping @Sendable (StoreReply) -> Void) {
         let refusal = submit { state -> StoreError? in
             if state.isStopped { return .closed }
-            guard state.reads.count < bounds.waitingReads else { return .busy(message: "too many reads wait for the database") }
+            guard state.reads.count < bounds.waitingReads else { return .busy(message: "too many reads are waiting for the database") }
             state.reads.append(Read(task: task, completion: completion))
             return nil
         }
         if let refusal { completion(.failed(reason: refusal.description)) }
     }
 
-    /// Nobody wants the rows of a query any more. Its sink is closed soon, if it is not yet.
+    /// Cancels a query. Its sink is closed soon, if it is still open.
     func cancel(_ query: RunningQuery, because reason: StoreError = .interrupted) {
         let (isForgotten, gate) = submit { state -> (Bool, InterruptGate?) in
             guard query.verdict == nil else { return (false, nil) }
@@ -119,7 +119,7 @@ final class ReaderPool: Sendable {
                 query.place = .ended
                 return (true, nil)
             case .resting:
-                // A thread ends it.
+                // A reader thread finishes it.
                 query.place = .running
                 state.resumed.append(query)
                 return (false, nil)
@@ -131,13 +131,13 @@ final class ReaderPool: Sendable {
         gate?.interrupt(query.job)
     }
 
-    /// Lets no query begin, or again. Reads for peers go on.
+    /// Stops or resumes starting new queries. Reads for peers continue.
     func pause(_ isPaused: Bool) {
         state.withLockBroadcasting { $0.isPaused = isPaused }
         submit { _ in }
     }
 
-    /// Ends the queries that have a connection, and says how many they are.
+    /// Cancels the queries that hold a connection, and returns their number.
     func endOpenQueries(because reason: StoreError) -> Int {
         let open = state.withLock { $0.open }
         for query in open { cancel(query, because: reason) }
@@ -160,9 +160,9 @@ final class ReaderPool: Sendable {
         }
     }
 
-    /// Changes the state and sees to it that a thread takes what is there to do.
+    /// Changes the state, and ensures that a thread picks up the resulting work.
     ///
-    /// - Parameter job: of the query that the change adds.
+    /// - Parameter job: the ID of the query that the change adds.
     @discardableResult
     private func submit<Result: Sendable>(adding job: JobID? = nil, _ change: (inout State) -> Result) -> Result {
         let reading = Attendant.reading
@@ -181,7 +181,7 @@ final class ReaderPool: Sendable {
 
     // MARK: End
 
-    /// Ends all queries and closes all connections; false when some were not closed within `duration`.
+    /// Cancels all queries and closes all connections. Returns false if that takes longer than `duration`.
     func close(atMost duration: Duration) async -> Bool {
         let (waiting, reads, open, reading, idle) = state.withLockBroadcasting { state in
             state.isStopped = true

@@ -3,34 +3,34 @@ import PatinaProtocol
 import PatinaStore
 import Synchronization
 
-/// A query on its way through a `ReaderPool`: from waiting for a connection to the last call of its sink.
+/// The state of one query in a `ReaderPool`, from waiting for a connection until its sink is closed.
 ///
-/// Unchecked because it has one owner at a time, the pool's state or the thread that reads it, and moves between them under the pool's
-/// lock. `place` and `verdict` are only touched under that lock.
+/// `Sendable` is unchecked because it has one owner at a time, the pool or a reader thread, and changes owner under the pool's lock.
+/// `place` and `verdict` are accessed only under that lock.
 final class RunningQuery: @unchecked Sendable {
-    /// Where a query is.
+    /// The stage that a query is in.
     enum Place {
         case waiting
         /// A thread reads its rows.
         case running
-        /// Its thread is about to let it rest; the client wants more already.
+        /// Its thread is about to suspend it, but the client already wants more rows.
         case wanted
-        /// Its client is slow. It keeps its connection and needs no thread.
+        /// Suspended because its client is slow. It keeps its connection and needs no thread.
         case resting
         case ended
     }
 
     let job = JobID.next()
     let statement: Statement
-    /// Nil: it may read everything.
+    /// Nil allows reading everything.
     private let bearer: Bearer?
-    /// For the wait for a connection, for the first row, and for each that follows; nil: without end.
+    /// The limit for getting a connection, for the first row, and for each further row; nil for no limit.
     let timeout: Duration?
     let sink: any RowSink
     var place = Place.waiting
-    /// Why it has to end although there may be more rows; nil: it need not.
+    /// Why the query was cancelled; nil if it was not.
     var verdict: StoreError?
-    /// Since when it waits or rests.
+    /// When it was queued or suspended.
     var since = Instant.now
     var connection: ReaderConnection?
     private var cursor: RowCursor?
@@ -38,7 +38,7 @@ final class RunningQuery: @unchecked Sendable {
     private let firstRow = Mutex(FirstRow.here)
 
     private enum FirstRow {
-        /// SQLite looks for it.
+        /// SQLite is computing it.
         case awaited(since: Instant)
         case here
     }
@@ -50,14 +50,14 @@ final class RunningQuery: @unchecked Sendable {
         self.sink = sink
     }
 
-    /// Rows that were taken are passed on after this long, even if they are few: somebody may watch them come.
+    /// Rows are flushed after this long even if there are few, because the client may process them as they arrive.
     static let flushInterval = Duration.milliseconds(10)
 
-    /// Reads rows until there are none (true), or until the sink is full (false).
+    /// Reads rows until none are left (true) or the sink is full (false).
     ///
-    /// - Parameter resume: handed to the sink.
+    /// - Parameter resume: passed to the sink.
     func advance(resume: @escaping @Sendable () -> Void) throws(StoreError) -> Bool {
-        guard let connection else { preconditionFailure("a query runs on a connection") }
+        guard let connection else { preconditionFailure("a running query must have a connection") }
         return try connection.reader.interrupter.watching { () throws(StoreError) in try read(connection, resume) }
     }
 
@@ -72,7 +72,7 @@ final class RunningQuery: @unchecked Sendable {
             var isDue = sink.append(row)
             let now = Instant.coarseNow
             if now.nanoseconds != renewed.nanoseconds {
-                // This clock moves every few milliseconds. Each row by itself would cost more than many a row does.
+                // The coarse clock ticks every few milliseconds. Renewing the deadline for every row would cost more than many rows do.
                 gate.allow(timeout)
                 renewed = now
                 if now - flushed >= Self.flushInterval { isDue = true }
@@ -96,13 +96,13 @@ final class RunningQuery: @unchecked Sendable {
         return try cursor.nextCells()
     }
 
-    /// Lets the client have the names of the columns when the first row is long in coming. From another thread than the one that looks for
-    /// it, which does not touch the sink meanwhile.
+    /// Flushes the column names to the client if the first row is slow. Another thread calls this while the reader thread is inside SQLite
+    /// and does not use the sink.
     func passOnColumns(now: Instant) {
         firstRow.withLock { state in
             guard case .awaited(let since) = state, now - since >= Self.flushInterval else { return }
             state = .here
-            // A few bytes: there is room for them.
+            // These few bytes cannot fill the sink.
             _ = sink.flush(resume: {})
         }
     }
@@ -115,7 +115,7 @@ final class RunningQuery: @unchecked Sendable {
         return opened
     }
 
-    /// Gives the connection free. Called by the thread that has the query.
+    /// Releases the connection. Called by the thread that owns the query.
     func finish() -> ReaderConnection? {
         cursor?.finish()
         cursor = nil
@@ -124,7 +124,7 @@ final class RunningQuery: @unchecked Sendable {
     }
 }
 
-/// A read-only connection, with what stops it. Used by one thread at a time.
+/// A read-only connection with its interrupt gate. One thread uses it at a time.
 final class ReaderConnection: @unchecked Sendable {
     let reader: StoreReader
     let gate: InterruptGate

@@ -3,15 +3,15 @@ import PatinaLogging
 import PatinaProtocol
 import PatinaStore
 
-/// The thread that moves the write-ahead log's pages into the database, beside the writer, whenever the writer says that there are many.
+/// The thread that checkpoints the WAL concurrently with the writer, whenever the writer reports that the WAL is long.
 ///
-/// A reader that holds an old snapshot keeps the log from beginning anew: pages that it may still need stay, the log grows, and reading
-/// becomes slower, but nobody waits. It is warned of, and what grew is cut off once the reader is gone. Where it grows because more is
-/// written than the disk takes, the writer is slowed down (`LogPace`); where readers never let go, they are ended (`LogRelief`).
+/// A reader with an old snapshot prevents the WAL from restarting. The WAL then grows and reads get slower, but nothing blocks. This is
+/// logged, and the file is truncated once the reader has finished. If writes outpace the disk, the writer is throttled (`LogPace`). If
+/// readers overlap indefinitely, they are cancelled (`LogRelief`).
 final class CheckpointThread: Sendable {
     private enum Request: Sendable {
         case idle, wanted, stop
-        /// The writer does the rest. Nothing is moved here meanwhile, or the two would be in each other's way.
+        /// The writer checkpoints the rest. This thread waits meanwhile, or the two would conflict.
         case leftToWriter
     }
 
@@ -19,10 +19,10 @@ final class CheckpointThread: Sendable {
     private let stopped = OneShot<Void>()
 
     /// - Parameters:
-    ///   - warningBytes: a log that is longer is warned of, and writers that outpace the disk are slowed down from there on.
-    ///   - pace: called with how long the writer should wait for each page that it writes; zero when it need not.
-    ///   - finish: called when what is left is little enough for the writer itself.
-    ///   - fatal: completed when the storage breaks.
+    ///   - warningBytes: the WAL size above which a warning is logged, and writes that outpace the disk are throttled.
+    ///   - pace: receives the time that the writer should wait per page written; zero for no throttling.
+    ///   - finish: called when few enough pages are left for the writer to checkpoint them itself.
+    ///   - fatal: completed on a fatal storage error.
     init(
         _ checkpointer: Handover<Checkpointer>, warningBytes: Int64, relief: LogRelief, logger: Logger, fatal: OneShot<StoreError>,
         pace: @escaping @Sendable (Duration) -> Void, finish: @escaping @Sendable () -> Void
@@ -63,19 +63,19 @@ final class CheckpointThread: Sendable {
                         continue
                     case .heldByReader:
                         pace(.zero)
-                        reason = "the write-ahead log grows, because a program reads the database for a long time"
+                        reason = "the WAL is growing because a long-running reader prevents checkpoints"
                     case .outpaced(let pause):
                         pace(pause)
-                        reason = "the write-ahead log grows, because more is written than the disk takes; transactions are slowed down"
+                        reason = "the WAL is growing because writes outpace the disk; throttling transactions"
                     }
                     guard outcome.logPages >= warnedPages else { continue }
                     logger.warning(reason, metadata: ["pages": "\(outcome.logPages)", "waiting": "\(outcome.waitingPages)"])
-                    // Again when it has doubled.
+                    // Warn again when it has doubled.
                     warnedPages = outcome.logPages * 2
                 } catch {
                     if error.isFatal { fatal.complete(error) }
                     if let line = failures.line(error.description, now: .now) {
-                        logger.error("the write-ahead log cannot be moved into the database", metadata: line)
+                        logger.error("WAL checkpoint failed", metadata: line)
                     }
                 }
             }
@@ -86,21 +86,21 @@ final class CheckpointThread: Sendable {
 
     static let pageBytes: Int64 = 4_096
 
-    /// There are many pages to move. Does not wait.
+    /// Requests a checkpoint without waiting for it.
     func want() {
         request.withLockSignalling { request in
             if request == .idle { request = .wanted }
         }
     }
 
-    /// The writer has done the rest, or will not.
+    /// Signals that the writer has finished or abandoned its part of a checkpoint.
     func finished() {
         request.withLock { request in
             if request == .leftToWriter { request = .idle }
         }
     }
 
-    /// False when this thread is to end.
+    /// Returns false if this thread must exit.
     private func leaveToWriter() -> Bool {
         request.withLock { request in
             if request == .stop { return false }
@@ -109,7 +109,7 @@ final class CheckpointThread: Sendable {
         }
     }
 
-    /// False when a checkpoint took longer than `duration`; it then ends later.
+    /// Stops the thread. Returns false if a checkpoint is still running after `duration`; the thread then exits later.
     func close(atMost duration: Duration) async -> Bool {
         request.withLockBroadcasting { $0 = .stop }
         return await stopped.wait(atMost: duration) != nil

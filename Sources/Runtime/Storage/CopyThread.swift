@@ -2,8 +2,8 @@ import PatinaIO
 import PatinaProtocol
 import PatinaStore
 
-/// The thread that makes and reads the copy which this node gives to others (`docs/internals/snapshot-transfer.md`), so that neither the
-/// writer nor queries wait for that. It is there while there is a task or a copy.
+/// The thread that creates and reads the snapshot that this node sends to peers (`docs/internals/snapshot-transfer.md`), so that neither
+/// the writer nor queries wait for it. It runs only while there is a task or a snapshot.
 final class CopyThread: Sendable {
     private struct Job: Sendable {
         let task: CopyTask
@@ -11,7 +11,7 @@ final class CopyThread: Sendable {
     }
 
     private struct State: Sendable {
-        /// The node has one task out at a time.
+        /// The node has only one task outstanding at a time.
         var jobs = Queue<Job>()
         var isRunning = false
         var isStopped = false
@@ -22,7 +22,7 @@ final class CopyThread: Sendable {
 
     init(_ readers: ReaderSource) { self.readers = readers }
 
-    /// - Parameter answer: called on the thread, unless it is stopped before.
+    /// - Parameter answer: called on the thread, unless it is stopped first.
     func perform(_ task: CopyTask, answer: @escaping @Sendable (CopyResult) -> Void) {
         let isRunning = state.withLockSignalling { state in
             state.jobs.append(Job(task: task, answer: answer))
@@ -32,7 +32,7 @@ final class CopyThread: Sendable {
         if !isRunning { startThread(named: "patina-copy") { [self] in run() } }
     }
 
-    /// Lets go of the copy and of its connection, behind the task at hand: one block.
+    /// Releases the snapshot and its connection after the current task, which is one block.
     func stop() { state.withLockSignalling { $0.isStopped = true } }
 
     private func run() {
@@ -40,7 +40,7 @@ final class CopyThread: Sendable {
         while let job = next(isIdle: source.isIdle) { job.answer(source.perform(job.task)) }
     }
 
-    /// Nil when the thread is to end.
+    /// Nil if the thread must exit.
     private func next(isIdle: Bool) -> Job? {
         state.wait { state -> Job?? in
             if state.isStopped { return .some(nil) }

@@ -2,7 +2,7 @@ import PatinaIO
 import PatinaLogging
 import PatinaStore
 
-/// On the writer's thread: passes rebuilds of indexes to the log, and indexes that cannot be rebuilt to the status.
+/// Logs index rebuilds, and publishes indexes that cannot be rebuilt as health problems. It runs on the writer's thread.
 struct DerivedDataWatch {
     private var hasProblems = false
 

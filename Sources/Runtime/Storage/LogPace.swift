@@ -1,33 +1,33 @@
 import PatinaStore
 
-/// Tells from what a checkpoint left why the log is long: a reader holds it back, which only the reader's end changes, or more is written
-/// than the disk takes, which slower writes change.
+/// Diagnoses from a checkpoint's result why the WAL is long: either a reader pins it, or writes outpace the disk. Only the second can be
+/// fixed by throttling the writer.
 ///
-/// Without the second, a log that is written faster than it is moved never begins anew: when all of it is moved, as much has come again.
+/// Without throttling, such a WAL never restarts, because as many pages are added during a checkpoint as it copies.
 struct LogPace: Sendable {
-    /// What a checkpoint says about the log.
+    /// The diagnosis of one checkpoint.
     enum Verdict: Equatable, Sendable {
-        /// So little waits that the writer does the rest.
+        /// So few pages are left that the writer checkpoints them.
         case nearlyMoved
-        /// Shorter than what is worth a word.
+        /// The WAL is below the warning threshold.
         case short
-        /// Nothing could be moved since the last time.
+        /// No page could be checkpointed since the last time.
         case heldByReader
-        /// It is moved, but not fast enough. A writer that waits as long for each page as moving one takes falls behind the checkpoints.
+        /// Checkpoints progress too slowly. They catch up if the writer waits as long per page as checkpointing one takes.
         case outpaced(pause: Duration)
     }
 
     private let limitPages: Int
-    /// Pages of the log that were in the database after the last checkpoint.
+    /// The number of WAL pages that were in the database after the last checkpoint.
     private var movedPages = 0
 
-    /// - Parameter limitPages: a shorter log is fine, whatever makes it long.
+    /// - Parameter limitPages: a shorter WAL needs no action, whatever the cause.
     init(limitPages: Int) { self.limitPages = limitPages }
 
     /// - Parameter took: how long the checkpoint took.
     mutating func judge(_ outcome: Checkpointer.Outcome, took: Duration) -> Verdict {
         let moved = outcome.logPages - outcome.waitingPages
-        // Fewer than before: the log has begun anew in between.
+        // A smaller number means that the WAL has restarted meanwhile.
         let progress = moved < movedPages ? moved : moved - movedPages
         movedPages = moved
         if outcome.isLeftToWriter { return .nearlyMoved }

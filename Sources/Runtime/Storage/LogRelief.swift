@@ -4,15 +4,15 @@ import PatinaLogging
 import PatinaProtocol
 import PatinaStore
 
-/// Lets a write-ahead log begin anew that readers keep from it for good.
+/// Forces the WAL to restart when overlapping readers would prevent that indefinitely (checkpoint starvation).
 ///
-/// SQLite begins a log anew only at a moment at which nobody reads in it. Where one query begins before the other has ended there is no
-/// such moment, however short each of them is, and the log grows until the disk is full. So the moment is made: those who read end, nobody
-/// begins to, the writer waits, and all pages are moved. Whoever begins after that reads the database alone, and lets it begin anew.
+/// SQLite restarts the WAL only when no reader uses it. If queries always overlap, however short they are, the WAL grows until the disk is
+/// full. This type creates a gap: it cancels running queries, holds back new ones, pauses the writer and checkpoints all pages. Later
+/// queries read only the database file, so the WAL can restart.
 struct LogRelief: Sendable {
-    /// For so long queries may go on by themselves.
+    /// How long running queries get to finish before they are cancelled.
     private static let grace = Duration.milliseconds(300)
-    /// How long each of readers and writer is waited for, and the writer waits, at most.
+    /// The timeout for waiting on the readers or the writer, and for pausing the writer.
     private static let patience = Duration.seconds(10)
 
     private enum Hold: Sendable { case wanted, held, released }
@@ -22,7 +22,7 @@ struct LogRelief: Sendable {
     private let readers: ReaderPool
     private let subscriptions: SubscriptionThread
 
-    /// - Parameter warningBytes: of a log that is warned of. Nothing is done about one of less than four times that.
+    /// - Parameter warningBytes: the WAL size that is logged as a warning. A reset is forced at four times this size.
     init(warningBytes: Int64, writer: WriterThread, readers: ReaderPool, subscriptions: SubscriptionThread) {
         bound = ReliefBound(limitPages: 4 * Int(warningBytes / CheckpointThread.pageBytes))
         self.writer = writer
@@ -30,7 +30,7 @@ struct LogRelief: Sendable {
         self.subscriptions = subscriptions
     }
 
-    /// Does it if the log is long enough, and returns what is left then. On the thread that has the checkpointer.
+    /// Forces a reset if the WAL is long enough, and returns the state afterwards. Call it on the checkpoint thread.
     mutating func relieve(
         after outcome: Checkpointer.Outcome, _ checkpointer: Checkpointer, _ logger: Logger
     ) throws(StoreError) -> Checkpointer.Outcome {
@@ -42,7 +42,7 @@ struct LogRelief: Sendable {
             subscriptions.longQueries?.pause(false)
             readers.pause(false)
         }
-        // Most pages are moved beside the writer and new queries. Those would share the old snapshots, were any left.
+        // Checkpoint most pages while the writer and new queries run. Old queries go first, because new ones could share their snapshots.
         var ended = endQueries().count
         guard !isEnding else { return outcome }
         readers.pause(false)
@@ -50,10 +50,10 @@ struct LogRelief: Sendable {
         let last = endQueries()
         ended += last.count
         guard !isEnding else { return outcome }
-        // What the new ones have held back, still beside the writer.
+        // Checkpoint the pages that the new queries pinned, still while the writer runs.
         var left = try checkpointer.run()
         if last.areGone, holdWriter(hold) {
-            // Reads for peers and turns of followed queries go on, and some began before the last page was moved.
+            // Sync reads and subscription turns continue, and some started before the last page was checkpointed.
             for _ in 0..<3 {
                 left = try checkpointer.run()
                 let turn = subscriptions.presentTurn
@@ -64,15 +64,15 @@ struct LogRelief: Sendable {
         }
         bound.relieved(leaving: left.logPages)
         logger.warning(
-            "the write-ahead log is too long to wait for queries: those that held it back were ended (perf.wal_threshold_mb)",
+            "the WAL exceeded its size limit; cancelled the queries that prevented checkpoints (perf.wal_threshold_mb)",
             metadata: ["pages": "\(outcome.logPages)", "queries": "\(ended)", "waiting": "\(left.waitingPages)"])
         return left
     }
 
     private static let reason = StoreError.busy(
-        message: "the query kept a very long write-ahead log from beginning anew (perf.wal_threshold_mb): ask again")
+        message: "the query was cancelled because it prevented the checkpoint of an oversized WAL (perf.wal_threshold_mb); retry it")
 
-    /// Lets no query begin, and ends those that do not end by themselves.
+    /// Holds back new queries, and cancels those that do not finish within the grace period.
     private func endQueries() -> (count: Int, areGone: Bool) {
         readers.pause(true)
         _ = wait(atMost: Self.grace) { readers.isIdle }
@@ -80,7 +80,7 @@ struct LogRelief: Sendable {
         return (count, wait(atMost: Self.patience) { readers.isIdle && subscriptions.longQueries?.isIdle != false })
     }
 
-    /// False when the writer has something else to do for too long.
+    /// Pauses the writer. Returns false if it stays busy for too long.
     private func holdWriter(_ hold: Monitor<Hold>) -> Bool {
         Task { [self] in
             try? await writer.request(lane: .control, timeout: nil) { _ in
@@ -93,7 +93,7 @@ struct LogRelief: Sendable {
 
     private var isEnding: Bool { writer.state.withLock { $0.isEnding } }
 
-    /// False when it has not come true, or the node ends. Looking now and then will do for what happens once in a gigabyte.
+    /// Returns false on timeout or shutdown. Polling is good enough for something that happens once per gigabyte.
     private func wait(atMost duration: Duration, until isTrue: () -> Bool) -> Bool {
         let deadline = Instant.now + duration
         while !isTrue() {

@@ -1,20 +1,22 @@
-/// Says when a write-ahead log is worth a `LogRelief`: it is too long, and it goes on growing.
+/// Decides when a WAL needs a `LogRelief`: it is too long and still growing.
 ///
-/// One large transaction makes a log as long as it likes without any reader's fault. That log begins anew by itself once it is moved.
+/// One large transaction can make the WAL arbitrarily long without any reader being at fault. That WAL restarts by itself once it is
+/// checkpointed.
 struct ReliefBound: Sendable {
     private let limitPages: Int
-    /// The log that was last seen near the limit or beyond, and the length at which it is relieved.
+    /// The WAL that was last seen near or above the limit, and the length at which it is reset.
     private var watched: (log: UInt64, pages: Int)?
 
     init(limitPages: Int) { self.limitPages = limitPages }
 
-    /// - Parameter log: another number whenever it has begun anew.
+    /// - Parameter log: a number that changes whenever the WAL restarts.
     mutating func isReached(by log: UInt64, pages: Int) -> Bool {
         if let watched, watched.log == log { return pages >= watched.pages }
         watched = pages + limitPages / 4 >= limitPages ? (log, pages + limitPages / 4) : nil
         return false
     }
 
-    /// A relief has left so many pages. It is of no use against another program that reads: then our queries are not ended again at once.
+    /// Records the pages left after a forced reset. A reset cannot help against a reader in another process, so the threshold rises instead
+    /// of cancelling our queries again immediately.
     mutating func relieved(leaving pages: Int) { watched?.pages = max(limitPages, pages + pages / 4) }
 }

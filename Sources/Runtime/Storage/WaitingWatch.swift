@@ -3,14 +3,14 @@ import PatinaLogging
 import PatinaProtocol
 import PatinaStore
 
-/// On the writer's thread: lets the status know what of other nodes waits, and the log which tables are paused.
+/// Publishes deferred versions, held values and paused tables to the status, and logs pauses. It runs on the writer's thread.
 struct WaitingWatch {
-    /// Between two counts of what waits for paused tables.
+    /// The minimum interval between counts of the versions that wait for paused tables.
     private static let interval = Duration.milliseconds(250)
 
-    /// What the status has been told of the versions that wait for a schema, and of held values.
+    /// The values that were last published.
     private var told: (versions: Int, reason: String?, held: Int) = (0, nil, 0)
-    /// The tables that did not flow at the last count.
+    /// The tables that were paused or resuming at the last count.
     private var stopped: [TableSpread] = []
     private var next = Instant.zero
 
@@ -22,7 +22,7 @@ struct WaitingWatch {
             paused = spreads.waitingVersions
             tell(spreads.tables.filter { $0.state != .flowing }, writer)
         }
-        // After a start it is known how many wait before it is known for what.
+        // After startup, the number of deferred versions is known before their reason.
         let now = (store.waitingVersions - paused, store.waitingReason, store.heldValues)
         guard now != told else { return }
         told = now
@@ -44,7 +44,7 @@ struct WaitingWatch {
                 "a table is paused", metadata: ["table": "\(table.name)", "since": "\(pause.sinceText)", "by": "\(pause.host)"])
         }
         for table in stopped where !tables.contains(where: { $0.name == table.name }) {
-            logger?.notice("a table goes on after a pause", metadata: ["table": "\(table.name)"])
+            logger?.notice("a table has resumed after a pause", metadata: ["table": "\(table.name)"])
         }
         stopped = tables
     }

@@ -1,17 +1,17 @@
-/// What may wait for the writer, and keep others waiting.
+/// The limits of the writer's queues and of group commits.
 public struct WriterBounds: Hashable, Sendable {
-    /// Local transactions that wait. The next one gets `StoreError.busy`.
+    /// Local transactions that may wait. Further ones fail with `StoreError.busy`.
     public var local = 1_024
-    /// Operations of the node, which keeps its own, tighter bounds; this one is the last resort.
+    /// Store tasks that may wait. This is a last resort, since the node has tighter limits.
     var operations = 4_096
-    /// Local transactions that run in a row while a merge waits. Without it, busy clients would keep a node from hearing of others.
+    /// Local transactions that may run in a row while a merge waits. Without this limit, busy clients would starve replication.
     var localStreak = 16
-    /// Local transactions that share one commit. The first has to wait for the last one's answer, and a merge for all of them.
+    /// The maximum size of a group commit. The first transaction, and any merge, waits for the whole group.
     var group = 64
-    /// No transaction joins a group that began so long ago.
+    /// No transaction joins a group that is older than this.
     var groupDuration = Duration.milliseconds(20)
-    /// How long a local transaction may keep others from writing, merges included, whatever its own timeout; nil: as long as it needs.
-    /// While nobody else wants to write it goes on.
+    /// How long a local transaction may block other writes, including merges, whatever its own timeout; nil for no limit. It may run longer
+    /// while nothing else waits.
     public var turn: Duration? = .seconds(60)
 
     public init() {}

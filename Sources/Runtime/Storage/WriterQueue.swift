@@ -1,22 +1,22 @@
 import PatinaProtocol
 import PatinaStore
 
-/// What the writer thread is asked to do.
+/// A unit of work for the writer thread.
 struct WriterJob: Sendable {
     enum Work: Sendable {
-        /// Does what it likes with the store, a commit included.
+        /// Has exclusive use of the store, and may commit.
         case alone(@Sendable (Store) -> Void)
-        /// Local transactions that wait together share a commit; each has an answer of its own, once it is made.
+        /// A local transaction. Those that wait together share a commit, and each gets its own result afterwards.
         case transaction([Statement], key: RequestKey? = nil, answer: @Sendable (Result<TransactionOutcome, StoreError>) -> Void)
     }
 
     let id: JobID
-    /// How long it may run, or for a transaction each of its statements; nil: as long as it needs.
+    /// The time limit of the job, or of each statement of a transaction; nil for no limit.
     let timeout: Duration?
     let work: Work
-    /// Called instead when the job will not run.
+    /// Called instead of `work` if the job will not run.
     let abandon: @Sendable (StoreError) -> Void
-    /// Of a transaction; nil: it may do everything.
+    /// The principal of a transaction; nil allows everything.
     var bearer: Bearer?
 
     var isTransaction: Bool {
@@ -27,9 +27,9 @@ struct WriterJob: Sendable {
     }
 }
 
-/// Three lanes before one writer: commands of the operator, then local transactions, whose callers wait, then merges.
+/// The writer's priority queue, with three lanes: administration first, then local transactions, then the node's store tasks.
 ///
-/// A value without threads, so that its order and bounds can be tested one call at a time.
+/// It is a plain value, so that its order and limits can be tested without threads.
 struct WriterQueue: Sendable {
     enum Lane: Sendable, CaseIterable { case control, local, operation }
 
@@ -37,14 +37,14 @@ struct WriterQueue: Sendable {
     private var control = Queue<WriterJob>()
     private var local = Queue<WriterJob>()
     private var operations = Queue<WriterJob>()
-    /// An operation that has given way: the first of its lane.
+    /// A store task that yielded. It runs before the rest of its lane.
     private var returned: WriterJob?
     private var streak = 0
 
     init(bounds: WriterBounds) { self.bounds = bounds }
 
     var isEmpty: Bool { !hasCallers && !hasOperations }
-    /// Somebody waits for an answer.
+    /// A client or an operator is waiting for a result.
     var hasCallers: Bool { !control.isEmpty || !local.isEmpty }
     private var hasOperations: Bool { returned != nil || !operations.isEmpty }
     /// Local transactions that wait.
@@ -65,7 +65,7 @@ struct WriterQueue: Sendable {
         return true
     }
 
-    /// Takes an operation back that has run, and has given way before it was done.
+    /// Requeues a store task that yielded before it was done.
     mutating func putBack(_ operation: WriterJob) { returned = operation }
 
     mutating func next() -> WriterJob? {
@@ -80,8 +80,8 @@ struct WriterQueue: Sendable {
         return job
     }
 
-    /// The next local transaction, if it is what comes next but for merges: for a group that has begun, which counts as much in a
-    /// streak as it has transactions.
+    /// The next local transaction for a group that has started, unless a control job waits. Each transaction of a group counts towards
+    /// `localStreak`.
     mutating func nextOfGroup() -> WriterJob? {
         guard control.isEmpty, let next = local.first, next.isTransaction else { return nil }
         local.popFirst()
@@ -89,7 +89,7 @@ struct WriterQueue: Sendable {
         return next
     }
 
-    /// Takes a waiting local transaction out; nil when it does not wait (any more).
+    /// Removes a queued local transaction; nil if it is not in the queue.
     mutating func removeLocal(_ id: JobID) -> WriterJob? {
         guard let index = local.firstIndex(where: { $0.id == id }) else { return nil }
         return local.remove(at: index)

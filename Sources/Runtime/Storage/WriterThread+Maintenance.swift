@@ -3,19 +3,19 @@ import PatinaLogging
 import PatinaProtocol
 import PatinaStore
 
-/// What keeps the database small: maintenance between transactions, the last part of checkpoints, and pauses that let these keep up.
+/// Background work of the writer: maintenance between transactions, the last part of checkpoints, and throttling.
 extension WriterThread {
-    /// Whom maintenance tells of what.
+    /// The receivers of maintenance results.
     struct Maintenance: Sendable {
         var checkpoints: CheckpointThread
-        /// What `Store.upkeep` changed, for the node.
+        /// Passes the result of `Store.upkeep` to the node.
         var changed: @Sendable (StoreUpdate) -> Void
         var logger: Logger
     }
 
     // MARK: On the writer thread
 
-    /// Takes the step that is due, if one is.
+    /// Runs the next maintenance step, if one is due.
     func maintain(_ plan: inout MaintenancePlan, _ store: Store) {
         guard store.failure == nil, let step = plan.next(now: .now) else { return }
         let changed = state.withLock { $0.maintenance }?.changed
@@ -32,7 +32,7 @@ extension WriterThread {
         if isDone { plan.done(step, hasMore: hasMore, now: .now) } else { plan.failed(step, now: .now) }
     }
 
-    /// The longest that a step may keep a transaction waiting; more is warned of.
+    /// A step that blocks the writer for longer than this is logged.
     private static let stepBound = Duration.milliseconds(100)
 
     /// False when the step failed.
@@ -47,15 +47,15 @@ extension WriterThread {
             state.longestMaintenanceStep = max(state.longestMaintenanceStep, took)
             return state.maintenance?.logger
         }
-        if let problem { logger?.error("\(what) failed; it is tried again later", metadata: ["reason": "\(problem)"]) }
-        if took > Self.stepBound { logger?.warning("\(what) kept the writer for long", metadata: ["took": "\(took)"]) }
+        if let problem { logger?.error("\(what) failed and will be retried", metadata: ["reason": "\(problem)"]) }
+        if took > Self.stepBound { logger?.warning("\(what) blocked the writer for a long time", metadata: ["took": "\(took)"]) }
         return problem == nil
     }
 
-    /// The longest that a transaction waits so that checkpoints keep up.
+    /// The longest throttling delay for one transaction.
     private static let pauseBound = Duration.milliseconds(50)
 
-    /// Until when nothing is to be written after so many pages, see `LogPace`.
+    /// The end of the throttling delay after `pages` pages were written; nil if there is none. See `LogPace`.
     func pause(pages: Int) -> Instant? {
         let each = state.withLock { $0.pagePause }
         return each > .zero && pages > 0 ? .now + min(each * pages, Self.pauseBound) : nil
@@ -63,18 +63,18 @@ extension WriterThread {
 
     // MARK: From any thread
 
-    /// From now on the writer does, when nobody waits or it is overdue, what keeps the database small. Called once.
+    /// Starts maintenance, which runs when the writer is idle or a step is overdue. Called once.
     func beginMaintenance(_ checkpoints: CheckpointThread, logger: Logger, changed: @escaping @Sendable (StoreUpdate) -> Void) {
         tell { $0.maintenance = Maintenance(checkpoints: checkpoints, changed: changed, logger: logger) }
     }
 
-    /// The rest of a checkpoint is little enough for the writer.
+    /// Asks the writer to checkpoint the few remaining pages.
     func finishCheckpoint() { tell { $0.isCheckpointUnfinished = true } }
 
-    /// From now on so long is waited for each page that was written.
+    /// Sets the throttling delay per page written.
     func pace(_ pause: Duration) { state.withLock { $0.pagePause = pause } }
 
-    /// Steps of maintenance so far, and how long the longest kept the writer.
+    /// The number of maintenance steps so far, and the duration of the longest.
     var maintenanceSteps: (count: UInt64, longest: Duration) { state.withLock { ($0.maintenanceSteps, $0.longestMaintenanceStep) } }
 }
 
@@ -82,12 +82,12 @@ extension MaintenancePlan.Step {
     /// For the log.
     fileprivate var purpose: String {
         switch self {
-        case .upkeep: "after a change of the schema or a copy"
-        case .task(.clocks): "folding clocks"
+        case .upkeep: "after a schema change or a snapshot"
+        case .task(.clocks): "flushing clocks"
         case .task(.tombstones): "removing old tombstones"
         case .task(.keyLists): "removing key lists"
-        case .task(.vacuum): "giving free pages back"
-        case .task(.ledger): "writing down known versions"
+        case .task(.vacuum): "releasing free pages"
+        case .task(.ledger): "persisting known versions"
         }
     }
 }

@@ -1,9 +1,9 @@
 import PatinaProtocol
 import PatinaStore
 
-/// What the node has the writer do: most of it is merging.
+/// Runs the node's store tasks, most of which are merges.
 extension WriterThread {
-    /// Runs an operation of the node; `completion` is called on the writer thread, or at once when the queue is full.
+    /// Queues a store task. `completion` is called on the writer thread, or immediately if the queue is full.
     func perform(_ task: StoreTask, completion: @escaping @Sendable (StoreReply) -> Void) {
         submit(job(task, completion), to: .operation)
     }
@@ -16,14 +16,14 @@ extension WriterThread {
                 let result = store.execute(task)
                 store.courtesy.isAwaited = nil
                 guard store.courtesy.hasGivenWay else { return completion(result) }
-                // Local transactions wait, and come first.
+                // The merge yielded to waiting local transactions, and runs again after them.
                 let job = job(task, completion)
                 if !putBack(job) { job.abandon(.closed) }
             },
             abandon: { completion(.failed(reason: $0.description)) })
     }
 
-    // What of other nodes waits, as of the last turn (`State`).
+    // Deferred versions and held values, as of the writer's last turn.
 
     var waitingVersions: Int { state.withLock { $0.waitingVersions } }
     var waitingReason: String? { state.withLock { $0.waitingReason } }

@@ -2,7 +2,7 @@ import PatinaIO
 import PatinaProtocol
 import PatinaStore
 
-/// What the writer does next, and how it waits for it.
+/// The writer's scheduling: what it does next, and how it waits.
 extension WriterThread {
     enum Turn: Sendable {
         case job(WriterJob)
@@ -12,9 +12,9 @@ extension WriterThread {
     }
 
     /// - Parameters:
-    ///   - notBefore: until then only checkpoints go on.
-    ///   - nextLook: when the database's file is looked for again.
-    ///   - attendant: has the socket of a client afterwards only if the turn is that client's transaction.
+    ///   - notBefore: the end of a throttling delay. Only checkpoints run before it.
+    ///   - nextLook: when the database files are next checked.
+    ///   - attendant: keeps a client's socket afterwards only if the turn is that client's transaction.
     func nextTurn(_ plan: MaintenancePlan, notBefore: Instant?, _ nextLook: Instant, _ attendant: Attendant) -> Turn {
         while let loan = attendant.loan() {
             let (found, asked) = state.withLock { state in
@@ -38,7 +38,7 @@ extension WriterThread {
         state.loan = nil
         if state.phase == .stopping { return .done(.stop) }
         let mayMaintain = state.phase == .running && state.maintenance != nil
-        // What the log has to wait for comes first: it is short, and the longer it waits the more there is.
+        // Finishing a checkpoint comes first: it is short, and grows the longer it waits.
         if mayMaintain, state.isCheckpointUnfinished {
             state.isCheckpointUnfinished = false
             return .done(.finishCheckpoint)
@@ -56,7 +56,7 @@ extension WriterThread {
         return plan.earliest <= now ? .done(.maintenance) : .waiting(until: min(plan.earliest, nextLook))
     }
 
-    /// Changes the state and has the thread look at it, however it waits.
+    /// Changes the state and wakes the thread, whether it waits on the condition or on a socket.
     func tell(_ change: (inout State) -> Void) {
         state.withLockSignalling { state in
             change(&state)

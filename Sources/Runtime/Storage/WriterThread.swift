@@ -2,40 +2,40 @@ import PatinaIO
 import PatinaProtocol
 import PatinaStore
 
-/// The thread that owns the `Store`: the only writer of the database. Everybody else asks it through a queue.
+/// The thread that owns the `Store` and is the database's only writer. All other threads submit jobs through its queue.
 final class WriterThread: Sendable {
     struct State: Sendable {
         var queue: WriterQueue
         var phase = Phase.running
         var isEnding: Bool { phase != .running }
         var isBusy = false
-        /// What runs shares its commit with others, which wait for it.
+        /// The running transaction is part of a group commit, so others wait for it.
         var isShared = false
-        /// Commits of local transactions, and the transactions that were in them.
+        /// The number of group commits, and of the local transactions in them.
         var commits: UInt64 = 0
         var committedTransactions: UInt64 = 0
         /// Nil until `beginMaintenance`.
         var maintenance: Maintenance?
         /// The last part of a checkpoint is left to the writer.
         var isCheckpointUnfinished = false
-        /// What is waited for each page that was written, so that checkpoints keep up; mostly zero.
+        /// The throttling delay per page written. It is usually zero.
         var pagePause = Duration.zero
         var maintenanceSteps: UInt64 = 0
         var longestMaintenanceStep = Duration.zero
-        /// Versions that wait for the schema, and what one of them needs.
+        /// The number of deferred versions, and what one of them needs from the schema.
         var waitingVersions = 0
         var waitingReason: String?
         var missingTables: [String] = []
-        /// Values and rows that no table takes as they are.
+        /// The number of held values and rows, which the tables cannot store as written.
         var heldValues = 0
         var pauseProblems: [String] = []
         /// `Store.derivedDataProblems`
         var derivedDataProblems: [String] = []
-        /// Set while the thread waits for the next request of a client, in the place of the event loop.
+        /// Set while the thread waits for a client's next request instead of the event loop.
         var loan: Loan?
-        /// The job that it has read from that client.
+        /// The job that it read from that client.
         var asked: JobID?
-        /// Called after the answers to local transactions.
+        /// Called after the results of a group commit were delivered.
         var answered: (@Sendable () -> Void)?
     }
 
@@ -43,11 +43,11 @@ final class WriterThread: Sendable {
         case running
         /// No more local transactions are accepted; those that wait still run.
         case draining
-        /// The thread closes the store after the job at hand.
+        /// The thread closes the store after the current job.
         case stopping
     }
 
-    /// What opening the store told.
+    /// The writer, and the state that was read when the store was opened.
     struct Opened: Sendable {
         var writer: WriterThread
         var actor: ActorID
@@ -56,7 +56,7 @@ final class WriterThread: Sendable {
         var members: [MemberRecord]
         /// Opens connections for the reader pool.
         var readers: ReaderSource
-        /// The connection of the thread that moves the write-ahead log; nil when there is none.
+        /// The checkpoint thread's connection; nil if the database has no WAL.
         var checkpointer: Handover<Checkpointer>?
         var life: MemberLife
         var former: FormerIdentity?
@@ -72,7 +72,7 @@ final class WriterThread: Sendable {
         var notes: [String]
     }
 
-    /// Between two looks whether the database's files are still there: while nobody writes, and at least, while somebody does.
+    /// The interval between checks that the database files still exist: while idle, and while writing.
     private static let lookInterval: Duration = .seconds(1)
     private static let busyLookInterval: Duration = .milliseconds(100)
 
@@ -100,8 +100,8 @@ final class WriterThread: Sendable {
 
     // MARK: Start
 
-    /// Opens the store on a thread of its own.
-    /// - Parameter fatal: completed when the storage breaks.
+    /// Opens the store on a new thread.
+    /// - Parameter fatal: completed on a fatal storage error.
     static func open(
         _ location: StoreLocation, options: StoreOptions, bounds: WriterBounds,
         maintenance: MaintenanceConfiguration, watchdog: Watchdog, fatal: OneShot<StoreError>
@@ -150,7 +150,7 @@ final class WriterThread: Sendable {
         var waiting = WaitingWatch()
         var derived = DerivedDataWatch()
         while true {
-            // No client waits for these looks, whatever it asks.
+            // Return a borrowed socket first, so that its client's next request does not wait for these checks.
             let isLookDue = Instant.now >= nextLook
             if isLookDue || store.isPausing { attendant.giveBack() }
             waiting.look(at: store, for: self)
@@ -159,7 +159,7 @@ final class WriterThread: Sendable {
             if isLookDue { nextLook = look(store) }
             switch nextTurn(plan, notBefore: pausedUntil, nextLook, attendant) {
             case .job(let job):
-                // What goes to files that are gone must not be acknowledged.
+                // A write to deleted files must not be acknowledged.
                 if Instant.now >= nextLook - Self.lookInterval + Self.busyLookInterval { nextLook = look(store) }
                 let before = store.logPages
                 run(job, store)
@@ -179,7 +179,7 @@ final class WriterThread: Sendable {
         }
     }
 
-    /// Looks after the database's files. Returns when to do so again.
+    /// Checks the database files. Returns the time of the next check.
     private func look(_ store: Store) -> Instant {
         store.lookAfterFile()
         if let failure = store.failure { fatal.complete(failure) }
@@ -201,7 +201,7 @@ final class WriterThread: Sendable {
 
     // MARK: Transactions
 
-    /// Runs a transaction, and those that wait behind it, in one commit. Answers go out after the commit, in its order.
+    /// Runs a transaction and those queued behind it in one group commit. Results are delivered in order after the commit.
     private func runTogether(
         _ first: WriterJob, _ transaction: SharedTransaction,
         _ answer: @escaping @Sendable (Result<TransactionOutcome, StoreError>) -> Void,
@@ -216,7 +216,7 @@ final class WriterThread: Sendable {
             }
             guard answers.count < bounds.group, Instant.now - began < bounds.groupDuration, let job = nextOfGroup() else { return nil }
             guard case .transaction(let statements, let key, let answer) = job.work else {
-                preconditionFailure("a group is of transactions")
+                preconditionFailure("a group must contain only transactions")
             }
             answers.append((job.id, answer))
             return shared(job, statements, key)
@@ -231,18 +231,19 @@ final class WriterThread: Sendable {
         answered?()
     }
 
-    /// Who kept others waiting for too long is told so, and so is the log: an interruption alone says neither why nor what to do.
+    /// Explains an interrupt that was caused by the transaction blocking others, to the client and in the log.
     private func explained(_ error: StoreError, _ id: JobID) -> StoreError {
         guard error == .interrupted, let turn = bounds.turn, gate.hasEvicted(id) else { return error }
         let (waiting, logger) = state.withLock { ($0.queue.localCount, $0.maintenance?.logger) }
         logger?.warning(
-            "a transaction was ended, because it kept others from writing",
+            "cancelled a transaction because it blocked other writes",
             metadata: ["after": "\(turn)", "transactions that wait": "\(waiting)"])
         return .timedOut(
-            "the transaction took more than \(turn) while others waited to write (perf.sql_tx_timeout): make several of it")
+            "the transaction took more than \(turn) while other writes were waiting (perf.sql_tx_timeout); split it into "
+                + "smaller transactions")
     }
 
-    /// While it runs, a transaction can be interrupted; during the commit that it shares nobody can be.
+    /// A transaction can be interrupted while it runs, but not during the shared commit.
     private func shared(_ job: WriterJob, _ statements: [Statement], _ key: RequestKey?) -> SharedTransaction {
         var texts = statements.makeIterator()
         return SharedTransaction(
@@ -279,12 +280,12 @@ final class WriterThread: Sendable {
     /// Commits of local transactions so far, and how many transactions were in them.
     var sharedCommits: (commits: UInt64, transactions: UInt64) { state.withLock { ($0.commits, $0.committedTransactions) } }
 
-    /// Runs a local transaction; those that wait at the same time share a commit.
+    /// Queues a local transaction. Transactions that wait together share a commit.
     ///
     /// - Parameters:
-    ///   - id: what `cancel` takes.
-    ///   - timeout: how long each statement may take, and turning the changes into a version. The commit takes as long as it needs.
-    ///   - answer: called once, on the writer thread in the order of the commits, or at once when the transaction is refused.
+    ///   - id: the argument for `cancel`.
+    ///   - timeout: the limit for each statement, and for encoding the changes as a version. The commit has no limit.
+    ///   - answer: called once, on the writer thread in commit order, or immediately if the transaction is refused.
     func transact(
         _ id: JobID, _ statements: [Statement], key: RequestKey? = nil, by bearer: Bearer? = nil, timeout: Duration?,
         answer: @escaping @Sendable (Result<TransactionOutcome, StoreError>) -> Void
@@ -297,7 +298,7 @@ final class WriterThread: Sendable {
         submit(WriterJob(id: id, timeout: timeout, work: work, abandon: { answer(.failure($0)) }, bearer: bearer), to: .local)
     }
 
-    /// Runs `body` with the store and gives what it gives.
+    /// Runs `body` on the writer thread and returns its result.
     func request<Value: Sendable>(
         lane: WriterQueue.Lane, timeout: Duration?, _ body: @escaping @Sendable (Store) throws(StoreError) -> Value
     ) async throws(StoreError) -> Value {
@@ -315,7 +316,7 @@ final class WriterThread: Sendable {
             })
     }
 
-    /// Queues what `work` makes, and waits until it gives its result.
+    /// Queues the job that `work` creates, and waits for its result.
     private func request<Value: Sendable>(
         lane: WriterQueue.Lane, timeout: Duration?,
         work: (@escaping @Sendable (Result<Value, StoreError>) -> Void) -> WriterJob.Work
@@ -328,7 +329,7 @@ final class WriterThread: Sendable {
                         id: id, timeout: timeout, work: work { continuation.resume(returning: $0) },
                         abandon: { continuation.resume(returning: .failure($0)) }),
                     to: lane)
-                // The handler below may have run before the job was there to be found.
+                // The cancellation handler may have run before the job was queued.
                 if Task.isCancelled { cancel(id) }
             }
         } onCancel: {
@@ -337,15 +338,16 @@ final class WriterThread: Sendable {
         return try result.get()
     }
 
-    /// The process has to end, although the storage is sound.
+    /// Makes the process exit with `error`, although the storage is sound.
     func end(because error: StoreError) { fatal.complete(error) }
 
-    /// Writes what queries see of the members; `completion` gets what went wrong.
+    /// Updates `__patina_members`. `completion` receives any error.
     func show(_ changes: MemberChanges, completion: @escaping @Sendable (StoreError?) -> Void) {
         write(completion) { store throws(StoreError) in try store.show(changes) }
     }
 
-    /// Writes down which versions nobody seems to have. Whoever cannot write it now will when something changes; `completion` gets why not.
+    /// Persists the versions that no peer seems to have. After a failure they are written with the next change. `completion` receives any
+    /// error.
     func keep(_ versions: AbsentVersions, completion: @escaping @Sendable (StoreError?) -> Void = { _ in }) {
         write(completion) { store throws(StoreError) in try store.keep(versions) }
     }
@@ -366,7 +368,7 @@ final class WriterThread: Sendable {
             to: .operation)
     }
 
-    /// Has an operation that gave way to others run again behind them. False when the store is about to close.
+    /// Requeues a store task that yielded. Returns false if the store is about to close.
     func putBack(_ job: WriterJob) -> Bool {
         state.withLock { state in
             guard state.phase != .stopping else { return false }
@@ -378,19 +380,19 @@ final class WriterThread: Sendable {
     func submit(_ job: WriterJob, to lane: WriterQueue.Lane) {
         let reading = Attendant.reading
         let refusal = state.withLockSignalling { state -> StoreError? in
-            // The thread needs no waking for what it has read itself.
+            // The thread needs no wakeup for a request that it read itself.
             if let loan = state.loan.take() { if loan === reading { state.asked = job.id } else { loan.recall() } }
             switch (state.phase, lane) {
             case (.stopping, _), (.draining, .local):
                 return .closed
             case (.running, _), (.draining, .control), (.draining, .operation):
-                return state.queue.append(job, to: lane) ? nil : .busy(message: "too many transactions wait for the database")
+                return state.queue.append(job, to: lane) ? nil : .busy(message: "too many transactions are waiting for the database")
             }
         }
         if let refusal { job.abandon(refusal) }
     }
 
-    /// Interrupts a transaction that is not committed yet; what has run by then is committed all the same.
+    /// Cancels a transaction. One whose statements have already finished still commits.
     func cancel(_ id: JobID) {
         if let job = state.withLock({ $0.queue.removeLocal(id) }) {
             job.abandon(.interrupted)
@@ -401,8 +403,8 @@ final class WriterThread: Sendable {
 
     // MARK: End
 
-    /// Accepts no more local transactions and waits until those that were accepted have run, at most `duration`; then what
-    /// still runs is interrupted and what still waits is refused.
+    /// Stops accepting local transactions, and waits up to `duration` for the accepted ones. After that the running one is interrupted and
+    /// queued ones are refused.
     func drain(atMost duration: Duration) async {
         let isDrained = state.withLock { state in
             if state.phase == .running { state.phase = .draining }
@@ -415,8 +417,8 @@ final class WriterThread: Sendable {
         gate.interruptAny()
     }
 
-    /// Closes the store after the job at hand, which is interrupted if the store is not closed within half of `duration`.
-    /// False when it did not close within `duration`; it then closes later.
+    /// Closes the store after the current job, which is interrupted after half of `duration`. Returns false if the store is still open
+    /// after `duration`; it then closes later.
     func close(atMost duration: Duration) async -> Bool {
         let left = state.withLockBroadcasting { state in
             state.phase = .stopping

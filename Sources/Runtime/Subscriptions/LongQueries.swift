@@ -4,7 +4,8 @@ import PatinaProtocol
 import PatinaStore
 import Synchronization
 
-/// Runs followed queries that take long. Each has a thread and a connection of its own meanwhile, and the thread gives way to all others.
+/// Runs slow subscription queries in the background, each on a low-priority thread with its own connection, so that they do not delay other
+/// subscriptions.
 final class LongQueries: LongRuns {
     private struct State: Sendable {
         var waiting: [LongRun] = []
@@ -17,7 +18,7 @@ final class LongQueries: LongRuns {
         let run: LongRun
         private let cancelled = Atomic(false)
         var isCancelled: Bool { cancelled.load(ordering: .relaxed) }
-        /// It is to let go of its snapshot, and begin anew.
+        /// The run must release its snapshot and restart.
         let isDisplaced = Atomic(false)
 
         init(_ run: LongRun) { self.run = run }
@@ -25,14 +26,14 @@ final class LongQueries: LongRuns {
         func cancel() { cancelled.store(true, ordering: .relaxed) }
     }
 
-    /// Queries that run at the same time; the others wait, of which there is at most one for each subscription.
+    /// The number of concurrent runs. The rest wait, at most one per subscription.
     private static let atOnce = 4
 
     private let state = Monitor(State())
     private let readers: ReaderSource
     private let finished: @Sendable (UInt64, LongRunResult, Duration) -> Void
 
-    /// - Parameter finished: told what came of each run that was not cancelled, on its thread.
+    /// - Parameter finished: receives the result of each run that was not cancelled, on the run's thread.
     init(_ readers: ReaderSource, finished: @escaping @Sendable (UInt64, LongRunResult, Duration) -> Void) {
         self.readers = readers
         self.finished = finished
@@ -75,7 +76,8 @@ final class LongQueries: LongRuns {
         }
     }
 
-    /// Has those that run let go of their snapshots and lets none begin, or all begin anew. Their clients hear later, and miss nothing.
+    /// Pausing makes all runs release their snapshots and holds back new ones; resuming restarts them. Clients get their changes later, but
+    /// miss none.
     func pause(_ isPaused: Bool) {
         state.withLock { state in
             state.isPaused = isPaused
@@ -84,7 +86,7 @@ final class LongQueries: LongRuns {
         while let next = state.withLock({ Self.takeNext(&$0) }) { startThread(named: "patina-long") { [self] in perform(next) } }
     }
 
-    /// None runs.
+    /// No query is running.
     var isIdle: Bool { state.withLock { $0.running.isEmpty } }
 
     func cancel(_ number: UInt64) {
@@ -94,7 +96,7 @@ final class LongQueries: LongRuns {
         }
     }
 
-    /// Ends all runs. Waits until their connections are closed, but no longer than `duration`.
+    /// Cancels all runs, and waits up to `duration` for their connections to close.
     func stop(atMost duration: Duration) {
         state.withLock { state in
             state.isStopped = true

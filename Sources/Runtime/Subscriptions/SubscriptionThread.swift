@@ -5,7 +5,8 @@ import PatinaLogging
 import PatinaProtocol
 import PatinaStore
 
-/// The thread that keeps the results of followed queries up to date and tells their clients.
+/// The thread that keeps the results of subscriptions up to date and sends the changes to their clients. Each turn processes a batch of
+/// commits on one read snapshot.
 final class SubscriptionThread: Sendable {
     private enum Command: Sendable {
         case subscribe(JobID, SubscriptionRequest, any SubscriptionSink, Bearer?)
@@ -21,15 +22,15 @@ final class SubscriptionThread: Sendable {
     private struct State: Sendable {
         var commands: [Command] = []
         var hasChanges = false
-        /// Turns that have begun, and whether the last one still has its snapshot.
+        /// The number of turns started, and whether the last one still holds its snapshot.
         var turns: UInt64 = 0
         var isInTurn = false
         var isStopping = false
         var longQueries: LongQueries?
-        /// What the thread has said last, and the question that it has not answered yet.
+        /// The thread's last load report, and the pending request for a new one.
         var load = FollowingLoad()
         var weighing: OneShot<Void>?
-        /// What was committed before the snapshot that was opened; with an error when there is none.
+        /// The commits that precede the snapshot just opened, and the error if it could not be opened.
         var snapshot: (commits: [CommittedChanges], error: StoreError?)?
     }
 
@@ -39,9 +40,9 @@ final class SubscriptionThread: Sendable {
         case stop
     }
 
-    /// After a turn in which the database could not be read.
+    /// The delay after a turn in which the database could not be read.
     private static let restAfterFailure = Duration.milliseconds(50)
-    /// For long queries, when all ends; and for the thread, when somebody wants to know its load.
+    /// The timeout for stopping slow queries at shutdown, and for a load report.
     private static let patience = Duration.milliseconds(200)
 
     private let state = Monitor(State())
@@ -50,8 +51,8 @@ final class SubscriptionThread: Sendable {
     let feed: CommitFeed
 
     /// - Parameters:
-    ///   - pendingBytes: of changes that wait for the thread; see `CommitFeed`.
-    ///   - fatal: completed when a followed query finds damaged pages: whoever goes on writing makes it worse.
+    ///   - pendingBytes: the limit on changes that wait for the thread; see `CommitFeed`.
+    ///   - fatal: completed if a subscription finds corruption, which further writes would make worse.
     init(pendingBytes: Int, fatal: OneShot<StoreError>) {
         self.fatal = fatal
         let state = state
@@ -59,8 +60,8 @@ final class SubscriptionThread: Sendable {
     }
 
     /// - Parameters:
-    ///   - readers: of the store that has `feed`.
-    ///   - path: of the log; nil keeps it in memory.
+    ///   - readers: the connections of the store that publishes to `feed`.
+    ///   - path: the subscription log's file; nil keeps it in memory.
     func start(_ readers: ReaderSource, path: String?, limits: SubscriptionLimits, logger: Logger) {
         startThread(named: "patina-follow") { [self] in
             let longQueries = LongQueries(readers) { [state] number, result, took in
@@ -72,8 +73,8 @@ final class SubscriptionThread: Sendable {
                 run(try open(readers, path, limits, longQueries, logger), logger)
                 longQueries.stop(atMost: Self.patience)
             } catch {
-                logger.error("queries cannot be followed", metadata: ["reason": "\(error)"])
-                refuse("queries cannot be followed: \(error)")
+                logger.error("subscriptions are unavailable", metadata: ["reason": "\(error)"])
+                refuse("subscriptions are unavailable: \(error)")
             }
             ended.complete(())
         }
@@ -96,19 +97,19 @@ final class SubscriptionThread: Sendable {
         do throws(StoreError) {
             return try make(path)
         } catch {
-            // It holds nothing that cannot be had again: clients begin anew.
-            logger.warning("the log of subscriptions cannot be used and begins anew", metadata: ["path": "\(path)", "reason": "\(error)"])
+            // The log has only derived data. Clients subscribe again.
+            logger.warning("the subscription log is unusable; recreating it", metadata: ["path": "\(path)", "reason": "\(error)"])
             for suffix in ["", "-wal", "-shm", "-journal"] { try? Files.remove(path + suffix) }
         }
         do throws(StoreError) {
             return try make(path)
         } catch {
-            logger.warning("subscriptions will not outlast this process", metadata: ["path": "\(path)", "reason": "\(error)"])
+            logger.warning("keeping the subscription log in memory; subscriptions will not survive a restart", metadata: ["path": "\(path)", "reason": "\(error)"])
             return try make(nil)
         }
     }
 
-    /// The number of the turn that is under way; nil between two.
+    /// The number of the current turn; nil between turns.
     var presentTurn: UInt64? { state.withLock { $0.isInTurn ? $0.turns : nil } }
 
     // MARK: The thread
@@ -122,7 +123,7 @@ final class SubscriptionThread: Sendable {
             if let damage = subscriptions.damage { fatal.complete(damage) }
             switch next(subscriptions, notBefore: rested) {
             case .commands(let commands):
-                // Whoever has just been told that a table is there may ask for it.
+                // A client that has just seen a new table may subscribe to it.
                 if feed.hasNewSchema { turn(subscriptions, &failures, logger) }
                 for command in commands {
                     switch command {
@@ -141,7 +142,7 @@ final class SubscriptionThread: Sendable {
                         told.complete(())
                     }
                 }
-                // Commands that keep coming must not keep commits waiting.
+                // A steady stream of commands must not starve commits.
                 if Instant.now >= rested, state.withLock({ $0.hasChanges }) { fallthrough }
                 if subscriptions.needsTurn { turn(subscriptions, &failures, logger) }
             case .turn:
@@ -149,7 +150,7 @@ final class SubscriptionThread: Sendable {
                 rested = .now + rest
             case .stop:
                 subscriptions.close()
-                return refuse("the node is on its way down")
+                return refuse("the node is shutting down")
             }
         }
     }
@@ -173,7 +174,7 @@ final class SubscriptionThread: Sendable {
         return work ?? .turn
     }
 
-    /// - Returns: how long further commits are to wait.
+    /// - Returns: the pause before the next commits are processed.
     @discardableResult
     private func turn(_ subscriptions: Subscriptions, _ failures: inout CauseLog, _ logger: Logger) -> Duration {
         let began = Instant.now
@@ -201,11 +202,11 @@ final class SubscriptionThread: Sendable {
             subscriptions.postpone(snapshot.commits)
         }
         for ending in subscriptions.takeEndings() {
-            logger.warning("a followed query ended", metadata: ["query": "\(ending.query)", "reason": "\(ending.reason)"])
+            logger.warning("a subscription ended", metadata: ["query": "\(ending.query)", "reason": "\(ending.reason)"])
         }
         if let error {
             if let line = failures.line(error.description, now: .now) {
-                logger.warning("followed queries wait, because the database cannot be read", metadata: line)
+                logger.warning("subscriptions are delayed because the database cannot be read", metadata: line)
             }
             // Nothing is lost. The next turn tries again.
             usleep(useconds_t(Self.restAfterFailure.nanoseconds / 1_000))
@@ -214,14 +215,14 @@ final class SubscriptionThread: Sendable {
         return TurnRest.after(evaluating: evaluated - began, telling: .now - evaluated, commits: snapshot.commits.count)
     }
 
-    /// Opens the snapshot on the thread that commits, while ours waits for it.
+    /// Opens the snapshot on the committing thread while the subscription thread waits.
     ///
-    /// Unchecked: the two never use it at the same time.
+    /// `Sendable` is unchecked because the two threads never use it at the same time.
     private final class SnapshotOpener: @unchecked Sendable {
         private let subscriptions: Subscriptions
         init(_ subscriptions: Subscriptions) { self.subscriptions = subscriptions }
 
-        /// Nil when it is open.
+        /// Returns nil on success.
         func open() -> StoreError? {
             do throws(StoreError) {
                 try subscriptions.openSnapshot()
@@ -232,7 +233,7 @@ final class SubscriptionThread: Sendable {
         }
     }
 
-    /// Answers everybody who comes when there is nobody to serve them.
+    /// Refuses the queued commands and all later ones.
     private func refuse(_ reason: String) {
         let late = state.withLock { state in
             state.isStopping = true
@@ -255,29 +256,29 @@ final class SubscriptionThread: Sendable {
 
     // MARK: From any thread
 
-    /// - Returns: what ends the stream when its client is gone.
+    /// - Returns: a function that ends the subscription when its client disconnects.
     func subscribe(_ request: SubscriptionRequest, by bearer: Bearer? = nil, into sink: any SubscriptionSink) -> @Sendable () -> Void {
         submit { .subscribe($0, request, sink, bearer) }
     }
 
-    /// As above, for the keys of a table's rows.
+    /// Like `subscribe`, for the keys of a table's changed rows.
     func follow(_ table: String, by bearer: Bearer? = nil, into sink: any TableSink) -> @Sendable () -> Void {
         submit { .follow($0, table, sink, bearer) }
     }
 
-    /// As above, for all changes. The store has to keep its history.
+    /// Like `subscribe`, for all changes. The store must keep its change history.
     func followChanges(after last: UInt64?, by bearer: Bearer? = nil, into sink: any ChangeFeedSink) -> @Sendable () -> Void {
         submit { .followChanges($0, last, sink, bearer) }
     }
 
-    /// Nil when the thread has ended.
+    /// Nil if the thread has exited.
     func summaries() async -> [SubscriptionSummary]? {
         let told = OneShot<[SubscriptionSummary]?>()
         send(.summarize(told))
         return await told.wait() ?? nil
     }
 
-    /// Where the thread is busy for long, what it said the time before.
+    /// Requests a load report. If the thread is busy for too long, the previous report is returned.
     func loads() async -> FollowingLoad {
         let (told, isNew) = state.withLock { state in
             let isNew = state.weighing == nil
@@ -302,13 +303,13 @@ final class SubscriptionThread: Sendable {
             state.commands.append(command)
             return true
         }
-        if !isTaken { Self.refuse(command, "the node is on its way down") }
+        if !isTaken { Self.refuse(command, "the node is shutting down") }
     }
 
     /// Nil while the thread does not run.
     var longQueries: LongQueries? { state.withLock { $0.longQueries } }
 
-    /// Ends all streams and closes the log. False when that takes longer.
+    /// Ends all subscriptions and closes the log. Returns false if that takes longer than `duration`.
     func close(atMost duration: Duration) async -> Bool {
         state.withLockSignalling { $0.isStopping = true }
         return await ended.wait(atMost: duration) != nil

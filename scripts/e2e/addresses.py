@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from harness import Agent, Workspace, run, wait_until
 
 SECONDS = 60
-TOLD = "telling others another address of this machine"
+TOLD = "advertising another address of this machine"
 
 
 def machine(workspace: Workspace, socket: str, addresses: Iterable[str], bootstrap: str = "") -> Agent | None:

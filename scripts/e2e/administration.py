@@ -81,14 +81,14 @@ def test_set_id_and_files(workspace: Workspace) -> None:
     check_equal(stored_id(agent), [], "before any was set")
     set_id(agent, 7)
     check_equal(restarted("cluster_id = 5"), 7, "with the same file")
-    check("change gossip.cluster_id" in agent.log_text(), f"the log does not say that the file is overruled\n{agent.log_end()}")
+    check("change or remove gossip.cluster_id" in agent.log_text(), f"the log does not say that the file is overruled\n{agent.log_end()}")
     check_equal(restarted(""), 7, "without the key")
     kept, seed = workspace.directory / "kept.db", workspace.directory / "seed.db"
     agent.cli("backup", kept)
     as_corrosion(workspace, agent).cli("backup", seed)
     agent.patina = workspace.patina
     check_equal((restarted("cluster_id = 9"), stored_id(agent)), (9, []), "with another id in the file")
-    check("was of cluster 7, and is of 9" in agent.log_text(), f"the log does not say that the id is overruled\n{agent.log_end()}")
+    check("from cluster 7 to cluster 9" in agent.log_text(), f"the log does not say that the id is overruled\n{agent.log_end()}")
 
     with contextlib.closing(sqlite3.connect(seed, isolation_level=None)) as connection:
         connection.execute("INSERT OR REPLACE INTO __corro_state (key, value) VALUES ('cluster_id', 11)")

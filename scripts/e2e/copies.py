@@ -7,8 +7,8 @@ import recorded
 from harness import Agent, Workspace, check, check_equal, free_ports, wait_for_equal_dumps, wait_until
 
 ROWS = 8_000
-INSTALLED = "the copy of the database is installed"
-MAKING = "making a copy of the database"
+INSTALLED = "snapshot installed"
+MAKING = "creating a snapshot"
 
 
 class Host(Agent):
@@ -52,7 +52,7 @@ def test_copy_for_a_new_node(workspace: Workspace) -> None:
 
     giver.start()
     wait_until(lambda: INSTALLED in taker.log_text(), 60, "a copy is installed")
-    check("installing the copy" in taker.log_text(), f"no word of why its transactions wait\n{taker.log_end()}")
+    check("installing the snapshot" in taker.log_text(), f"no word of why its transactions wait\n{taker.log_end()}")
     check_equal(json.loads(events.readline())["change"][::2], ["insert", [2]], "what the followed query is told")
     following.close()
     wait_until(lambda: taker.instances("web") == 6, 20, "the catalogue has the services")

@@ -92,7 +92,7 @@ def test_everything_at_once(workspace):
     # The endless statement has the one writer, and its client still waits: it has to end because somebody else wants to write.
     check(client.transact(["INSERT INTO shared (name) VALUES ('after')"]).status == 200, "another write is accepted")
     # No answer waits for the thread that writes the log.
-    wait_until(lambda: "it kept others from writing" in agent.log_text(), 10, "the log says why the endless one was ended")
+    wait_until(lambda: "it blocked other writes" in agent.log_text(), 10, "the log says why the endless one was ended")
     patient.close()
     agent.check_alive("afterwards")
 

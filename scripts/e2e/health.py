@@ -162,7 +162,7 @@ def test_problems_are_named(workspace):
     first.configuration.write_text(first.configuration.read_text().replace("bootstrap = []", f'bootstrap = ["127.0.0.1:{port}"]'))
     first.start()
     problems = status(first)["problems"]
-    check(len(problems) == 1 and "no other member answers" in problems[0], f"problems of a node that is alone: {problems}")
+    check(len(problems) == 1 and "no other member responds" in problems[0], f"problems of a node that is alone: {problems}")
     # It serves what it has after a while, but nobody has told it that this is all.
     wait_until(lambda: first.client().request("GET", "/v1/ready").status == 200, 20, "it goes on alone")
     check_equal(status(first)["caught_up"], False, "a node that has met nobody has caught up")

@@ -200,7 +200,7 @@ def test_a_copied_machine_takes_a_new_identity(workspace):
 
     wait_until(has_new_identity, 20, f"the copy has a new identity\n{copy.log_end()}")
     wait_until(equal, 40, "all have every row", 0.3)
-    check("another process has this node's identity" in first.log_text(), f"the first says nothing\n{first.log_end()}")
+    check("another process has this node's actor ID" in first.log_text(), f"the first says nothing\n{first.log_end()}")
     workspace.wait_for_members(agents)
     for agent in agents:
         agent.client().execute(["INSERT INTO c VALUES (?, 'after')", [agents.index(agent)]])

@@ -54,7 +54,7 @@ def test_followed_queries_that_fail(workspace: Workspace) -> None:
     check("malformed JSON" in json.dumps(failing.events[-1]), f"the reason is told: {failing.events}")
     check_equal([other.count("change"), updates.count("notify")], [1, 1], "what the others heard")
     check(not endless.events and not endless.has_ended, f"the endless one has no answer yet: {endless.events}")
-    wait_until(lambda: "a followed query ended" in agent.log_text(), 10, "the log says so")
+    wait_until(lambda: "a subscription ended" in agent.log_text(), 10, "the log says so")
     # A history that was thrown away would be refused.
     back = Follower(loop, agent, f"/v1/subscriptions/{other.stream.headers['corro-query-id']}?from=1", method="GET")
     loop.run(10, lambda: back.stream.status)
@@ -186,7 +186,7 @@ def test_readers_that_never_let_go(workspace: Workspace) -> None:
         longest = max(longest, size)
         time.sleep(0.05)
     check(size < longest, f"the log has {size >> 20} MiB, and never began anew\n{agent.log_end()}")
-    wait_until(lambda: "those that held it back were ended" in agent.log_text(), 10, "the log says what was done")
+    wait_until(lambda: "queries that prevented checkpoints" in agent.log_text(), 10, "the log says what was done")
     for connection in slow:
         connection.close()
 

@@ -97,7 +97,7 @@ def test_limit(workspace):
     for number in range(60):
         client.execute(["INSERT INTO rows (id, payload) VALUES (?, ?)", [number, "y" * 40_000]])
     agent.check_alive("after its recording has ended")
-    check("recording ends" in agent.log_text(), "the agent's log does not say that the recording ends")
+    check("recording stopped" in agent.log_text(), "the agent's log does not say that the recording ends")
     check_equal(agent.terminate()[0], 0, "exit code")
     check((folder / "events-000001.log").stat().st_size <= 1 << 20, "the log is larger than its limit")
     check("reached its limit" in replay(workspace, folder).stdout, "the log does not say why it ended")

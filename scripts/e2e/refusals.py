@@ -232,6 +232,6 @@ def test_two_members_with_one_address_are_named(workspace):
     def problems():
         return other.client().request("GET", "/v1/status").json["problems"]
 
-    wait_until(lambda: any("so nobody reaches it" in problem for problem in problems()), 20, "the lonely one names the reason", 0.3)
-    wait_until(lambda: "at which another one answers" in first.log_text(), 40, f"the first says it\n{first.log_end()}", 0.3)
+    wait_until(lambda: any("so no peer can reach it" in problem for problem in problems()), 20, "the lonely one names the reason", 0.3)
+    wait_until(lambda: "another node responds at its" in first.log_text(), 40, f"the first says it\n{first.log_end()}", 0.3)
     check("caught up with the cluster" not in other.log_text(), f"a node that is alone has caught up\n{other.log_end()}")

@@ -88,7 +88,7 @@ def test_members_by_the_sample(workspace):
     strangers[1].configuration.write_text(lines)
     for stranger in strangers:
         stranger.start()
-    check("verifies nobody" in strangers[0].log_text(), f"insecure = true starts without a warning\n{strangers[0].log_end()}")
+    check("does not authenticate peers" in strangers[0].log_text(), f"insecure = true starts without a warning\n{strangers[0].log_end()}")
     wait_until(
         lambda: any("refused the client at" in agent.log_text() for agent in agents), 20,
         f"a member's log says that it refused somebody\n{agents[0].log_end()}", pause=0.2)
@@ -106,7 +106,7 @@ def test_open_by_configuration(workspace):
     agent = Agent(workspace, "open", authority=authority)
     sampled(agent, authority, "verify_client = false\n")
     agent.start()
-    check("callers need no certificate" in agent.log_text(), f"the log says that it is open\n{agent.log_end()}")
+    check("does not authenticate clients" in agent.log_text(), f"the log says that it is open\n{agent.log_end()}")
     stranger = Agent(workspace, "stranger", [agent], workspace.authority("own-making"))
     sampled(stranger, authority)
     lines = stranger.configuration.read_text().replace(f'ca_file = "{workspace.directory}/own-making/ca_cert.pem"', "insecure = true")

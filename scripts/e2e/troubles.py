@@ -24,7 +24,7 @@ def rows(first: int, last: int) -> str:
 def check_told(member: Member, kind: str, words: str, viewer: Member | None = None) -> None:
     """The agent names a trouble, and the page and `patina status` show it at `viewer`, or else at the first host."""
     viewer = viewer or member.cluster.first
-    wait_until(lambda: any(words in line for line in member.logged("trouble: ", kind)), PATIENCE, f"{member.name} logs {words!r}", 0.1)
+    wait_until(lambda: any(words in line for line in member.logged("health problem: ", kind)), PATIENCE, f"{member.name} logs {words!r}", 0.1)
     problems = member.get("/v1/status")["problems"]
     check(any(words in problem for problem in problems), f"problems of {member.name}: {problems}")
 
@@ -41,7 +41,7 @@ def check_over(member: Member, kind: str) -> None:
     """The log says that each trouble of a kind has ended that it has said to begin."""
 
     def is_over() -> bool:
-        return len(member.logged("trouble is over", kind)) == len(member.logged("trouble: ", kind))
+        return len(member.logged("health problem resolved", kind)) == len(member.logged("health problem: ", kind))
 
     # Asked, the agent need not wait for its next look.
     wait_until(lambda: not member.get("/v1/status")["problems"] and is_over(), PATIENCE, f"{member.name} is well again", 0.2)
@@ -86,7 +86,7 @@ def test_a_certificate_runs_out(workspace: Workspace) -> None:
         check_alerts(cluster, "PatinaCertificate", last)
         last.certify(cluster.first.host.address)
         last.cli("reload")
-        wait_until(lambda: f"does not name {last.host.address}" in str(last.logged("trouble: ", "certificate")), PATIENCE, "it objects")
+        wait_until(lambda: f"does not name {last.host.address}" in str(last.logged("health problem: ", "certificate")), PATIENCE, "it objects")
         last.certify(last.host.address)
         old, authority = workspace.directory / "old", cluster.network.shared / "ca_cert.pem"
         old.mkdir()
@@ -130,9 +130,9 @@ def test_a_clock_jumps(workspace: Workspace) -> None:
         offset.with_suffix(".new").write_text("+1h\n")
         offset.with_suffix(".new").replace(offset)
         check_told(last, "clock", "jumped forward by 60 min")
-        check_equal(first.logged("trouble: "), [], "troubles of a host that has had no write from the future")
+        check_equal(first.logged("health problem: "), [], "troubles of a host that has had no write from the future")
         last.execute(rows(1, 1))
-        check_told(first, "clock", "writes of host-3 are dated 60 min ahead")
+        check_told(first, "clock", "writes from host-3 are dated 60 min ahead")
         check_alerts(cluster, "PatinaClock", last)
 
 
@@ -146,9 +146,9 @@ def test_a_host_is_cut_off(workspace: Workspace) -> None:
         ways = [way for other in cluster.members[:2] for way in ((other.host, last.host), (last.host, other.host))]
         for source, target in ways:
             source.shell(f"ip neighbour replace {target.address} lladdr 02:00:00:00:00:99 dev eth0")
-        check_told(last, "cut_off", "no other member answers", viewer=last)
-        wait_until(lambda: "host-3 is down since" in str(first.logged("trouble: ", "cut_off")), PATIENCE, "the others log it", 0.1)
-        check("host-3 is down since" in str(first.get("/v1/status")["problems"]), "the others name it")
+        check_told(last, "cut_off", "no other member responds", viewer=last)
+        wait_until(lambda: "host-3 has been down since" in str(first.logged("health problem: ", "cut_off")), PATIENCE, "the others log it", 0.1)
+        check("host-3 has been down since" in str(first.get("/v1/status")["problems"]), "the others name it")
         down = [item["name"] for each in first.get("/v1/cluster")["attention"] if each["kind"] == "down" for item in each["items"]]
         check_equal(down, ["host-3"], "who is down, on the page of another host")
         check(re.search(r"host-3 .*\bdown\b", first.cli("status")), f"`patina status` at another host: {first.cli('status')}")
@@ -171,12 +171,12 @@ def test_a_host_is_behind(workspace: Workspace) -> None:
         program.stdin.flush()
         check_equal(namespaces.Lines(program).next(), "locked", "what the other program says")
         cluster.first.execute(rows(1, 10))
-        check_told(last, "behind", "this host is behind")
+        check_told(last, "behind", "replication lag on this host")
         check_alerts(cluster, "PatinaHostBehind", last, "PatinaOtherTrouble")
         # The store gives up on the rows after a while, and they are fetched again.
         check_told(last, "other", "database is locked")
         wait_until(lambda: cluster.query("patina_behind_seconds > 7"), PATIENCE, "it falls further behind", 0.2)
-        check_equal(last.logged("trouble is over", "behind"), [], "ends of the trouble while the rows are lacking")
+        check_equal(last.logged("health problem resolved", "behind"), [], "ends of the trouble while the rows are lacking")
         program.stdin.close()
         check_over(last, "behind")
         check_equal(last.scalar("SELECT count(*) FROM rows"), 10, "rows of who is no longer behind")
@@ -237,7 +237,7 @@ def test_no_table_takes_a_row(workspace: Workspace) -> None:
         check_alerts(cluster, "PatinaRowsNotTaken", last)
         (last.folder / "schema.sql").write_text(SCHEMA + table.format(" NOT NULL DEFAULT ''"))
         last.cli("reload")
-        check_told(last, "unapplied", "not taken by the tables here", viewer=last)
+        check_told(last, "unapplied", "fit this node's tables", viewer=last)
         cluster.first.execute("UPDATE notes SET text = 'fits'")
         check_over(last, "unapplied")
 
@@ -254,7 +254,7 @@ def test_rows_differ(workspace: Workspace) -> None:
             wait_until(lambda member=member: member.scalar("SELECT count(*) FROM rows") == 10, PATIENCE, f"{member.name} has the rows")
         last.host.run("sqlite3", DATABASE, ".timeout 30000", ".dbconfig enable_trigger off", "UPDATE rows SET number = 7 WHERE id = 3")
         last.cli("cluster", "audit")
-        check_told(last, "differing_rows", "rows here differed")
+        check_told(last, "differing_rows", "rows on this host differed")
         check_alerts(cluster, "PatinaRowsDiffer", last)
 
 

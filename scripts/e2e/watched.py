@@ -165,7 +165,7 @@ class Watched:
             wait_until(member.is_among_all, PATIENCE, f"{member.name} has met the others", pause=0.1)
         for member in self.members:
             check_equal(member.get("/v1/status")["problems"], [], f"problems of {member.name} after its start")
-            check_equal(member.logged("trouble: "), [], f"troubles of {member.name} at its start")
+            check_equal(member.logged("health problem: "), [], f"troubles of {member.name} at its start")
             check("transport error" not in member.log(), f"{member.name} logs an error although all is well")
 
     def query(self, expression: str) -> list[dict[str, Any]]:

@@ -157,7 +157,7 @@ def measure(options: argparse.Namespace, way: str, limit: float) -> Iterator[lis
             os.sched_setaffinity(0, of_giver)
             after = alone(giver.start(), options.quiet)
             giver.terminate(60)
-            by = "a copy" if "taking a copy" in taker.log_text() and "is given up" not in taker.log_text() else "versions"
+            by = "a copy" if "receiving a snapshot" in taker.log_text() and "transfer abandoned" not in taker.log_text() else "versions"
             ratio = percentile(giving, 99) / min(percentile(before, 99), percentile(after, 99))
             yield [
                 f"{by}, {way}" if way in ("apart", "indexed") else by, f"{size / 1e6:.0f} MB", f"{took:.1f} s",

@@ -20,17 +20,17 @@ class Sign(NamedTuple):
     words: str
 
 
-DISK, FILLING, FULL = Sign("disk", "MiB left"), Sign("disk", "fills, at the pace"), Sign("disk", "cannot be written")
-COPY, BEHIND = Sign("other", "was copied"), Sign("behind", "this host is behind")
+DISK, FILLING, FULL = Sign("disk", "MiB left"), Sign("disk", "is filling up"), Sign("disk", "cannot be written")
+COPY, BEHIND = Sign("other", "was cloned"), Sign("behind", "replication lag on this host")
 LACKING = Sign("differing_rows", "dropped here and made again")
 # An agent that has just started has not met the others yet. That is among its problems, and is no trouble.
-ALONE, SECONDS_TO_MEET = "no other member answers", 10
+ALONE, SECONDS_TO_MEET = "no other member responds", 10
 # Seconds for which a trouble may outlast its cause: news spreads, and a trouble ends only when two looks have not found it.
 GRACE = 20
 
 
 def down(port: int) -> Sign:
-    return Sign("cut_off", f"does not answer at 127.0.0.1:{port};")
+    return Sign("cut_off", f"does not respond at 127.0.0.1:{port};")
 
 
 @dataclasses.dataclass

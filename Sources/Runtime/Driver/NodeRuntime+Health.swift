@@ -71,9 +71,7 @@ extension NodeDriver {
         guard let watch else { return nil }
         let (sight, now, wallClock) = (self.sight, Instant.now, configuration.store.wallClock)
         var look = HealthMonitor.Look(at: now, wall: wallClock() / 1_000_000, clocks: ClockJumps.read(wallClock))
-        look.symptoms = (running?.writer.pauseProblems ?? []).map { text in
-            Symptom(.other, text, about: text.split(separator: " ").prefix(3).joined(separator: " "))
-        }
+        look.symptoms = running?.writer.pauseProblems ?? []
         let isWaitingNamed = !look.symptoms.isEmpty || sight.unfitting != nil
         look.symptoms += (running?.writer.derivedDataProblems ?? []).map { Symptom(.other, $0) }
         look.symptoms += configuration.quarantine?.symptoms ?? []

@@ -35,7 +35,7 @@ struct WaitingWatch {
 
     private mutating func tell(_ tables: [TableSpread], _ writer: WriterThread) {
         let logger = writer.state.withLock { state in
-            state.pauseProblems = tables.compactMap(\.problem)
+            state.pauseProblems = tables.compactMap { table in table.problem.map { Symptom(.other, $0, about: "table \(table.name)") } }
             return state.maintenance?.logger
         }
         for table in tables where !stopped.contains(where: { $0.name == table.name && $0.state == table.state }) {

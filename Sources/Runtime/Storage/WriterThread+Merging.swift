@@ -29,5 +29,5 @@ extension WriterThread {
     var waitingReason: String? { state.withLock { $0.waitingReason } }
     var missingTables: [String] { state.withLock { $0.missingTables } }
     var heldValues: Int { state.withLock { $0.heldValues } }
-    var pauseProblems: [String] { state.withLock { $0.pauseProblems } }
+    var pauseProblems: [Symptom] { state.withLock { $0.pauseProblems } }
 }

@@ -28,7 +28,7 @@ final class WriterThread: Sendable {
         var missingTables: [String] = []
         /// The number of held values and rows, which the tables cannot store as written.
         var heldValues = 0
-        var pauseProblems: [String] = []
+        var pauseProblems: [Symptom] = []
         /// `Store.derivedDataProblems`
         var derivedDataProblems: [String] = []
         /// Set while the thread waits for a client's next request instead of the event loop.

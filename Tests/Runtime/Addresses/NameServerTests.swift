@@ -83,8 +83,8 @@ import Testing
     @Test(
         "name server: what gives no address ends with a reason (name)",
         arguments: [
-            ("unknown", "knows no such name"), ("empty", "knows no IPv4 address"), ("refused", "refuses"), ("circle", "without an end"),
-            ("silent", "does not answer"),
+            ("unknown", "does not exist"), ("empty", "no IPv4 address"), ("refused", "refused"), ("circle", "CNAME chain"),
+            ("silent", "did not respond"),
         ])
     func failures(name: String, words: String) async throws {
         try await withServer { question in

@@ -112,7 +112,7 @@ import Testing
         talk.client.receive(message, from: talk.server)
         #expect(
             talk.client.refusals.map(\.reason) == [
-                "a compressed session: a piece for a dictionary, and none was mentioned",
+                "a compressed session: a piece needs a dictionary, but none was mentioned",
                 "a compressed message: a dictionary is mentioned outside a session",
             ])
     }

@@ -34,7 +34,7 @@ func instantAt(_ seconds: Int) -> Instant { .zero + .seconds(seconds) }
         }
         book.enter([], now: instantAt(22), wall: 0, logger)
         #expect(book.healthProblems == [])
-        #expect(logged == ["disk trouble: full", "disk trouble is over"])
+        #expect(logged == ["disk health problem: full", "disk health problem resolved"])
     }
 
     @Test("troubles: figures are renewed once a minute, and other words at once")
@@ -109,7 +109,7 @@ func instantAt(_ seconds: Int) -> Instant { .zero + .seconds(seconds) }
         configuration.healthSettings.freeBytes = 1 << 60
         configuration.healthSettings.behind = .seconds(1)
         let runtime = try await NodeRuntime.start(configuration, logger: logger)
-        try await eventually("the log has it") { logged.contains { $0.hasPrefix("disk trouble: the disk of") } }
+        try await eventually("the log has it") { logged.contains { $0.hasPrefix("disk health problem: the disk of") } }
         runtime.addHealthCheck { [Symptom(.certificate, "it ends")] }
         let healthProblems = await runtime.healthProblems()
         #expect(healthProblems.map(\.kind) == [.disk, .certificate] && healthProblems.allSatisfy { $0.since != nil })

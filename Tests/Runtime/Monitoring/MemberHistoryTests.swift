@@ -22,7 +22,7 @@ import Testing
     @Test("history: who is down is a problem; who has left, is suspected or was replaced is none")
     func down() {
         let members = [member(1, .alive), member(2, .left), member(3, .down), member(4, .suspect), member(5, .down, port: 1)]
-        #expect(history.problems(among: members) == ["host-3 is down since 1970-01-02T00:00:00Z: it does not answer at 127.0.0.1:3"])
+        #expect(history.problems(among: members) == ["host-3 has been down since 1970-01-02T00:00:00Z: it does not respond at 127.0.0.1:3"])
     }
 
     @Test("history: who was replaced is no problem when its successor has left, but who fails after another's goodbye is")

@@ -30,7 +30,7 @@ import Testing
         #expect(watch.company == .missing)
         for _ in 0..<2 { watch.hear(.caughtUp, now: late) }
         #expect(watch.company == .caughtUp)
-        #expect(lines.all.withLock { $0 } == ["no other member was found: going on with what is here", "caught up with the cluster"])
+        #expect(lines.all.withLock { $0 } == ["no other member was found; continuing with the local data", "caught up with the cluster"])
     }
 
     @Test("watch: a copy is followed from its first byte until it is installed, and the log has a line now and then")
@@ -42,7 +42,7 @@ import Testing
             watch.hear(CopyTask.write(offset: UInt64(second - 1) * 2, [0, 0]), now: .zero + .seconds(second))
         }
         #expect(watch.copies.progress?.bytes == 50 && watch.copies.progress?.isInstalling == false)
-        #expect(lines.all.withLock { $0 }.count { $0.hasSuffix("on its way") } == 2)
+        #expect(lines.all.withLock { $0 }.count { $0.hasSuffix("in progress") } == 2)
         watch.hear(CopyTask.install, now: .zero + .seconds(25))
         #expect(watch.copies.progress?.isInstalling == true)
         watch.hear(.snapshot(.installed(giver: giver, bytes: 50)), now: .zero + .seconds(26))
@@ -72,8 +72,8 @@ import Testing
     @Test("watch: one thing that waits is not many")
     func singular() {
         let (one, two) = (NodeSight(waitingVersions: 1, heldValues: 1), NodeSight(waitingVersions: 2, heldValues: 2))
-        #expect(one.unfitting?.hasPrefix("1 transaction of") == true && one.refusal?.hasPrefix("1 value or row of") == true)
-        #expect(two.unfitting?.hasPrefix("2 transactions of") == true && two.refusal?.hasPrefix("2 values or rows of") == true)
+        #expect(one.unfitting?.hasPrefix("1 transaction from") == true && one.refusal?.hasPrefix("1 value or row from") == true)
+        #expect(two.unfitting?.hasPrefix("2 transactions from") == true && two.refusal?.hasPrefix("2 values or rows from") == true)
     }
 
     @Test("watch: a copy, and being alone, are problems")
@@ -82,6 +82,6 @@ import Testing
         #expect(watch.symptoms(NodeSight()) == [])
         watch.hear(.resolveClone(Parting(step: .renumber, floor: 1, copy: 1, address: nil)), now: .zero)
         let problems = watch.symptoms(NodeSight(isAlone: true, expectsOthers: true)).map(\.text)
-        #expect(problems.map { $0.prefix(23) } == ["no other member answers", "another process had thi"])
+        #expect(problems.map { $0.prefix(23) } == ["no other member respond", "another process had thi"])
     }
 }

@@ -45,7 +45,7 @@ struct OwnCertificatesTests {
         let between = try CertificateAuthority(name: "between", under: root, purposes: [GNUTLS_KP_TLS_WWW_SERVER])
         let pair = try between.issue(host: "10.0.0.3")
         let problem = try problems(.mutualTLS(certificate: pair.certificate, key: pair.key, authority: root.authorityFile))
-        #expect(problem.count == 1 && problem[0].contains("put it into ca_file"), "\(problem)")
+        #expect(problem.count == 1 && problem[0].contains("add it to gossip.tls.ca_file"), "\(problem)")
         #expect(try problems(.mutualTLS(certificate: pair.certificate, key: pair.key, authority: between.authorityFile)).isEmpty)
     }
 

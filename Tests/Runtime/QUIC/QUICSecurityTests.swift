@@ -141,13 +141,13 @@ import Testing
         let error = await #expect(throws: QUICError.self) {
             try await TestPeer.start(.mutualTLS(certificate: web.certificate, key: web.key, authority: ours.authorityFile))
         }
-        #expect("\(error as Any)".contains("is for servers alone"))
+        #expect("\(error as Any)".contains("extendedKeyUsage"))
         // As others make them, one for each purpose.
         let program = try ours.issue(purposes: [GNUTLS_KP_TLS_WWW_CLIENT])
         let refusal = await #expect(throws: QUICError.self) {
             try await TestPeer.start(.mutualTLS(certificate: web.certificate, key: web.key, authority: ours.authorityFile, client: program))
         }
-        #expect("\(refusal as Any)".contains("needs the name \(MemberCertificate.name)"))
+        #expect("\(refusal as Any)".contains("needs the DNS name \(MemberCertificate.name)"))
         let member = try ours.issue(host: nil, name: MemberCertificate.name, purposes: [GNUTLS_KP_TLS_WWW_CLIENT])
         let node = try await TestPeer.start(
             .mutualTLS(certificate: web.certificate, key: web.key, authority: ours.authorityFile, client: member))
@@ -230,7 +230,7 @@ import Testing
         let trusting = try await TestPeer.start(
             .serverTLS(certificate: a.certificate, key: a.key, authority: verifying ? ours.authorityFile : nil))
         let other = try await TestPeer.start(.serverTLS(certificate: b.certificate, key: b.key, authority: ours.authorityFile))
-        #expect(trusting.log.warns(of: verifying ? "callers need no certificate" : "verifies nobody"))
+        #expect(trusting.log.warns(of: verifying ? "does not authenticate clients" : "does not authenticate peers"))
         try await withPeers([trusting, other]) {
             // `other` trusts our authority, so it may connect to us, whatever its own certificate is.
             let (left, right) = (trusting.address, other.address)
@@ -256,7 +256,7 @@ import Testing
             let target = b.address
             try await a.on { $0.sendMessage(to: target, [1]) }
             try await expectSoon("the message arrives") { b.recorder.state.messages == [[1]] }
-            for peer in [a, b] { #expect(peer.log.all.count { $0.contains("verifies nobody") } == 1) }
+            for peer in [a, b] { #expect(peer.log.all.count { $0.contains("does not authenticate peers") } == 1) }
         }
     }
 
@@ -277,7 +277,7 @@ import Testing
             (.mutualTLS(certificate: first.certificate, key: garbage, authority: ca), garbage, "not a private key"),
             (.mutualTLS(certificate: first.certificate, key: first.key, authority: garbage), garbage, "certificate"),
             (.mutualTLS(certificate: first.certificate, key: first.key, authority: empty), empty, "is empty"),
-            (.mutualTLS(certificate: first.certificate, key: second.key, authority: ca), second.key, "does not belong"),
+            (.mutualTLS(certificate: first.certificate, key: second.key, authority: ca), second.key, "does not match"),
             (.serverTLS(certificate: "/", key: first.key, authority: nil), "/", "directory"),
         ]
         for (security, path, words) in cases {

@@ -112,7 +112,7 @@ private final class LazySink: RowSink {
         let sink = LazySink()
         _ = runtime.sql(for: .anonymous).query(.endlessRows, timeout: nil, into: sink)
         let error = try #require(await sink.ended.wait() ?? nil)
-        #expect("\(error)".contains("nobody took a row"))
+        #expect("\(error)".contains("read no rows"))
         #expect(try await runtime.count() == 0)
         await runtime.shutdown()
     }

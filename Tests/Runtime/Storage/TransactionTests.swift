@@ -88,7 +88,7 @@ import Testing
         let (endless, short) = isLast ? (tasks[1], tasks[0]) : (tasks[0], tasks[1])
         #expect(try await short.value.version == 1)
         let error = await #expect(throws: StoreError.self) { try await endless.value }
-        #expect(error?.description.contains("while others waited to write (perf.sql_tx_timeout)") == true)
+        #expect(error?.description.contains("perf.sql_tx_timeout") == true)
         #expect(try await runtime.count() == 1)
         await runtime.shutdown()
     }
@@ -133,7 +133,7 @@ import Testing
         gate.allow(.zero, for: "SELECT endless")
         var named: [String] = []
         while named.isEmpty { named = watchdog.overdue }
-        #expect(named.first?.hasSuffix("goes on: the log has its text") == true)
+        #expect(named.first?.hasSuffix("see the log for its SQL") == true)
         gate.leave()
         #expect(watchdog.overdue == [])
     }

@@ -50,14 +50,14 @@ public struct Agent: Sendable {
         // Programs that rotate logs send these. They would end us without a word.
         let foreign = signals.isEmpty ? [] : [SIGUSR1, SIGUSR2].filter { !signals.contains($0) }
         for number in hangup + foreign { signal(number, SIG_IGN) }
-        LastWords.atBusError(
+        BusErrorHandler.install(
             "error: a block of \(configuration.database.path), or of a file beside it, cannot be read: the disk is damaged, or the file "
                 + "was cut short. Start the agent again; if that does not help, restore the database from a backup, or move it away and "
                 + "let the node join with an empty one")
         // What is printed next stands behind the log.
         defer { log.flush() }
         OpenFiles.raiseLimit()
-        MemoryBudget(configuration).available.economise()
+        MemoryBudget(configuration).available.tuneAllocator()
         for warning in configuration.warnings { logger.warning("\(warning)") }
         let node = try await startNode(configuration, log.logger(label: "patina.node"))
         let end = OneShot<Void>()

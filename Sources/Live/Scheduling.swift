@@ -19,7 +19,7 @@ package enum Scheduling {
     static func becomeRelay() {
         // Otherwise the kernel may put off each wakeup by 50 µs, to save others.
         control(.timerSlack, 1)
-        ThreadNumber.current.ask(forSlice: relaySlice)
+        ThreadID.current.ask(forSlice: relaySlice)
     }
 
     /// Does nothing unless this process is an agent of a live run. For the main thread, before there are others: they inherit from it.
@@ -28,7 +28,7 @@ package enum Scheduling {
         unsetenv(agentVariable)
         let threads = __priority_which_t(PRIO_PROCESS.rawValue)
         setpriority(threads, 0, getpriority(threads, 0) + agentNiceness)
-        ThreadNumber.current.ask(forSlice: agentSlice)
+        ThreadID.current.ask(forSlice: agentSlice)
         // An agent that stands still when the run is killed must go on, to see its input end. The kernel does that in one session only.
         guard control(.signalWhenParentEnds, Int(SIGCONT)) else { return }
         // Most systems share the processors among sessions first (sched(7), "autogroup"). In one session, all agents and the relay would

@@ -37,16 +37,16 @@ public final class AgentLog: Sendable {
         filter: LogFilter, format: Format = .plaintext, colors: Bool = true,
         output: (@Sendable ([UInt8]) -> Void)? = nil
     ) {
-        self.init(filter: filter, format: format, colors: colors, isCorrosions: false, output: output)
+        self.init(filter: filter, format: format, colors: colors, isCorrosionStyle: false, output: output)
     }
 
     /// - Parameter isCorrosions: logs as Corrosion does, to standard output and with its five levels.
-    package init(filter: LogFilter, format: Format, colors: Bool, isCorrosions: Bool, output: (@Sendable ([UInt8]) -> Void)? = nil) {
+    package init(filter: LogFilter, format: Format, colors: Bool, isCorrosionStyle: Bool, output: (@Sendable ([UInt8]) -> Void)? = nil) {
         state = Mutex(State(filter: filter, initial: filter))
-        let descriptor = isCorrosions ? STDOUT_FILENO : STDERR_FILENO
+        let descriptor = isCorrosionStyle ? STDOUT_FILENO : STDERR_FILENO
         let usesColors = colors && format == .plaintext && output == nil && isatty(descriptor) == 1
-        let layout = LineLayout(format: format, usesColors: usesColors, isCorrosions: isCorrosions)
-        let stream = isCorrosions ? "standard output" : "standard error"
+        let layout = LineLayout(format: format, usesColors: usesColors, isCorrosionStyle: isCorrosionStyle)
+        let stream = isCorrosionStyle ? "standard output" : "standard error"
         self.layout = layout
         destination =
             if let output { .closure(output) } else { .lines(LineWriter(descriptor: descriptor) { layout.line(.lost($0, at: stream)) }) }

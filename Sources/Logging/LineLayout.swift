@@ -7,7 +7,7 @@ struct LineLayout: Sendable {
     let format: AgentLog.Format
     let usesColors: Bool
     /// Uses Corrosion's level names.
-    var isCorrosions = false
+    var isCorrosionStyle = false
 
     /// The finished line, its line feed included.
     func line(_ record: Logger.Record) -> [UInt8] {
@@ -15,11 +15,11 @@ struct LineLayout: Sendable {
         var time = timespec()
         clock_gettime(CLOCK_REALTIME, &time)
         let stamp = timestamp(time)
-        let name = isCorrosions ? record.level.nameInCorrosion : record.level.rawValue.uppercased()
+        let name = isCorrosionStyle ? record.level.nameInCorrosion : record.level.rawValue.uppercased()
         var line: [UInt8]
         switch format {
         case .plaintext:
-            let padded = String(repeating: " ", count: max(0, (isCorrosions ? 5 : 8) - name.count)) + name
+            let padded = String(repeating: " ", count: max(0, (isCorrosionStyle ? 5 : 8) - name.count)) + name
             let shown = usesColors ? "\u{1B}[\(record.level.color)m\(padded)\u{1B}[0m" : padded
             var text = "\(stamp) \(shown) \(record.label): \(VisibleText.shown(record.message))"
             for (key, value) in metadata { text += " \(key)=\(VisibleText.shown(value))" }

@@ -85,10 +85,10 @@ struct TemplateOutput {
             case _ where place == (try? FileDestination(source)): throw SystemError("the template itself", code: 0)
             case .file(let path): isNew = try write(bytes, to: path, isFirst: isFirst)
             case .stream(let path):
-                try Files.send(bytes, toStream: path, patience: patience)
+                try Files.send(bytes, toStream: path, timeout: patience)
                 isNew = true
             case .output(let descriptor):
-                try Files.send(bytes, to: descriptor, patience: patience)
+                try Files.send(bytes, to: descriptor, timeout: patience)
                 isNew = true
             case .other(let kind): throw SystemError(kind, code: 0)
             }
@@ -108,11 +108,11 @@ struct TemplateOutput {
         ownership = FileOwnership(of: path) ?? ownership
         guard (try? Files.read(path)) != bytes else {
             // Where no mark can be made, nobody knows whether an earlier process got as far as the command.
-            if isFirst, !Files.takesNewFiles(folder) { isDue = true }
+            if isFirst, !Files.isWritableDirectory(folder) { isDue = true }
             return false
         }
         try Files.makeDirectory(folder)
-        if !command.isEmpty, let mark, Files.takesNewFiles(folder) { try Files.mark(mark) }
+        if !command.isEmpty, let mark, Files.isWritableDirectory(folder) { try Files.mark(mark) }
         try Files.renew(path, with: bytes, former: ownership)
         return true
     }

@@ -58,7 +58,7 @@ struct AgentCommand: ParsableCommand {
         do {
             let log = try startLog(configuration)
             if untilInputEnds { stopWhenInputEnds() }
-            Orphans.lookAfter()
+            OrphanReaper.startMonitoring()
             var agent = Agent(configuration: configuration, log: log)
             agent.configurationFile = global.configurationPath
             try await agent.run()
@@ -81,7 +81,7 @@ struct AgentCommand: ParsableCommand {
         guard Dialect.current == .corrosion else { return AgentLog(filter: try AgentLog.filter(), format: format, colors: colors) }
         var filter = LogFilter()
         do { filter = try AgentLog.filter() } catch { Output.error("While parsing env filters: \(error), using default") }
-        let log = AgentLog(filter: filter, format: format, colors: colors, isCorrosions: true)
+        let log = AgentLog(filter: filter, format: format, colors: colors, isCorrosionStyle: true)
         log.logger(label: "corrosion::command::agent").info("Starting Corrosion Agent v\(Version.corrosion)")
         log.logger(label: "patina.agent").info("Patina \(Version.current) takes the place of Corrosion")
         return log

@@ -12,7 +12,7 @@ enum Main {
         // it. Other commands keep the default behaviour.
         if CommandLine.arguments.contains("agent") { for number in [SIGHUP, SIGUSR1, SIGUSR2] { signal(number, SIG_IGN) } }
         // This unblocks signals, so pending ones are delivered here.
-        Inheritance.settle()
+        InheritedState.reset()
         Scheduling.prepareIfLiveAgent()
         let isCorrosion = Dialect.current == .corrosion
         let manner: Manner = isCorrosion ? .clap(name: "corrosion", version: "corrosion \(Version.corrosion)") : .own

@@ -151,7 +151,7 @@ struct AdminBookkeepingTests {
                 driver.join(cluster: 3, stored: before)
             }
             #expect(node.cluster == 3)
-            #expect(await node.waitUntilSeen([ActorVersion(Self.ghost, 5)], patience: .seconds(60)))
+            #expect(await node.waitUntilSeen([ActorVersion(Self.ghost, 5)], timeout: .seconds(60)))
             #expect(try await ask(client, .checkBookkeeping).contains(#""ok":true"#))
         }
     }

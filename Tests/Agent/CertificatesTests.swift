@@ -125,8 +125,8 @@ struct CertificatesTests {
                 key: path("app.key"))
             #expect(try await isTrusted(path("app.pem"), by: path("ca_cert.pem"), "-purpose", "sslclient"))
             #expect(try await !isTrusted(path("app.pem"), by: path("ca_cert.pem"), "-purpose", "sslserver"))
-            for (file, isMembers) in [("app.pem", false), ("client_cert.pem", true), ("server_cert.pem", true)] {
-                #expect(try MemberCertificate(try Files.read(path(file)), of: path(file)).isMembers == isMembers)
+            for (file, hasMemberName) in [("app.pem", false), ("client_cert.pem", true), ("server_cert.pem", true)] {
+                #expect(try MemberCertificate(try Files.read(path(file)), of: path(file)).hasMemberName == hasMemberName)
             }
         }
     }

@@ -214,7 +214,7 @@ struct FailureTests {
             let listener = try Sockets.listen(onUnix: "\(directory)/s")
             #expect(listen(listener, 0) == 0)
             var descriptors = [listener]
-            while let descriptor = try? Sockets.connectAtOnce(toUnix: "\(directory)/s") { descriptors.append(descriptor) }
+            while let descriptor = try? Sockets.connectNonBlocking(toUnix: "\(directory)/s") { descriptors.append(descriptor) }
             defer { for descriptor in descriptors { close(descriptor) } }
             var client = try hastyClient("unix:\(directory)/s")
             client.timeout = .milliseconds(400)

@@ -121,23 +121,23 @@ import Testing
         try inDirectory { directory in
             let path = "\(directory)/pipe"
             try #require(mkfifo(path, 0o600) == 0)
-            #expect(throws: SystemError("open \(path)", code: ENXIO)) { try Files.send([1], toStream: path, patience: .zero) }
+            #expect(throws: SystemError("open \(path)", code: ENXIO)) { try Files.send([1], toStream: path, timeout: .zero) }
             let reader = open(path, O_RDONLY | O_NONBLOCK)
             defer { close(reader) }
             let bytes = (0..<10_000).map { UInt8(truncatingIfNeeded: $0) }
-            try Files.send(bytes, toStream: path, patience: .zero)
+            try Files.send(bytes, toStream: path, timeout: .zero)
             var found = [UInt8](repeating: 0, count: 20_000)
             #expect(read(reader, &found, found.count) == bytes.count)
             #expect(found.starts(with: bytes))
             // More than a pipe holds.
             let many = [UInt8](repeating: 0, count: 4 << 20)
-            #expect(throws: SystemError("write", code: ETIMEDOUT)) { try Files.send(many, toStream: path, patience: .zero) }
+            #expect(throws: SystemError("write", code: ETIMEDOUT)) { try Files.send(many, toStream: path, timeout: .zero) }
             // A counter has room for something, and not for the greatest number.
             let symbol = try #require(dlsym(nil, "eventfd"))
             let counter = unsafeBitCast(symbol, to: (@convention(c) (CUnsignedInt, CInt) -> CInt).self)(1, O_NONBLOCK)
             defer { close(counter) }
             let greatest = [UInt8](repeating: 0xfe, count: 1) + [UInt8](repeating: 0xff, count: 7)
-            #expect(throws: SystemError("write", code: ETIMEDOUT)) { try Files.send(greatest, to: counter, patience: .zero) }
+            #expect(throws: SystemError("write", code: ETIMEDOUT)) { try Files.send(greatest, to: counter, timeout: .zero) }
         }
     }
 

@@ -14,15 +14,15 @@ import Testing
 
     @Test("memory: what was freed goes back when half is held, and again with each step of growth")
     func freedMemory() {
-        var memory = FreedMemory(available: 320)
+        var memory = MemoryTrimmer(available: 320)
         // What is held and what of it is used; what is held after the look, and whether the next is urgent.
-        let looks = [
+        let checks = [
             (160, 10, 160, false), (161, 155, 155, true), (164, 100, 164, true), (165, 162, 162, true), (171, 100, 171, true),
             (140, 100, 140, false), (161, 100, 100, true),
         ]
-        for (before, used, after, isUrgent) in looks {
+        for (before, used, after, isUrgent) in checks {
             var held = before
-            let answer = memory.look(held: { held }, giveBack: { held = used })
+            let answer = memory.check(held: { held }, giveBack: { held = used })
             #expect(held == after && answer == isUrgent, "with \(before)")
         }
     }
@@ -35,9 +35,9 @@ import Testing
         let pieces = (0..<2_048).map { _ in memset(malloc(1 << 16), 1, 1 << 16) }
         for (index, piece) in pieces.enumerated() where index % 16 != 15 { free(piece) }
         defer { for (index, piece) in pieces.enumerated() where index % 16 == 15 { free(piece) } }
-        let before = FreedMemory.held(by: file)
+        let before = MemoryTrimmer.held(by: file)
         patina_return_freed_memory()
-        #expect(before - FreedMemory.held(by: file) > 64 * Self.mebibyte)
+        #expect(before - MemoryTrimmer.held(by: file) > 64 * Self.mebibyte)
     }
 
     @Test("memory: the limits of all control groups above count (second version)")

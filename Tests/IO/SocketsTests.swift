@@ -23,7 +23,7 @@ import Testing
                         for connection in accepted { close(connection) }
                         acceptor?.stop()
                         continuation.resume(returning: accepted.count)
-                    } troubled: {
+                    } overloaded: {
                         continuation.resume(throwing: $0)
                     }
                     if let acceptor { prepare?(acceptor) }

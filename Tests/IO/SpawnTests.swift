@@ -42,20 +42,20 @@ struct SpawnTests {
         defer { _ = control(adoptsOrphans, 0, 0, 0, 0) }
         let parent = try spawnProcess("/bin/sh", ["-c", "/bin/true & exit 3"], environment: [:])
         #expect(waitForProcess(parent, atMost: .seconds(60)).status == 0x300)
-        while Orphans.reap() == 0 { sched_yield() }
+        while OrphanReaper.reap() == 0 { sched_yield() }
         let child = try spawnProcess("/bin/sh", ["-c", "exit 4"], environment: [:])
         var information = siginfo_t()
         #expect(waitid(P_PID, id_t(child), &information, WEXITED | CInt(WNOWAIT)) == 0)
-        #expect(Orphans.reap() == 0)
+        #expect(OrphanReaper.reap() == 0)
         #expect(waitForProcess(child, atMost: .seconds(60)).status == 0x400)
     }
 
     @Test("children: while the system looks for one program, others run, and no child is taken for an orphan")
     func hangingStart() throws {
-        let code = Orphans.start { _ -> CInt in
+        let code = OrphanReaper.start { _ -> CInt in
             // As if its file lay on a mount that hangs.
             let other = try? spawnProcess("/bin/sh", ["-c", "exit 5"], environment: [:])
-            #expect(Orphans.reap() == 0)
+            #expect(OrphanReaper.reap() == 0)
             return other.flatMap { waitForProcess($0, atMost: .seconds(60)).status } ?? -1
         }
         #expect(code == 0x500)

@@ -94,7 +94,7 @@ public struct AdminClient: Sendable {
 
     /// True when nobody listens, unlike where somebody does who may not be asked or takes no connections. Never waits.
     package var hasNoListener: Bool {
-        do throws(SystemError) { close(try Sockets.connectAtOnce(toUnix: path)) } catch {
+        do throws(SystemError) { close(try Sockets.connectNonBlocking(toUnix: path)) } catch {
             return error.code == ENOENT || error.code == ECONNREFUSED
         }
         return false

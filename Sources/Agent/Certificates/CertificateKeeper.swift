@@ -196,7 +196,7 @@ final class CertificateKeeper: Sendable {
         guard gossip.areVerified, Dialect.current == .patina else { return [] }
         let files = state.withLock { $0.gossip }
         return gossip.certificates.compactMap { key, path in
-            guard let pem = files[path] ?? nil, let certificate = try? MemberCertificate(pem, of: path), !certificate.isMembers
+            guard let pem = files[path] ?? nil, let certificate = try? MemberCertificate(pem, of: path), !certificate.hasMemberName
             else { return nil }
             return Certificate(key: key, path: path, pem: pem)
         }

@@ -66,7 +66,7 @@ public struct AgentConfiguration: Sendable {
         /// The directory of the log of subscriptions; nil: it lies beside the database.
         public var subscriptionsPath: String?
         /// Has `perf.sql_tx_timeout`.
-        public var writer = WriterBounds()
+        public var writer = WriterLimits()
         /// Has `reaper.check_interval` and `perf.partial_retry_backoff`.
         public var maintenance = MaintenanceConfiguration()
 

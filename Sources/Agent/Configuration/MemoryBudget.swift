@@ -64,7 +64,7 @@ extension RuntimeConfiguration {
         store.cacheKiB = memory.cacheKiB
         store.readerCacheKiB = memory.readerCacheKiB
         subscriptions.resultBytes = memory.resultBytes
-        unfollowedBytes = memory.waitingBytes
+        pendingChangeBytes = memory.waitingBytes
         limits = memory.bounding(limits)
         // There is always room for the longest message that there may be.
         quic.queuedBytes = min(quic.queuedBytes, max(memory.waitingBytes, limits.messageBytes + 1 << 20))

@@ -38,7 +38,7 @@ struct SocketFile {
         }
         do throws(SystemError) {
             // One that stands still has a full queue, and is there all the same.
-            close(try Sockets.connectAtOnce(toUnix: path))
+            close(try Sockets.connectNonBlocking(toUnix: path))
         } catch {
             guard error.code == ECONNREFUSED else { throw refuse("another agent answers there already") }
             guard unlink(path) == 0 else { throw refuse(SystemError("unlink").reason) }

@@ -77,7 +77,7 @@ public final class DNSServer: @unchecked Sendable {
     private func serve(_ listener: CInt, _ logger: Logger) {
         do throws(SystemError) {
             watch = try loop.watch(socket.descriptor, for: .readable) { [self] _ in readDatagrams() }
-            acceptor = try Acceptor(listener, on: loop, connected: { [self] in connected($0) }, troubled: { _ in })
+            acceptor = try Acceptor(listener, on: loop, connected: { [self] in connected($0) }, overloaded: { _ in })
         } catch {
             logger.error("DNS is not served", metadata: ["address": "\(address)", "reason": error.reason])
         }

@@ -69,13 +69,13 @@ extension Files {
     ///
     /// - Parameter timeout: how long the write may make no progress.
     /// - Throws: ENXIO if a pipe has no reader, EPIPE if its reader exits, ETIMEDOUT if the reader stops reading.
-    public static func send(_ bytes: [UInt8], toStream path: String, patience: Duration) throws(SystemError) {
-        let deadline = Instant.now + patience
+    public static func send(_ bytes: [UInt8], toStream path: String, timeout: Duration) throws(SystemError) {
+        let deadline = Instant.now + timeout
         while true {
             let descriptor = open(path, O_WRONLY | O_CLOEXEC | O_NONBLOCK | O_NOCTTY)
             if descriptor >= 0 {
                 defer { close(descriptor) }
-                return try send(bytes, to: descriptor, patience: patience)
+                return try send(bytes, to: descriptor, timeout: timeout)
             }
             let error = SystemError("open \(path)")
             guard error.code == ENXIO || error.code == EINTR, Instant.now < deadline else { throw error }
@@ -85,19 +85,19 @@ extension Files {
     }
 
     /// The same for a descriptor, which may be in blocking mode.
-    public static func send(_ bytes: [UInt8], to descriptor: CInt, patience: Duration) throws(SystemError) {
+    public static func send(_ bytes: [UInt8], to descriptor: CInt, timeout: Duration) throws(SystemError) {
         var rest = bytes[...]
-        var deadline = Instant.now + patience
+        var deadline = Instant.now + timeout
         while !rest.isEmpty {
             var wanted = pollfd(fd: descriptor, events: Int16(POLLOUT), revents: 0)
-            let count = poll(&wanted, 1, CInt(clamping: patience.milliseconds))
+            let count = poll(&wanted, 1, CInt(clamping: timeout.milliseconds))
             guard count != 0 else { throw SystemError("write", code: ETIMEDOUT) }
             // A writable pipe accepts this many bytes without blocking, whatever its mode.
             let written = count < 0 ? -1 : rest.prefix(Int(PIPE_BUF)).withUnsafeBytes { Glibc.write(descriptor, $0.baseAddress, $0.count) }
             guard written >= 0 || errno == EINTR || errno == EAGAIN else { throw SystemError("write") }
             if written > 0 {
                 rest = rest.dropFirst(written)
-                deadline = .now + patience
+                deadline = .now + timeout
             } else {
                 // Some devices report that they are writable and accept nothing.
                 guard Instant.now < deadline else { throw SystemError("write", code: ETIMEDOUT) }

@@ -110,7 +110,7 @@ extension Files {
     }
 
     /// Whether this process may create files in a directory.
-    public static func takesNewFiles(_ directory: String) -> Bool {
+    public static func isWritableDirectory(_ directory: String) -> Bool {
         // 0x200 is AT_EACCESS: check with the effective IDs, as `open` does.
         faccessat(AT_FDCWD, directory, W_OK | X_OK, 0x200) == 0
     }

@@ -233,8 +233,8 @@ public final class EventLoop: @unchecked Sendable {
                 watches.removeAll()
                 ended.complete(())
                 return
-            case .busy: look(events, atMost: .zero)
-            case .idle: look(events, atMost: deadlines.earliest.map { max(.zero, $0 - .now) })
+            case .busy: waitForEvents(events, atMost: .zero)
+            case .idle: waitForEvents(events, atMost: deadlines.earliest.map { max(.zero, $0 - .now) })
             }
         }
     }
@@ -280,7 +280,7 @@ public final class EventLoop: @unchecked Sendable {
     }
 
     /// Waits for descriptors and calls their handlers.
-    private func look(_ events: UnsafeMutableBufferPointer<epoll_event>, atMost duration: Duration?) {
+    private func waitForEvents(_ events: UnsafeMutableBufferPointer<epoll_event>, atMost duration: Duration?) {
         let count = clock.wait(poll, events, atMost: duration)
         guard count > 0 else { return }
         for event in events[..<count] where event.data.u64 != .max {

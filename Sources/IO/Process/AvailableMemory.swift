@@ -26,13 +26,13 @@ public struct AvailableMemory: Hashable, Sendable {
     }
 
     /// Tunes malloc for this limit. Below 1 GiB, all threads share two arenas, and freed memory returns to the system if the block was
-    /// large or memory is scarce (`FreedMemory`). With more memory, it makes freeing on another thread cheaper, which requests do often.
+    /// large or memory is scarce (`MemoryTrimmer`). With more memory, it makes freeing on another thread cheaper, which requests do often.
     /// Call it once, before most threads start.
-    public func economise() {
+    public func tuneAllocator() {
         let isLittle = bytes < 1 << 30
         if isLittle || Self.isAddressSpaceScarce { patina_bound_memory_pools(2, 1 << 20) }
         guard isLittle else { return patina_free_small_pieces_unlocked() }
-        FreedMemory.lookAfter(available: bytes)
+        MemoryTrimmer.startMonitoring(available: bytes)
     }
 
     /// Each malloc arena reserves 64 MiB of address space. One arena per thread would use up most of a `ulimit -v` of a few GiB, and

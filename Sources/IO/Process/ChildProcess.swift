@@ -96,7 +96,7 @@ package final class ChildProcess: Sendable {
         return isGone.withLock { isGone in
             var status: CInt = 0
             while waitpid(identifier, &status, 0) < 0, errno == EINTR {}
-            Orphans.forget(identifier)
+            OrphanReaper.forget(identifier)
             isGone = true
             return Ending(status: status)
         }

@@ -29,7 +29,7 @@ package func spawnProcess(
     let priority = getpriority(threads, 0)
     _ = setpriority(threads, 0, getpriority(threads, id_t(getpid())))
     defer { _ = setpriority(threads, 0, priority) }
-    let code = Orphans.start { child in
+    let code = OrphanReaper.start { child in
         let code = patina_spawn(&child, executable, &words, &variables, input ?? -1, output ?? -1, files)
         identifier = child
         return code
@@ -54,7 +54,7 @@ package struct ProcessEnding: Sendable {
 package func waitForProcess(
     _ process: pid_t, atMost limit: Duration, output: CInt? = nil, meanwhile: () -> Void = {}
 ) -> ProcessEnding {
-    defer { Orphans.forget(process) }
+    defer { OrphanReaper.forget(process) }
     let deadline = Instant.now + limit
     var status: CInt = 0
     var pause: UInt32 = 500

@@ -21,7 +21,7 @@ public final class Acceptor {
     private let loop: EventLoop
     private let descriptor: CInt
     private let connected: (CInt) -> Void
-    private let troubled: (SystemError) -> Void
+    private let overloaded: (SystemError) -> Void
     private var watch: Watch?
     private var pause: Deadline?
     private var reserve: CInt
@@ -33,13 +33,13 @@ public final class Acceptor {
     ///   - connected: receives each new non-blocking connection, and must close it.
     ///   - overloaded: called whenever connections are rejected or delayed, up to ten times a second.
     public init(
-        _ descriptor: CInt, on loop: EventLoop, connected: @escaping (CInt) -> Void, troubled: @escaping (SystemError) -> Void
+        _ descriptor: CInt, on loop: EventLoop, connected: @escaping (CInt) -> Void, overloaded: @escaping (SystemError) -> Void
     ) throws(SystemError) {
         loop.preconditionCurrent()
         self.loop = loop
         self.descriptor = descriptor
         self.connected = connected
-        self.troubled = troubled
+        self.overloaded = overloaded
         reserve = Self.takeReserve()
         // An idle agent uses more than 40 descriptors, which under a very low limit is all that is not reserved.
         ceiling = CInt(clamping: max(OpenFiles.limit - OpenFiles.spared, min(64, OpenFiles.limit - 8)))
@@ -109,7 +109,7 @@ public final class Acceptor {
             if reserve < 0 { reserve = Self.takeReserve() }
             watch?.interest = .readable
         }
-        troubled(error)
+        overloaded(error)
     }
 
     private static func takeReserve() -> CInt { open("/dev/null", O_RDONLY | O_CLOEXEC) }

@@ -16,7 +16,7 @@ public enum Sockets {
             // Allows binding while earlier connections are in TIME_WAIT.
             set(descriptor, SOL_SOCKET, SO_REUSEADDR, 1)
             // Accepted connections inherit this.
-            noticeLoss(descriptor)
+            enableKeepAlive(descriptor)
             if address.socketFamily == AF_INET6 { set(descriptor, CInt(IPPROTO_IPV6), IPV6_V6ONLY, 0) }
             guard let target = SocketAddress(address, family: address.socketFamily), bind(descriptor, target.pointer, target.count) == 0,
                 Glibc.listen(descriptor, backlog) == 0
@@ -61,8 +61,8 @@ public enum Sockets {
 
     /// Returns false if the connection is still in progress.
     private static func connect(_ descriptor: CInt, to address: Address) throws(SystemError) -> Bool {
-        sendAtOnce(descriptor)
-        noticeLoss(descriptor)
+        setNoDelay(descriptor)
+        enableKeepAlive(descriptor)
         guard let target = SocketAddress(address, family: address.socketFamily) else { return false }
         if Glibc.connect(descriptor, target.pointer, target.count) == 0 { return true }
         guard errno == EINPROGRESS else { throw SystemError("connect to \(address)") }
@@ -95,7 +95,7 @@ public enum Sockets {
     /// Returns a connected, non-blocking Unix socket.
     ///
     /// - Throws: EAGAIN if the server's accept queue is full. The caller should retry.
-    public static func connectAtOnce(toUnix path: String) throws(SystemError) -> CInt {
+    public static func connectNonBlocking(toUnix path: String) throws(SystemError) -> CInt {
         let descriptor = try make(AF_UNIX, SOCK_NONBLOCK)
         return try closing(descriptor) { () throws(SystemError) in
             try connect(descriptor, toUnix: path)
@@ -142,14 +142,14 @@ public enum Sockets {
     }
 
     /// Sets `O_NONBLOCK`.
-    public static func neverWait(_ descriptor: CInt) { _ = fcntl(descriptor, F_SETFL, fcntl(descriptor, F_GETFL) | O_NONBLOCK) }
+    public static func setNonBlocking(_ descriptor: CInt) { _ = fcntl(descriptor, F_SETFL, fcntl(descriptor, F_GETFL) | O_NONBLOCK) }
 
     /// Sets `TCP_NODELAY`, so that small writes do not wait for an acknowledgement.
-    public static func sendAtOnce(_ descriptor: CInt) { set(descriptor, CInt(IPPROTO_TCP), TCP_NODELAY, 1) }
+    public static func setNoDelay(_ descriptor: CInt) { set(descriptor, CInt(IPPROTO_TCP), TCP_NODELAY, 1) }
 
     /// Enables TCP keep-alive: after 30 idle seconds, three unanswered probes within another 30 seconds close the connection. Otherwise a
     /// side that only reads, or rarely writes, would never notice that the peer's host is gone.
-    private static func noticeLoss(_ descriptor: CInt) {
+    private static func enableKeepAlive(_ descriptor: CInt) {
         set(descriptor, SOL_SOCKET, SO_KEEPALIVE, 1)
         for (option, value) in [(TCP_KEEPIDLE, 30), (TCP_KEEPINTVL, 10), (TCP_KEEPCNT, 3)] as [(CInt, CInt)] {
             set(descriptor, CInt(IPPROTO_TCP), option, value)

@@ -42,14 +42,14 @@ private func nameThread(_ name: String) {
 }
 
 /// A kernel thread ID, used to adjust the thread's scheduling.
-public struct ThreadNumber: Hashable, Sendable {
+public struct ThreadID: Hashable, Sendable {
     private let number: pid_t
 
     /// The calling thread.
-    public static var current: ThreadNumber { ThreadNumber(number: gettid()) }
+    public static var current: ThreadID { ThreadID(number: gettid()) }
 
     /// Sets the thread's nice value to 15, so that it mostly uses idle CPU time. This cannot be undone.
-    public func giveWay() { _ = setpriority(__priority_which_t(PRIO_PROCESS.rawValue), id_t(bitPattern: number), 15) }
+    public func lowerPriority() { _ = setpriority(__priority_which_t(PRIO_PROCESS.rawValue), id_t(bitPattern: number), 15) }
 
     /// Sets the thread's time slice. Since Linux 6.12 a waking thread preempts threads with a longer slice, without getting a larger CPU
     /// share. No privilege is needed, and earlier kernels ignore it.

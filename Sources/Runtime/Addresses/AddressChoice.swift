@@ -24,7 +24,7 @@ struct AddressChoice {
         "kube", "weave",
     ]
     /// The address that VirtualBox gives to the first interface of every virtual machine.
-    private static let everybodys = Address("10.0.2.15:0")
+    private static let virtualBoxDefault = Address("10.0.2.15:0")
 
     /// The addresses to advertise, best first. There is at least one; the others are fallbacks for when no peer responds.
     ///
@@ -40,12 +40,12 @@ struct AddressChoice {
         var found: [Address] = []
         for isIPv4 in families {
             for peer in peers.joined() where (peer.ipv4 != nil) == isIPv4 {
-                guard let address = source(peer), address.isTold, !found.contains(where: address.isSameHost) else { continue }
+                guard let address = source(peer), address.isAdvertisable, !found.contains(where: address.isSameHost) else { continue }
                 found.append(address)
             }
         }
         let certified = interfaces.map(\.address).filter { address in
-            address.isTold && isCertified(address) && families.contains(address.ipv4 != nil) && !found.contains(where: address.isSameHost)
+            address.isAdvertisable && isCertified(address) && families.contains(address.ipv4 != nil) && !found.contains(where: address.isSameHost)
         }
         if found.isEmpty, certified.isEmpty { found.append(fallback(families)) }
         found = found.filter(isCertified) + certified + found.filter { !isCertified($0) }
@@ -73,10 +73,10 @@ struct AddressChoice {
         let routed = families.flatMap { isIPv4 in Self.elsewhere.filter { ($0.ipv4 != nil) == isIPv4 } }.compactMap(source)
         let (outer, inner) = (interfaces.filter { !$0.isInner(Self.inner) }, interfaces.filter { $0.isInner(Self.inner) })
         let listed = families.flatMap { isIPv4 in (outer + inner).filter { ($0.address.ipv4 != nil) == isIPv4 }.map(\.address) }
-        let usable = (routed + listed).filter(\.isTold)
+        let usable = (routed + listed).filter(\.isAdvertisable)
         let innerHosts = inner.map(\.address)
         return usable.first { address in
-            Self.everybodys?.isSameHost(as: address) != true && !innerHosts.contains(where: address.isSameHost)
+            Self.virtualBoxDefault?.isSameHost(as: address) != true && !innerHosts.contains(where: address.isSameHost)
         } ?? usable.first ?? Address(ipv4: 0x7F00_0001, port: 0)
     }
 }
@@ -92,7 +92,7 @@ extension Address {
     func isSameHost(as other: Address) -> Bool { (high, low) == (other.high, other.low) }
 
     /// Whether other machines could reach this address: it is neither loopback nor link-local.
-    fileprivate var isTold: Bool {
+    fileprivate var isAdvertisable: Bool {
         if let ipv4 { return ipv4 >> 24 != 127 && ipv4 >> 16 != 0xA9FE && ipv4 != 0 }
         return !(high == 0 && low <= 1) && high >> 54 != 0x3FA
     }

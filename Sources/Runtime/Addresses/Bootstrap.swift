@@ -20,7 +20,7 @@ enum BootstrapEntry: Hashable, Sendable {
         }
         try self.init(String(text[..<sign]), of: text)
         guard case .name(let host, let port) = self else { return }
-        guard NameQuestion.labels(of: host) != nil else { throw .bootstrap(entry: text, reason: "\"\(host)\" is not a host name") }
+        guard AddressQuery.labels(of: host) != nil else { throw .bootstrap(entry: text, reason: "\"\(host)\" is not a host name") }
         self = .asked(host: host, port: port, server: server)
     }
 

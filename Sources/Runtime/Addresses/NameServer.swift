@@ -16,25 +16,25 @@ struct NameServer {
 
     let address: Address
     /// The timeout of one UDP attempt, and of the whole exchange over TCP.
-    var patience = Duration.seconds(2)
+    var timeout = Duration.seconds(2)
 
     /// Returns at least one address of a host. They are sorted, because servers rotate their records. Blocks.
     func addresses(of host: String, port: UInt16, withIPv6: Bool) throws(Failure) -> [Address] {
-        guard let name = NameQuestion.labels(of: host) else { throw Failure(reason: "cannot be queried for an invalid name") }
+        guard let name = AddressQuery.labels(of: host) else { throw Failure(reason: "cannot be queried for an invalid name") }
         var found: [Address] = []
         var failure: Failure?
         // Some servers fail or do not respond if a name has no address of one family.
-        for kind in withIPv6 ? [NameQuestion.Kind.ipv4, .ipv6] : [.ipv4] {
+        for kind in withIPv6 ? [AddressQuery.Kind.ipv4, .ipv6] : [.ipv4] {
             do throws(Failure) { found += try addresses(of: name, kind).sorted() } catch { failure = failure ?? error }
         }
         guard !found.isEmpty else { throw failure ?? Failure(reason: "returned no \(withIPv6 ? "" : "IPv4 ")address for the name") }
         return found.map { Address(high: $0.high, low: $0.low, port: port) }
     }
 
-    private func addresses(of name: NameQuestion.Name, _ kind: NameQuestion.Kind) throws(Failure) -> [Address] {
+    private func addresses(of name: AddressQuery.Name, _ kind: AddressQuery.Kind) throws(Failure) -> [Address] {
         var name = name
-        for _ in 0..<NameQuestion.aliasLimit {
-            let answer = try ask(NameQuestion(name: name, kind: kind))
+        for _ in 0..<AddressQuery.aliasLimit {
+            let answer = try ask(AddressQuery(name: name, kind: kind))
             switch answer.code {
             case 0: break
             case 3: throw Failure(reason: "reports that the name does not exist")
@@ -50,7 +50,7 @@ struct NameServer {
         throw Failure(reason: "returned a CNAME chain that is too long")
     }
 
-    private func ask(_ question: NameQuestion) throws(Failure) -> NameQuestion.Answer {
+    private func ask(_ question: AddressQuery) throws(Failure) -> AddressQuery.Answer {
         do throws(SystemError) {
             let answer = try askByDatagram(question)
             return answer.isTruncated ? try askByStream(question) : answer
@@ -59,12 +59,12 @@ struct NameServer {
         }
     }
 
-    private func askByDatagram(_ question: NameQuestion) throws(SystemError) -> NameQuestion.Answer {
+    private func askByDatagram(_ question: AddressQuery) throws(SystemError) -> AddressQuery.Answer {
         let socket = try Sockets.connectDatagrams(to: address)
         defer { close(socket) }
         for _ in 0..<Self.attempts {
             try send(question.bytes, to: socket)
-            let deadline = Instant.now + patience
+            let deadline = Instant.now + timeout
             // Ignore datagrams that do not match the query: they may be forged, and the real response may follow.
             while let bytes = try receive(from: socket, until: deadline) {
                 if let answer = question.answer(in: bytes) { return answer }
@@ -73,9 +73,9 @@ struct NameServer {
         throw SystemError("recv", code: ETIMEDOUT)
     }
 
-    private func askByStream(_ question: NameQuestion) throws(SystemError) -> NameQuestion.Answer {
-        let deadline = Instant.now + patience
-        let socket = try Sockets.connect(to: address, timeout: patience)
+    private func askByStream(_ question: AddressQuery) throws(SystemError) -> AddressQuery.Answer {
+        let deadline = Instant.now + timeout
+        let socket = try Sockets.connect(to: address, timeout: timeout)
         defer { close(socket) }
         let asked = question.bytes
         try send([UInt8(asked.count >> 8), UInt8(asked.count & 0xFF)] + asked, to: socket)

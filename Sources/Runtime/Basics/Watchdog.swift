@@ -19,11 +19,11 @@ final class Watchdog: Sendable {
     private let state = Monitor(State())
     private let logger: Logger?
     /// A statement that still runs this long after it was interrupted is reported.
-    private let patience: Duration
+    private let reportDelay: Duration
 
-    init(logger: Logger? = nil, patience: Duration = .seconds(5)) {
+    init(logger: Logger? = nil, reportDelay: Duration = .seconds(5)) {
         self.logger = logger
-        self.patience = patience
+        self.reportDelay = reportDelay
     }
 
     func start() {
@@ -42,14 +42,14 @@ final class Watchdog: Sendable {
     var overdue: [String] {
         let gates = state.withLock { $0.gates }
         return gates.compactMap { gate in
-            gate.overdue(since: .now - patience).map {
+            gate.overdue(since: .now - reportDelay).map {
                 "a statement was interrupted \($0.time.components.seconds) s ago and is still running; see the log for its SQL"
             }
         }
     }
 
     /// Ensures that the thread checks the gates at `instant` or earlier.
-    fileprivate func look(at instant: Instant) {
+    fileprivate func wakeUp(at instant: Instant) {
         let mustSignal = state.withLock { state in
             if let wake = state.wake, wake <= instant { return false }
             state.wake = instant
@@ -70,11 +70,11 @@ final class Watchdog: Sendable {
             guard let found = gates else { continue }
             guard let gates = found else { return }
             for gate in gates {
-                if let deadline = gate.fire(now: .now) { look(at: deadline) }
-                guard let text = gate.takeReport(since: .now - patience) else { continue }
+                if let deadline = gate.fire(now: .now) { wakeUp(at: deadline) }
+                guard let text = gate.takeReport(since: .now - reportDelay) else { continue }
                 logger?.warning(
                     "an interrupted statement is still running; SQLite cannot be interrupted inside a function",
-                    metadata: ["statement": "\(text)", "for": "\(patience)"])
+                    metadata: ["statement": "\(text)", "for": "\(reportDelay)"])
             }
         }
     }
@@ -90,7 +90,7 @@ final class InterruptGate: Sendable {
         var turn: Duration?
         var turnEnds: Instant?
         /// The job was interrupted and cannot extend its deadline.
-        var isDoomed = false
+        var isInterrupted = false
         /// The running SQL, as the client wrote it.
         var text: String?
         /// When the job was first interrupted.
@@ -106,7 +106,7 @@ final class InterruptGate: Sendable {
     private static let repetition = Duration.milliseconds(50)
     private static let shownText = 200
     /// The interval between checks of a job whose turn is over while no other job waits.
-    private static let indulgence = Duration.seconds(1)
+    private static let overtimeCheckInterval = Duration.seconds(1)
 
     private let state = Mutex(State())
     private let interrupter: Interrupter
@@ -137,14 +137,14 @@ final class InterruptGate: Sendable {
         let deadline = duration.map { Instant.now + $0 }
         let sooner = state.withLock { state -> Instant? in
             let before = state.due
-            state.deadline = state.isDoomed ? .now : deadline
+            state.deadline = state.isInterrupted ? .now : deadline
             if let text { state.text = text }
             if let turn = state.turn.take() { state.turnEnds = .now + turn }
             // A later deadline needs no wakeup: the watchdog sees it when it wakes for the old one.
             guard let after = state.due else { return nil }
             return before.map { after < $0 } ?? true ? after : nil
         }
-        if let sooner { watchdog.look(at: sooner) }
+        if let sooner { watchdog.wakeUp(at: sooner) }
     }
 
     /// Marks the end of the job. Pending interrupts no longer apply.
@@ -157,11 +157,11 @@ final class InterruptGate: Sendable {
     func interrupt(_ job: JobID) {
         let runs = state.withLock { state in
             guard state.job == job else { return false }
-            state.isDoomed = true
+            state.isInterrupted = true
             state.deadline = .now
             return true
         }
-        if runs { watchdog.look(at: .now) }
+        if runs { watchdog.wakeUp(at: .now) }
     }
 
     /// Interrupts the running job, if any.
@@ -178,7 +178,7 @@ final class InterruptGate: Sendable {
             guard due <= now else { return due }
             if state.deadline.map({ $0 > now }) ?? true {
                 guard isWanted else {
-                    state.turnEnds = now + Self.indulgence
+                    state.turnEnds = now + Self.overtimeCheckInterval
                     return state.due
                 }
                 state.evicted = job
@@ -186,7 +186,7 @@ final class InterruptGate: Sendable {
             state.turnEnds = nil
             // Under the lock, so that `leave` cannot intervene.
             interrupter.interrupt()
-            state.isDoomed = true
+            state.isInterrupted = true
             state.toldAt = state.toldAt ?? now
             state.deadline = now + Self.repetition
             return state.deadline

@@ -20,7 +20,7 @@ final class TableCensus: Sendable {
         /// Steps run without a pause until they add up to this.
         static let stretch = Duration.milliseconds(5)
         /// How long the first request for a table waits, which is enough for small tables.
-        static let patience = Duration.milliseconds(100)
+        static let timeout = Duration.milliseconds(100)
     }
 
     /// The result of a scan, with the table's activity counters at that time.
@@ -64,7 +64,7 @@ final class TableCensus: Sendable {
         /// Completed when the thread has closed its connection; nil while no thread runs.
         var round: OneShot<Void>?
         var isStopping = false
-        var looks = 0
+        var checks = 0
     }
 
     private let source: ReaderSource
@@ -88,7 +88,7 @@ final class TableCensus: Sendable {
     var location: StoreLocation { source.place }
 
     /// The number of counts and measurements so far.
-    var looks: Int { state.withLock { $0.looks } }
+    var checks: Int { state.withLock { $0.checks } }
 
     /// True while no scan is running.
     var isIdle: Bool { state.withLock { $0.round == nil } }
@@ -97,7 +97,7 @@ final class TableCensus: Sendable {
 
     /// Returns the current statistics, and starts the scans that are due for later callers.
     func tables() async -> [DatabaseStatistics.Table] {
-        if let first = beginRound() { _ = await first.wait(atMost: Limits.patience) }
+        if let first = beginRound() { _ = await first.wait(atMost: Limits.timeout) }
         let entries = entries
         return state.withLock { state in
             let rates = state.rates.perSecond(entries.map { ($0.name, $0.sums.changes) }, now: .now)
@@ -124,10 +124,10 @@ final class TableCensus: Sendable {
             guard state.round == nil, !state.isStopping else { return nil }
             let known = entries.map { entry in state.known[entry.name].flatMap { $0.rows?.table.life == entry.life ? $0 : nil } ?? Known() }
             state.known = Dictionary(zip(entries.map(\.name), known)) { first, _ in first }
-            let crowd = zip(entries, known).count { $1.hasOldRows($0) || $1.hasOldBytes($0) }
+            let changedTables = zip(entries, known).count { $1.hasOldRows($0) || $1.hasOldBytes($0) }
             // All changed tables share the CPU budget.
             func isDue(_ last: Finding?) -> Bool {
-                last.map { now - $0.at >= max($0.isLasting ? Limits.longRest : rest, $0.cost * restFactor * crowd) } ?? true
+                last.map { now - $0.at >= max($0.isLasting ? Limits.longRest : rest, $0.cost * restFactor * changedTables) } ?? true
             }
             let jobs = zip(entries, known).map { entry, known in
                 Job(
@@ -138,7 +138,7 @@ final class TableCensus: Sendable {
             let round = OneShot<Void>()
             state.round = round
             startThread(named: "patina-census") { [self] in
-                ThreadNumber.current.giveWay()
+                ThreadID.current.lowerPriority()
                 run(jobs)
                 self.state.withLock { $0.round = nil }
                 round.complete(())
@@ -195,14 +195,14 @@ final class TableCensus: Sendable {
         state.withLock { state in
             var finding = Finding(value: rows, table: before, at: .now, cost: cost)
             // Rows written during the count may or may not be in it, whereas the tracked count includes them all.
-            let doubt = after.sums.changes &- before.sums.changes
-            finding.isLasting = isLarge && rows != nil && doubt == 0
-            if let rows, let followed = state.known[before.name]?.rows(of: before), max(rows, followed) - min(rows, followed) <= doubt {
-                finding.value = followed
+            let concurrentChanges = after.sums.changes &- before.sums.changes
+            finding.isLasting = isLarge && rows != nil && concurrentChanges == 0
+            if let rows, let tracked = state.known[before.name]?.rows(of: before), max(rows, tracked) - min(rows, tracked) <= concurrentChanges {
+                finding.value = tracked
                 if state.known[before.name]?.rows?.isLasting == true { finding.isLasting = isLarge }
             }
             state.known[before.name]?.rows = finding
-            state.looks += 1
+            state.checks += 1
         }
     }
 
@@ -217,7 +217,7 @@ final class TableCensus: Sendable {
         }
         state.withLock { [bytes, cost] state in
             state.known[table.name]?.bytes = Finding(value: bytes, table: table, at: .now, cost: cost)
-            state.looks += 1
+            state.checks += 1
         }
     }
 

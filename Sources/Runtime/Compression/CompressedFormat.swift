@@ -8,7 +8,7 @@ struct CompressedFormat {
         case pieces = 16
         /// A broadcast message as a dictionary number and one block.
         case block = 17
-        /// A `DictionaryWord`.
+        /// A `DictionaryMessage`.
         case word = 18
         /// A broadcast message as an uncompressed prefix, followed by `pieces` or a block.
         case headed = 19

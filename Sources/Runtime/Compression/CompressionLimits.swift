@@ -27,7 +27,7 @@ enum CompressionLimits {
     /// A dictionary that has been unused for this long may be evicted.
     static let idleDictionary = Duration.seconds(60)
     /// The timeout before a requested dictionary is requested from another peer.
-    static let dictionaryPatience = Duration.seconds(5)
+    static let dictionaryTimeout = Duration.seconds(5)
     /// The backoff between unanswered offers. It doubles each time.
     static let offerPauses = Duration.seconds(1)...Duration.seconds(64)
 

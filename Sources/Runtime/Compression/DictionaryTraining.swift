@@ -8,7 +8,7 @@ struct DictionaryTraining: Sendable {
     /// The actors that may write, in ascending order.
     var actors: [ActorID] = []
     /// The dictionary currently in use.
-    var rival: [UInt8]?
+    var incumbent: [UInt8]?
     var level: Int
 
     /// Returns the new dictionary only if it saves 5 % over the current one on held-out samples, because it must be sent to every node. For
@@ -23,7 +23,7 @@ struct DictionaryTraining: Sendable {
         func beats(_ one: CompressionDictionary, _ other: CompressionDictionary?) -> Bool { cost(one) * 20 < cost(other) * 19 }
         // The trainer takes its content from the first three quarters, so the last quarter gives unbiased entropy tables.
         let best = addActors(to: trained, codesFor: seen.suffix(seen.count / 4)).flatMap { beats($0, trained) ? $0 : nil } ?? trained
-        return beats(best, rival.flatMap(CompressionDictionary.init)) ? best.bytes : nil
+        return beats(best, incumbent.flatMap(CompressionDictionary.init)) ? best.bytes : nil
     }
 
     /// The sample as zstd will see it. Releases without packed digits can still use the resulting dictionary.

@@ -60,15 +60,15 @@ enum PackedDigits {
 
     /// Finds the first run at or after `start`. Every run has twelve consecutive digits, so most bytes can be skipped.
     private static func run(in bytes: UnsafeRawBufferPointer, from start: Int) -> Run? {
-        var look = start + leastDigits - 1
-        while look < bytes.count {
-            var (first, end) = (look, look)
-            if isDigit(bytes[look]) {
-                while first > look - leastDigits + 1, isDigit(bytes[first - 1]) { first -= 1 }
+        var probe = start + leastDigits - 1
+        while probe < bytes.count {
+            var (first, end) = (probe, probe)
+            if isDigit(bytes[probe]) {
+                while first > probe - leastDigits + 1, isDigit(bytes[first - 1]) { first -= 1 }
                 while end < min(bytes.count, first + mostDigits), isDigit(bytes[end]) { end += 1 }
             }
             if end - first >= leastDigits, let run = run(around: first..<end, in: bytes, from: start) { return run }
-            look = max(look, end) + leastDigits
+            probe = max(probe, end) + leastDigits
         }
         return nil
     }

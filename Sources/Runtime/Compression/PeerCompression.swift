@@ -28,12 +28,12 @@ final class PeerCompression {
     private let actor: ActorID
     private let level: Int
     private let messageBytes: Int
-    private var shelf: DictionaryShelf
+    private var cache: DictionaryCache
     private var samples = DictionarySamples()
     /// One sample per event is enough, because its other messages mostly relay the same rows.
     private var hasSampled = false
     /// During a training, the dictionary that the new one has to beat.
-    private var rival: DictionaryName?
+    private var incumbent: DictionaryName?
     private(set) var messages = CompressedMessages()
     private var sendingLimit: RateLimit
 
@@ -48,24 +48,24 @@ final class PeerCompression {
         self.actor = actor
         self.messageBytes = messageBytes
         self.outlet = outlet
-        shelf = DictionaryShelf(files)
+        cache = DictionaryCache(files)
         let rate = CompressionLimits.dictionariesPerSecond
         sendingLimit = RateLimit(burst: rate, perSecond: rate, now: now)
     }
 
     var counters: CompressionCounters {
         var counters = counted
-        counters.dictionaries = UInt64(shelf.count)
+        counters.dictionaries = UInt64(cache.count)
         return counters
     }
 
     /// The dictionary that this node compresses with.
-    var ownDictionary: CompressionDictionary? { shelf.own?.dictionary }
+    var ownDictionary: CompressionDictionary? { cache.own?.dictionary }
 
     func show(_ changes: MemberChanges) { if isEnabled { peers.show(changes) } }
 
     /// Replaces the operator's dictionaries.
-    func replace(_ files: DictionaryFiles) { shelf.replace(files) }
+    func replace(_ files: DictionaryFiles) { cache.replace(files) }
 
     /// Resets the state for a node that replaces the previous one and has none of its sessions.
     func renew(cluster: UInt16) {
@@ -99,16 +99,16 @@ final class PeerCompression {
 
     /// This node's dictionary, if the peer has it. Otherwise the dictionary is offered, with backoff.
     private func dictionary(for address: Address, now: Instant) -> CompressionDictionary? {
-        guard let own = shelf.own else { return nil }
+        guard let own = cache.own else { return nil }
         switch peers.standing(of: address, with: own.dictionary.number, now: now) {
         case .agreed: return own.dictionary
-        case .toBeOffered: say(DictionaryWord(kind: .offer, sender: actor, name: own.name), to: address)
+        case .toBeOffered: transmit(DictionaryMessage(kind: .offer, sender: actor, name: own.name), to: address)
         case .waiting: break
         }
         return nil
     }
 
-    private func say(_ word: DictionaryWord, to address: Address) {
+    private func transmit(_ word: DictionaryMessage, to address: Address) {
         let message = format.envelope(CompressedFormat.Kind.word.rawValue) + word.bytes
         if isEnabled { counted.sentBytes += UInt64(message.count) }
         outlet.transmit(message, to: address)
@@ -143,57 +143,57 @@ final class PeerCompression {
         switch format.kind(of: bytes).flatMap(CompressedFormat.Kind.init) {
         case nil: return bytes
         case .pieces, .block, .packedBlock, .headed:
-            if let message = try format.decompress(bytes, limit: messageBytes, dictionary: { shelf.use($0, now: now) }) { return message }
+            if let message = try format.decompress(bytes, limit: messageBytes, dictionary: { cache.use($0, now: now) }) { return message }
             counted.unread += 1
-            say(DictionaryWord(kind: .lack, sender: actor), to: sender)
-        case .word: if let word = try DictionaryWord.read(bytes.dropFirst(Envelope.overhead)) { try hear(word, from: sender, now: now) }
+            transmit(DictionaryMessage(kind: .lack, sender: actor), to: sender)
+        case .word: if let word = try DictionaryMessage.read(bytes.dropFirst(Envelope.overhead)) { try observe(word, from: sender, now: now) }
         }
         return nil
     }
 
     /// Replies over the connection that the message came from. Its sender supports this protocol, even if it is not a known member.
-    private func hear(_ word: DictionaryWord, from address: Address, now: Instant) throws(MalformedInput) {
-        let before = shelf.best?.name
-        func answer(_ kind: DictionaryWord.Kind) { say(DictionaryWord(kind: kind, sender: actor, name: word.name), to: address) }
+    private func observe(_ word: DictionaryMessage, from address: Address, now: Instant) throws(MalformedInput) {
+        let before = cache.best?.name
+        func answer(_ kind: DictionaryMessage.Kind) { transmit(DictionaryMessage(kind: kind, sender: actor, name: word.name), to: address) }
         switch word.kind {
         case .offer:
-            if shelf.has(word.name, now: now) {
+            if cache.has(word.name, now: now) {
                 answer(.have)
-            } else if shelf.wants(word.name, of: word.sender, now: now) {
+            } else if cache.wants(word.name, of: word.sender, now: now) {
                 answer(.want)
             }
-            if word.name.isTrained, let best = shelf.best, word.name < best.name {
-                say(DictionaryWord(kind: .offer, sender: actor, name: best.name), to: address)
+            if word.name.isTrained, let best = cache.best, word.name < best.name {
+                transmit(DictionaryMessage(kind: .offer, sender: actor, name: best.name), to: address)
             }
         case .want:
-            guard let asked = [shelf.chosen, shelf.best].compactMap(\.self).first(where: { $0.name == word.name }),
+            guard let asked = [cache.chosen, cache.best].compactMap(\.self).first(where: { $0.name == word.name }),
                 sendingLimit.take(now: now) != nil
             else { return }
-            return say(DictionaryWord(kind: .content, sender: actor, name: asked.name, content: asked.dictionary.bytes[...]), to: address)
-        case .content: if try shelf.take(word.content, as: word.name, of: word.sender, now: now) { answer(.have) }
+            return transmit(DictionaryMessage(kind: .content, sender: actor, name: asked.name, content: asked.dictionary.bytes[...]), to: address)
+        case .content: if try cache.take(word.content, as: word.name, of: word.sender, now: now) { answer(.have) }
         case .have: break
         case .lack: return peers.noteLack(of: word.sender)
         }
-        if let own = shelf.own, own.name.fingerprint == word.name.fingerprint { peers.note(word.sender, has: own.dictionary.number) }
-        if shelf.best?.name != before { samples.rest(now: now) }
+        if let own = cache.own, own.name.fingerprint == word.name.fingerprint { peers.note(word.sender, has: own.dictionary.number) }
+        if cache.best?.name != before { samples.rest(now: now) }
     }
 
     // MARK: Training
 
     private func sample(_ message: [UInt8], now: Instant) {
-        guard !hasSampled, shelf.chosen == nil, message.count >= CompressionLimits.leastBytes else { return }
+        guard !hasSampled, cache.chosen == nil, message.count >= CompressionLimits.leastBytes else { return }
         hasSampled = true
         guard let ripe = samples.add(message.dropFirst(Envelope.overhead), now: now, rank: { peers.rank(of: actor) }) else { return }
-        rival = shelf.best?.name
+        incumbent = cache.best?.name
         outlet.train(
-            DictionaryTraining(samples: ripe, actors: peers.actors(with: actor), rival: shelf.best?.dictionary.bytes, level: level))
+            DictionaryTraining(samples: ripe, actors: peers.actors(with: actor), incumbent: cache.best?.dictionary.bytes, level: level))
     }
 
     /// Adopts the result of a training, unless a dictionary from another node arrived meanwhile.
     func trained(_ bytes: [UInt8]?, now: Instant) {
         samples.rest(now: now)
-        guard rival == shelf.best?.name, let bytes, let dictionary = CompressionDictionary(bytes) else { return }
-        let name = DictionaryName(fingerprint: dictionary.fingerprint, epoch: min(rival?.epoch ?? 0, .max - 1) + 1)
-        _ = try? shelf.take(bytes[...], as: name, of: actor, now: now)
+        guard incumbent == cache.best?.name, let bytes, let dictionary = CompressionDictionary(bytes) else { return }
+        let name = DictionaryName(fingerprint: dictionary.fingerprint, epoch: min(incumbent?.epoch ?? 0, .max - 1) + 1)
+        _ = try? cache.take(bytes[...], as: name, of: actor, now: now)
     }
 }

@@ -15,7 +15,7 @@ final class BootstrapLoop: @unchecked Sendable {
     private var isResolving = false
     private var isStopped = false
     private var told: [Address]
-    private var failures = CauseLog()
+    private var failures = RepeatedFailureLog()
     private var next: Deadline?
 
     init(_ resolver: BootstrapResolver, driver: NodeDriver, configuration: RuntimeConfiguration, logger: Logger) {

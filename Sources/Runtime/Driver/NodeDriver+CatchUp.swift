@@ -11,7 +11,7 @@ extension NodeDriver {
         // A node without peers has missed nothing.
         let isAudited = !expectsOthers && isAlone || audit.passes > 0 && audit.left == 0 && audit.unresolved.isEmpty
         running?.writer.noteProgress(hasFullHistory: hasFullHistory, isAudited: isAudited) { [self] absence in
-            loop.execute { self.watch?.note(longAbsence: absence) }
+            loop.execute { self.monitor?.note(longAbsence: absence) }
         }
     }
 }

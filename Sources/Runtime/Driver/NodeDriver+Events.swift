@@ -19,7 +19,7 @@ extension NodeDriver {
     func arrived(_ event: Event) {
         switch event {
         case .datagramReceived, .messageReceived, .sessionReceived:
-            watch?.presence.heardSomebody(at: .now, period: configuration.membership.probePeriod)
+            monitor?.catchUpFilter.receivedMessage(at: .now, period: configuration.membership.probePeriod)
         default: break
         }
         compression?.arrived(event, now: .now)

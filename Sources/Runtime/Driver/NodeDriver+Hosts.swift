@@ -3,7 +3,7 @@ import PatinaIO
 import PatinaProtocol
 
 /// The inputs of this node's health report, as kept on the node's loop.
-struct OwnCondition {
+struct OwnHealth {
     /// The inputs that are collected off the loop, because they may be slow.
     struct Findings: Equatable, Sendable {
         var healthProblems: [HealthProblem] = []
@@ -11,67 +11,67 @@ struct OwnCondition {
     }
 
     /// The first checks after startup run more often, so that a new member's health is known soon.
-    static let earlyLooks = 4
+    static let earlySamples = 4
 
     /// Nil until the first collection has finished.
     var findings: Findings?
     var isFinding = false
-    var arrears = Arrears()
+    var lagMeter = ReplicationLagMeter()
     var missingVersions: UInt64 = 0
-    var lookedAt: Instant?
+    var sampledAt: Instant?
 
     /// The number of missing versions to report. A busy node nearly always lacks a few, and in a large cluster a report stays current for
     /// minutes, so transient gaps are reported as zero.
-    func lacking(hasCaughtUp: Bool) -> UInt64 { hasCaughtUp && arrears.behind == .zero ? 0 : missingVersions }
+    func lacking(hasCaughtUp: Bool) -> UInt64 { hasCaughtUp && lagMeter.behind == .zero ? 0 : missingVersions }
 }
 
 /// Reports this node's health to the cluster, and the health of all hosts to operators.
 extension NodeDriver {
     /// Samples this host now and then periodically, until the driver stops. A slow `find` does not delay the reports.
-    func keepReporting(looks: Int = 0, find: @escaping @Sendable () async -> OwnCondition.Findings?) {
+    func keepReporting(checks: Int = 0, find: @escaping @Sendable () async -> OwnHealth.Findings?) {
         loop.preconditionCurrent()
         guard let lack = running?.node.lack else { return }
         let now = Instant.now
-        ownCondition.arrears.look(at: lack, now: now)
-        (ownCondition.missingVersions, ownCondition.lookedAt) = (lack.versions, now)
+        ownHealth.lagMeter.update(with: lack, now: now)
+        (ownHealth.missingVersions, ownHealth.sampledAt) = (lack.versions, now)
         reportProgressToStore()
-        if looks > 0 { report() }
-        if !ownCondition.isFinding {
-            ownCondition.isFinding = true
+        if checks > 0 { report() }
+        if !ownHealth.isFinding {
+            ownHealth.isFinding = true
             Task {
                 let findings = await find()
                 loop.execute { self.found(findings) }
             }
         }
-        let period = min(configuration.conditionPeriod, configuration.healthSettings.period) / (looks < OwnCondition.earlyLooks ? 3 : 1)
-        _ = loop.schedule(after: period) { [weak self] in self?.keepReporting(looks: looks + 1, find: find) }
+        let period = min(configuration.healthReportPeriod, configuration.healthSettings.period) / (checks < OwnHealth.earlySamples ? 3 : 1)
+        _ = loop.schedule(after: period) { [weak self] in self?.keepReporting(checks: checks + 1, find: find) }
     }
 
-    private func found(_ findings: OwnCondition.Findings?) {
-        ownCondition.isFinding = false
+    private func found(_ findings: OwnHealth.Findings?) {
+        ownHealth.isFinding = false
         guard let findings else { return }
-        let isNews = findings.healthProblems.map(\.kind) != ownCondition.findings?.healthProblems.map(\.kind)
-        ownCondition.findings = findings
-        if isNews { report() }
+        let hasChanged = findings.healthProblems.map(\.kind) != ownHealth.findings?.healthProblems.map(\.kind)
+        ownHealth.findings = findings
+        if hasChanged { report() }
     }
 
     private func report() {
         var told = condition(now: .now)
         // Every node detects failed members itself. If all reported them, one failure would change the health report of the whole cluster.
         told.healthProblems.removeAll { $0.kind == .cutOff }
-        let lags = watch?.origins.lags(now: .now) ?? []
+        let lags = monitor?.origins.lags(now: .now) ?? []
         send(.report(told, lags: lags))
     }
 
     private func condition(now: Instant) -> MemberCondition {
         var condition = MemberCondition()
         condition.build = configuration.build
-        condition.hasCaughtUp = watch?.company == .caughtUp
-        condition.behind = ownCondition.arrears.behind
-        condition.missingVersions = ownCondition.lacking(hasCaughtUp: condition.hasCaughtUp)
-        condition.lag99 = watch?.lag99(now: now)
-        condition.freeBytes = ownCondition.findings?.freeBytes
-        condition.healthProblems = ownCondition.findings?.healthProblems ?? []
+        condition.hasCaughtUp = monitor?.catchUp == .caughtUp
+        condition.behind = ownHealth.lagMeter.behind
+        condition.missingVersions = ownHealth.lacking(hasCaughtUp: condition.hasCaughtUp)
+        condition.lag99 = monitor?.lag99(now: now)
+        condition.freeBytes = ownHealth.findings?.freeBytes
+        condition.healthProblems = ownHealth.findings?.healthProblems ?? []
         return condition
     }
 
@@ -106,10 +106,10 @@ extension NodeDriver {
         }
         hosts[actor]?.isSelf = true
         hosts[actor]?.condition = condition(now: now)
-        hosts[actor]?.toldAt = time(of: ownCondition.lookedAt ?? now)
-        hosts[actor]?.obstacles = watch?.obstacles(sight).map(\.text) ?? []
-        hosts[actor]?.lags = watch?.origins.lags(now: now) ?? []
-        hosts[actor]?.lagTotals = watch?.origins.totals ?? [:]
+        hosts[actor]?.toldAt = time(of: ownHealth.sampledAt ?? now)
+        hosts[actor]?.obstacles = monitor?.obstacles(observation).map(\.text) ?? []
+        hosts[actor]?.lags = monitor?.origins.lags(now: now) ?? []
+        hosts[actor]?.lagTotals = monitor?.origins.totals ?? [:]
         return hosts.values.sorted { $0.member.member.record.actor < $1.member.member.record.actor }
     }
 }

@@ -33,7 +33,7 @@ extension NodeDriver {
     }
 
     /// Handles the reply to a task of a replaced node, which may have changed the ledger.
-    func storedForFormerNode() {
+    func storeRepliedToReplacedNode() {
         guard let writer = running?.writer else { return }
         Task {
             try? await writer.request(lane: .control, timeout: nil) { [self] (store: Store) in
@@ -80,15 +80,15 @@ extension NodeDriver {
         }
         // The new node knows of no snapshot and would never drop one. A partial snapshot blocks WAL checkpoints, and both kinds use disk
         // space.
-        former.copies.stop()
+        former.snapshots.stop()
         former.writer.perform(.snapshot(.dropTaken)) { _ in }
-        watch?.hear(CopyTask.dropTaken, now: .now)
-        let copies = CopyThread(former.readers.source)
+        monitor?.observe(CopyTask.dropTaken, now: .now)
+        let snapshots = SnapshotThread(former.readers.source)
         running = Running(
             node: node, transport: former.transport, writer: former.writer, readers: former.readers, recorder: nil, members: former.members,
-            copies: copies)
+            snapshots: snapshots)
         forgetNode(missing: others.isEmpty ? [.unmet] : others.map(\.record.actor))
-        ownCondition.arrears = Arrears()
+        ownHealth.lagMeter = ReplicationLagMeter()
         compression?.renew(cluster: network)
         show(MemberChanges(forgotten: others.map(\.record.actor)))
         deliver(.started)

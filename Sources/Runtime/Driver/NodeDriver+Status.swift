@@ -41,13 +41,13 @@ extension NodeDriver {
     /// Whether this node has received everything that its peers knew when it started, or has found no peer.
     var hasCaughtUp: Bool {
         loop.preconditionCurrent()
-        return watch?.isReady(isAlone: isAlone, now: .now) ?? false
+        return monitor?.isReady(isAlone: isAlone, now: .now) ?? false
     }
 
-    var sight: NodeSight {
-        NodeSight(
+    var observation: NodeObservation {
+        NodeObservation(
             members: members, isAlone: isAlone, expectsOthers: expectsOthers, addressHolder: running?.node.addressHolder,
-            stranger: running?.node.stranger, addressDoubt: keeper?.doubt, waitingVersions: running?.writer.waitingVersions ?? 0,
+            stranger: running?.node.stranger, addressHint: addressMonitor?.hint, waitingVersions: running?.writer.waitingVersions ?? 0,
             waitingReason: running?.writer.waitingReason, heldValues: running?.writer.heldValues ?? 0,
             audit: running?.node.auditStatus ?? AuditStatus())
     }
@@ -55,16 +55,16 @@ extension NodeDriver {
     /// The status without its health problems; nil unless the driver is running.
     func status() -> TelemetrySnapshot? {
         let isReady = hasCaughtUp
-        guard let watch else { return nil }
+        guard let monitor else { return nil }
         var status = running?.status
         if let ledger = running?.node.ledger, let reports = configuration.quarantine?.reports {
             status?.include(quarantined: reports.map(\.entry.work), beside: ledger)
         }
-        status?.lag99 = watch.lag99(now: .now)
-        status?.counters = watch.counters
-        status?.copy = watch.copies.progress
+        status?.lag99 = monitor.lag99(now: .now)
+        status?.counters = monitor.counters
+        status?.copy = monitor.snapshots.progress
         if let compression { status?.compression = compression.counters }
-        status?.hasCaughtUp = isReady && watch.company == .caughtUp
+        status?.hasCaughtUp = isReady && monitor.catchUp == .caughtUp
         return status
     }
 }

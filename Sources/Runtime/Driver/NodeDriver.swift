@@ -7,7 +7,7 @@ import Synchronization
 
 /// Runs one `Node` in a real process. It feeds the node events from the transport, the store and timers, and performs its effects.
 /// Everything happens on one event loop, so nothing is locked and events are totally ordered. Logging and health reporting are left to
-/// `NodeWatch`.
+/// `NodeMonitor`.
 ///
 /// Confined to `loop`, which is why `Sendable` is unchecked. Its entry points check this.
 final class NodeDriver: @unchecked Sendable {
@@ -36,11 +36,11 @@ final class NodeDriver: @unchecked Sendable {
         let readers: ReaderPool
         let recorder: EventRecorder?
         let members: MemberWriter
-        let copies: CopyThread
+        let snapshots: SnapshotThread
     }
 
     let loop: EventLoop
-    private let commits: CommitCall
+    private let commits: CommitNotifier
     /// Completed when the graceful leave has been sent.
     let left = OneShot<Void>()
     /// The advertised address; nil before the start. Readable from any thread.
@@ -52,14 +52,14 @@ final class NodeDriver: @unchecked Sendable {
     /// Nil before `start` and after `stop`. Events are ignored then.
     var running: Running?
     /// Nil when `running` is.
-    var watch: NodeWatch?
+    var monitor: NodeMonitor?
     var history: MemberHistory?
-    private(set) var leads: ClockLeads
+    private(set) var leads: ClockSkewDetector
     /// True while a node that is about to be replaced leaves its cluster, so that its notices are not mistaken for a shutdown.
     var isRenewing = false
-    var ownCondition = OwnCondition()
+    var ownHealth = OwnHealth()
     /// How often the node has been replaced. It identifies replies that belong to an earlier node.
-    private var formerNodes = 0
+    private var replacements = 0
     /// The layer that messages and sessions pass through in both directions. Nil when `running` is.
     private(set) var compression: PeerCompression?
     private var bootstrap: BootstrapLoop?
@@ -70,7 +70,7 @@ final class NodeDriver: @unchecked Sendable {
     private var timers = DeadlineHeap<Timer>()
     private var alarm: (at: Instant, deadline: Deadline)?
     private var waits = VersionWaits()
-    private(set) var keeper: AddressKeeper?
+    private(set) var addressMonitor: AdvertisedAddressMonitor?
     /// True if bootstrap entries are configured, or the previous run knew other members.
     private(set) var expectsOthers = false
     /// The metrics that the driver accumulates.
@@ -84,24 +84,24 @@ final class NodeDriver: @unchecked Sendable {
     init(_ configuration: RuntimeConfiguration, loop: EventLoop, logger: Logger) {
         self.configuration = configuration
         self.loop = loop
-        commits = CommitCall(loop)
+        commits = CommitNotifier(loop)
         self.logger = logger
-        leads = ClockLeads(configuration.healthSettings)
+        leads = ClockSkewDetector(configuration.healthSettings)
     }
 
-    // MARK: Life
+    // MARK: Lifecycle
 
     func start(_ start: Start, in cluster: UInt16) {
         loop.preconditionCurrent()
         precondition(running == nil, "a driver must be started only once")
         expectsOthers = start.members.contains { $0.actor != start.node.actor } || !configuration.bootstrap.isEmpty
-        keeper = AddressKeeper(
+        addressMonitor = AdvertisedAddressMonitor(
             bound: start.transport.localAddress, isChoosing: configuration.advertised == nil, bootstrap: start.resolver.literalEntries,
             driver: self, logger: logger)
-        watch = NodeWatch(
+        monitor = NodeMonitor(
             of: start.node.actor, bound: start.transport.localAddress, expectsOthers: expectsOthers, now: .now, logger: logger)
-        watch?.keptFiles = start.keptFiles
-        watch?.storeProblems = start.storeProblems
+        monitor?.keptFiles = start.keptFiles
+        monitor?.storeProblems = start.storeProblems
         address.withLock { $0 = start.node.address }
         self.cluster.withLock { $0 = cluster }
         let notes = MemberNotes(cluster: cluster, member: configuration.member, hasCorrosionForms: configuration.hasCorrosionForms)
@@ -115,30 +115,30 @@ final class NodeDriver: @unchecked Sendable {
             node: Node(configuration: start.node, ledger: start.ledger, members: start.members), transport: start.transport,
             writer: start.writer, readers: start.readers, recorder: start.recorder,
             members: MemberWriter(start.writer, loop: loop, logger: logger),
-            copies: CopyThread(start.readers.source))
+            snapshots: SnapshotThread(start.readers.source))
         running?.node.recall(absentVersions: start.absentVersions)
         start.recorder?.begin(
             start.node, ledger: start.ledger, members: start.members, absentVersions: start.absentVersions, wall: systemWallClock(),
             now: .now)
         bootstrap = BootstrapLoop(start.resolver, driver: self, configuration: configuration, logger: logger)
-        loop.schedule(after: NodeWatch.patienceForOthers) { [weak self] in self?.tellIfAlone() }
-        lookAtCertificates()
+        loop.schedule(after: NodeMonitor.peerDiscoveryTimeout) { [weak self] in self?.warnIfAlone() }
+        checkCertificates()
         deliver(.started)
         bootstrap?.resolve()
-        keeper?.start()
+        addressMonitor?.start()
     }
 
     /// Stops handling events. Replies to outstanding store tasks are ignored.
     func stop() {
         loop.preconditionCurrent()
         running?.recorder?.end()
-        running?.copies.stop()
+        running?.snapshots.stop()
         running = nil
-        watch = nil
+        monitor = nil
         compression = nil
         bootstrap?.stop()
         bootstrap = nil
-        keeper?.stop()
+        addressMonitor?.stop()
         alarm?.deadline.cancel()
         alarm = nil
         timers.removeAll()
@@ -148,10 +148,10 @@ final class NodeDriver: @unchecked Sendable {
 
     /// Drops the timers and confirmation requests of a node that was replaced.
     func forgetNode(missing: [ActorID]) {
-        formerNodes += 1
+        replacements += 1
         timers.removeAll()
         waits.endConfirmations(missing: missing)
-        if let ledger = running?.node.ledger { waits.look(at: ledger) }
+        if let ledger = running?.node.ledger { waits.update(with: ledger) }
     }
 
     // MARK: Events in
@@ -178,7 +178,7 @@ final class NodeDriver: @unchecked Sendable {
             effects.drain {
                 perform($0, now: now)
             } thenNotifications: {
-                hear($0, now: now)
+                observe($0, now: now)
             }
             compression?.forgetMessages()
         }
@@ -190,7 +190,7 @@ final class NodeDriver: @unchecked Sendable {
     /// runs inside another event.
     private func deliverWritten(_ input: NodeInput) {
         take(input)
-        if !waits.isEmpty, let ledger = running?.node.ledger { waits.look(at: ledger) }
+        if !waits.isEmpty, let ledger = running?.node.ledger { waits.update(with: ledger) }
     }
 
     func storeUpdated(_ update: StoreUpdate) { deliverWritten(.storeUpdated(update)) }
@@ -209,8 +209,8 @@ final class NodeDriver: @unchecked Sendable {
 
     /// A local transaction committed. Called in the order of the commits.
     func transactionCommitted(_ chunks: [Chunk]) {
-        watch?.writes.succeeded()
-        watch?.counters.versionsCommitted += 1
+        monitor?.writes.succeeded()
+        monitor?.counters.versionsCommitted += 1
         deliverWritten(.event(.transactionCommitted(chunks)))
         commits.heard(isAlone: isAlone)
     }
@@ -218,11 +218,11 @@ final class NodeDriver: @unchecked Sendable {
     private func stored(
         _ token: StoreToken, _ reply: StoreReply, for node: Int, isWrite: Bool = true, lags: [(actor: ActorID, lag: Duration)] = []
     ) {
-        guard node == formerNodes else { return storedForFormerNode() }
+        guard node == replacements else { return storeRepliedToReplacedNode() }
         let now = Instant.now
         notePause(now: now)
-        if case .failed(let reason) = reply { if isWrite { writeFailed(reason) } } else if isWrite { watch?.writes.succeeded() }
-        watch?.merged(lags, among: members, now: now)
+        if case .failed(let reason) = reply { if isWrite { writeFailed(reason) } } else if isWrite { monitor?.writes.succeeded() }
+        monitor?.merged(lags, among: members, now: now)
         for each in lags { counted.commitLag.record(each.lag) }
         deliverWritten(.storeReplied(token, reply))
     }
@@ -230,17 +230,17 @@ final class NodeDriver: @unchecked Sendable {
     /// Records a failed write. A probe write is retried periodically, because otherwise nothing might show that the database has recovered.
     func writeFailed(_ reason: String) {
         loop.preconditionCurrent()
-        if watch?.writes.failed(reason, now: .now) == true { tryToWriteLater() }
+        if monitor?.writes.failed(reason, now: .now) == true { tryToWriteLater() }
     }
 
     private func tryToWriteLater() {
         _ = loop.schedule(after: WriteFailures.pause) { [weak self] in
-            guard let self, let writes = watch?.writes, writes.problem != nil else { return }
-            guard writes.needsTrial(now: .now), let versions = running?.node.absentVersions else { return tryToWriteLater() }
+            guard let self, let writes = monitor?.writes, writes.problem != nil else { return }
+            guard writes.needsProbe(now: .now), let versions = running?.node.absentVersions else { return tryToWriteLater() }
             running?.writer.keep(versions) { [self] failure in
                 loop.execute {
-                    guard failure == nil, self.watch?.writes.needsTrial(now: .now) == true else { return self.tryToWriteLater() }
-                    self.watch?.writes.succeeded()
+                    guard failure == nil, self.monitor?.writes.needsProbe(now: .now) == true else { return self.tryToWriteLater() }
+                    self.monitor?.writes.succeeded()
                 }
             }
         }
@@ -249,17 +249,17 @@ final class NodeDriver: @unchecked Sendable {
     /// Detects a stall of the process or the machine. Writes that peers made meanwhile arrive late, which must not count as replication
     /// lag.
     private func notePause(now: Instant) {
-        if let alarm, now - alarm.at >= Presence.pause { watch?.presence.stoodStill(until: now) }
+        if let alarm, now - alarm.at >= CatchUpFilter.pause { monitor?.catchUpFilter.stalled(until: now) }
     }
 
     /// Handles resolved bootstrap names. `entries` has the addresses of each entry.
     func resolved(_ addresses: [Address], _ entries: [[Address]]) {
-        keeper?.resolved(entries)
+        addressMonitor?.resolved(entries)
         deliver(.bootstrapResolved(addresses))
     }
 
     /// Applies a reloaded external address. Returns the new advertised address; nil if it is unchanged.
-    func configured(_ external: Address?) -> Address? { keeper?.configured(external) }
+    func configured(_ external: Address?) -> Address? { addressMonitor?.configured(external) }
 
     /// Rejoins the cluster under a new generation, and resolves the bootstrap names again.
     func rejoin() {
@@ -271,15 +271,15 @@ final class NodeDriver: @unchecked Sendable {
     /// Advertises a new address. Existing connections are closed, because they use the old one.
     func move(to address: Address) {
         self.address.withLock { $0 = address }
-        lookAtCertificates()
+        checkCertificates()
         closeConnections()
         send(.move(to: address))
     }
 
     /// Checks the certificates again, since they or the advertised address may have changed.
-    func lookAtCertificates() {
+    func checkCertificates() {
         guard let identity = running?.transport.identity, let address = address.withLock({ $0 }) else { return }
-        watch?.look(at: identity, address: address)
+        monitor?.update(with: identity, address: address)
     }
 
     /// Closes every connection to other nodes. New ones are opened on demand.
@@ -313,27 +313,27 @@ final class NodeDriver: @unchecked Sendable {
         case .schedule(let timer, let deadline): timers.insert(timer, at: deadline)
         case .notify(let notice): if !isRenewing { tell(notice, now: now) }
         case .measure(let measurement):
-            if case .probed(let member, _) = measurement { watch?.presence.answered(member, at: now) }
-            watch?.counters.add(measurement)
-            history?.hear(measurement)
+            if case .probed(let member, _) = measurement { monitor?.catchUpFilter.answered(member, at: now) }
+            monitor?.counters.add(measurement)
+            history?.observe(measurement)
         }
     }
 
     func show(_ changes: MemberChanges) {
         compression?.show(changes)
-        watch?.origins.show(changes)
+        monitor?.origins.show(changes)
         history?.show(changes) { running?.node.member($0) }
         running?.members.show(changes)
     }
 
     /// Runs a task on the writer, a reader or the snapshot thread.
     private func store(_ task: StoreTask, _ token: StoreToken) {
-        guard let writer = running?.writer, let readers = running?.readers, let copies = running?.copies else { return }
-        let (wallClock, node) = (configuration.store.wallClock, formerNodes)
+        guard let writer = running?.writer, let readers = running?.readers, let snapshots = running?.snapshots else { return }
+        let (wallClock, node) = (configuration.store.wallClock, replacements)
         let answer = { @Sendable [self] (reply: StoreReply) in loop.execute { self.stored(token, reply, for: node, isWrite: false) } }
         switch task {
         case .apply(let chunks, _):
-            leads.look(at: chunks, wall: wallClock(), now: .now)
+            leads.update(with: chunks, wall: wallClock(), now: .now)
             writer.perform(task) { [self] reply in
                 let lags = LagWindow.lags(of: chunks, in: reply, wall: wallClock())
                 loop.execute { self.stored(token, reply, for: node, lags: lags) }
@@ -341,8 +341,8 @@ final class NodeDriver: @unchecked Sendable {
         case .saveMembers: writer.perform(task) { [self] reply in loop.execute { self.stored(token, reply, for: node) } }
         case .read, .audit: if task.needsWriter { writer.perform(task, completion: answer) } else { readers.read(task, completion: answer) }
         case .snapshot(let step):
-            watch?.hear(step, now: .now)
-            if task.needsWriter { writer.perform(task, completion: answer) } else { copies.perform(step) { answer(.snapshot($0)) } }
+            monitor?.observe(step, now: .now)
+            if task.needsWriter { writer.perform(task, completion: answer) } else { snapshots.perform(step) { answer(.snapshot($0)) } }
         }
     }
 
@@ -365,18 +365,18 @@ final class NodeDriver: @unchecked Sendable {
     }
 
     func tell(_ notice: Notice, now: Instant) {
-        watch?.hear(notice, among: members, now: now)
+        monitor?.observe(notice, among: members, now: now)
         switch notice {
         case .memberUp(let member):
-            keeper?.met(member)
-            running?.transport.endPauses(towards: member.address)
+            addressMonitor?.met(member)
+            running?.transport.resetBackoff(towards: member.address)
         case .memberSuspected(let member): running?.transport.renewConnections(to: member.address)
-        case .memberDown: tellIfAlone()
+        case .memberDown: warnIfAlone()
         case .left: left.complete(())
         case .confirmed(let number, var confirmation):
             if confirmation.holders.isEmpty, confirmation.missing.isEmpty, isAlone, expectsOthers { confirmation.missing = unreached }
             waits.confirmed(number, confirmation)
-        case .chunkRefused, .storeFailed: ownCondition.arrears.storeDropped()
+        case .chunkRefused, .storeFailed: ownHealth.lagMeter.storeDropped()
         case .memberLeft, .refuted, .versionApplied, .malformed: break
         }
         counted.add(notice)
@@ -389,12 +389,12 @@ final class NodeDriver: @unchecked Sendable {
         return others.isEmpty ? [.unmet] : others.filter { $0.state != .left }.map(\.record.actor)
     }
 
-    private func hear(_ notification: NodeNotification, now: Instant) {
-        watch?.hear(notification, now: now)
+    private func observe(_ notification: NodeNotification, now: Instant) {
+        monitor?.observe(notification, now: now)
         switch notification {
         case .absentVersionsChanged: passOnAbsentVersions()
         case .resolveClone(let parting): if let writer = running?.writer { carryOut(parting, writer, logger) }
-        case .audited: if watch?.auditLog.isBehind == true { repeatAuditLater() }
+        case .audited: if monitor?.auditLog.isBehind == true { repeatAuditLater() }
         case .caughtUp, .foreignNodeSeen, .snapshot: break
         }
     }
@@ -405,27 +405,27 @@ final class NodeDriver: @unchecked Sendable {
         isRepeatingAudit = true
         loop.schedule(after: AuditLog.pause) { [weak self] in
             self?.isRepeatingAudit = false
-            if let status = self?.running?.node.auditStatus { self?.hear(.audited(status), now: .now) }
+            if let status = self?.running?.node.auditStatus { self?.observe(.audited(status), now: .now) }
         }
     }
 
-    private func tellIfAlone() { if running != nil, isAlone, let loneliness = sight.loneliness { logger.warning("\(loneliness)") } }
+    private func warnIfAlone() { if running != nil, isAlone, let isolationProblem = observation.isolationProblem { logger.warning("\(isolationProblem)") } }
 
-    // MARK: Those who wait
+    // MARK: Waiting for versions
 
-    /// Completes `told` with true once all versions are present, or with false if the node stops first.
-    func wait(for versions: [ActorVersion], _ told: OneShot<Bool>) {
+    /// Completes `promise` with true once all versions are present, or with false if the node stops first.
+    func wait(for versions: [ActorVersion], _ promise: OneShot<Bool>) {
         loop.preconditionCurrent()
-        guard let ledger = running?.node.ledger else { return told.complete(false) }
-        waits.add(versions, ledger, told)
+        guard let ledger = running?.node.ledger else { return promise.complete(false) }
+        waits.add(versions, ledger, promise)
     }
 
     /// Asks peers to confirm a version of this node. The request's `number` is assigned here.
-    func confirm(_ request: ConfirmationRequest, _ told: OneShot<ConfirmedVersion>) {
+    func confirm(_ request: ConfirmationRequest, _ promise: OneShot<ConfirmedVersion>) {
         loop.preconditionCurrent()
-        guard running != nil else { return told.complete(ConfirmedVersion(version: request.version, holders: [], missing: [])) }
+        guard running != nil else { return promise.complete(ConfirmedVersion(version: request.version, holders: [], missing: [])) }
         var request = request
-        request.number = waits.addConfirmation(told)
+        request.number = waits.addConfirmation(promise)
         deliver(.commanded(.confirm(request)))
     }
 }

@@ -10,7 +10,7 @@ import Synchronization
 final class SharedHealthMonitor: Sendable {
     struct Others { var symptoms: @Sendable () -> [Symptom] = { [] } }
 
-    let watch: Mutex<HealthMonitor>
+    let monitor: Mutex<HealthMonitor>
     /// The health checks that the agent has added.
     let others = Mutex(Others())
     let schemaFailure = Mutex<SchemaFailure?>(nil)
@@ -18,28 +18,28 @@ final class SharedHealthMonitor: Sendable {
     private let path: String?
 
     init(_ configuration: RuntimeConfiguration, watchdog: Watchdog, logger: Logger) {
-        watch = Mutex(HealthMonitor(configuration.healthSettings, now: .now, logger: logger))
+        monitor = Mutex(HealthMonitor(configuration.healthSettings, now: .now, logger: logger))
         self.watchdog = watchdog
         path = if case .file(let path) = configuration.location { path } else { nil }
     }
 
     @discardableResult
-    func take(_ look: HealthMonitor.Look) -> (problems: [String], freeBytes: UInt64?) {
-        var look = look
+    func take(_ sample: HealthMonitor.Sample) -> (problems: [String], freeBytes: UInt64?) {
+        var sample = sample
         // Only the number of seconds changes, so the text without digits identifies the problem.
-        look.symptoms += watchdog.overdue.map { Symptom(.other, $0, about: $0.filter { !$0.isNumber }) }
-        look.symptoms += others.withLock { $0 }.symptoms()
-        if let failure = schemaFailure.withLock({ $0 }) { look.symptoms.append(failure.symptom) }
-        if let path, let free = Files.freeBytes(at: path) { look.disk = (path, free) }
-        return (watch.withLock { [look] in $0.take(look) }, look.disk?.free)
+        sample.symptoms += watchdog.overdue.map { Symptom(.other, $0, about: $0.filter { !$0.isNumber }) }
+        sample.symptoms += others.withLock { $0 }.symptoms()
+        if let failure = schemaFailure.withLock({ $0 }) { sample.symptoms.append(failure.symptom) }
+        if let path, let free = Files.freeBytes(at: path) { sample.disk = (path, free) }
+        return (monitor.withLock { [sample] in $0.take(sample) }, sample.disk?.free)
     }
 }
 
 extension NodeRuntime {
     package func healthProblems() async -> [HealthProblem] {
-        guard let look = await ask({ $0.sampleHealth() }) ?? nil else { return [] }
-        healthMonitor.take(look)
-        return healthMonitor.watch.withLock { $0.healthProblems }
+        guard let sample = await ask({ $0.sampleHealth() }) ?? nil else { return [] }
+        healthMonitor.take(sample)
+        return healthMonitor.monitor.withLock { $0.healthProblems }
     }
 
     /// Adds a source of health problems. `symptoms` is called often, on any thread, and must not block.
@@ -54,11 +54,11 @@ extension NodeRuntime {
         let settings = driver.configuration.healthSettings
         Task { [weak self] in
             while (try? await Task.sleep(for: settings.readingPeriod)) != nil, let self, await ask({ $0.running != nil }) == true {
-                let followed = await subscriptions.loads().queries.map { DatabaseStatistics.Subscription($0) }
-                healthMonitor.watch.withLock { $0.take(subscriptions: followed, now: .now) }
-                guard healthMonitor.watch.withLock({ $0.wantsTables(now: .now) }) else { continue }
+                let load = await subscriptions.loads().queries.map { DatabaseStatistics.Subscription($0) }
+                healthMonitor.monitor.withLock { $0.take(subscriptions: load, now: .now) }
+                guard healthMonitor.monitor.withLock({ $0.wantsTables(now: .now) }) else { continue }
                 let tables = await census.tables()
-                healthMonitor.watch.withLock { $0.take(tables: tables, now: .now) }
+                healthMonitor.monitor.withLock { $0.take(tables: tables, now: .now) }
             }
         }
     }
@@ -66,26 +66,26 @@ extension NodeRuntime {
 
 extension NodeDriver {
     /// Nil unless the driver is running.
-    func sampleHealth() -> HealthMonitor.Look? {
-        lookAtCertificates()
-        guard let watch else { return nil }
-        let (sight, now, wallClock) = (self.sight, Instant.now, configuration.store.wallClock)
-        var look = HealthMonitor.Look(at: now, wall: wallClock() / 1_000_000, clocks: ClockJumps.read(wallClock))
-        look.symptoms = running?.writer.pauseProblems ?? []
-        let isWaitingNamed = !look.symptoms.isEmpty || sight.unfitting != nil
-        look.symptoms += (running?.writer.derivedDataProblems ?? []).map { Symptom(.other, $0) }
-        look.symptoms += configuration.quarantine?.symptoms ?? []
-        look.symptoms += watch.symptoms(sight)
-        look.symptoms += Symptom.refusals(running?.node.refusedWrites ?? [], among: sight.members, isWaitingNamed: isWaitingNamed, now: now)
-        look.symptoms += (history?.problems(among: sight.members) ?? []).enumerated().map { number, text in
+    func sampleHealth() -> HealthMonitor.Sample? {
+        checkCertificates()
+        guard let monitor else { return nil }
+        let (observation, now, wallClock) = (self.observation, Instant.now, configuration.store.wallClock)
+        var sample = HealthMonitor.Sample(at: now, wall: wallClock() / 1_000_000, clocks: ClockJumpDetector.read(wallClock))
+        sample.symptoms = running?.writer.pauseProblems ?? []
+        let isWaitingNamed = !sample.symptoms.isEmpty || observation.deferredVersionsProblem != nil
+        sample.symptoms += (running?.writer.derivedDataProblems ?? []).map { Symptom(.other, $0) }
+        sample.symptoms += configuration.quarantine?.symptoms ?? []
+        sample.symptoms += monitor.symptoms(observation)
+        sample.symptoms += Symptom.refusals(running?.node.refusedWrites ?? [], among: observation.members, isWaitingNamed: isWaitingNamed, now: now)
+        sample.symptoms += (history?.problems(among: observation.members) ?? []).enumerated().map { number, text in
             guard number < MemberHistory.namedDownLimit else { return Symptom(.cutOff, text, about: Symptom.rest) }
             return Symptom(.cutOff, "\(text); start its agent, or check the network between the two hosts")
         }
-        if let apart = leads.symptom(among: sight.members, now: now) { look.symptoms.append(apart) }
-        look.hasCaughtUp = watch.company == .caughtUp
-        (look.behind, look.missingVersions) = (ownCondition.arrears.behind, ownCondition.missingVersions)
-        look.mended = sight.audit.repaired
-        look.hasLeft = left.current != nil
-        return look
+        if let apart = leads.symptom(among: observation.members, now: now) { sample.symptoms.append(apart) }
+        sample.hasCaughtUp = monitor.catchUp == .caughtUp
+        (sample.behind, sample.missingVersions) = (ownHealth.lagMeter.behind, ownHealth.missingVersions)
+        sample.repaired = observation.audit.repaired
+        sample.hasLeft = left.current != nil
+        return sample
     }
 }

@@ -12,9 +12,9 @@ import Synchronization
 /// Any task may use it. Call `shutdown()` before releasing it, or its threads run until the process exits.
 public final class NodeRuntime: Sendable {
     /// The timeouts of the shutdown steps. Without a recording they add up to 5 seconds.
-    private enum Patience {
+    private enum ShutdownTimeout {
         static let commits = Duration.milliseconds(1_500)
-        static let farewell = Duration.milliseconds(700)
+        static let gracefulLeave = Duration.milliseconds(700)
         static let transport = Duration.milliseconds(1_000)
         static let readers = Duration.milliseconds(500)
         static let subscriptions = Duration.milliseconds(500)
@@ -100,7 +100,7 @@ public final class NodeRuntime: Sendable {
         let watchdog = Watchdog(logger: logger)
         let fatal = OneShot<StoreError>()
         watchdog.start()
-        let subscriptions = SubscriptionThread(pendingBytes: configuration.unfollowedBytes, fatal: fatal)
+        let subscriptions = SubscriptionThread(pendingBytes: configuration.pendingChangeBytes, fatal: fatal)
         var storeOptions = configuration.store
         storeOptions.limits = configuration.limits
         storeOptions.leavesCheckpoints = true
@@ -113,7 +113,7 @@ public final class NodeRuntime: Sendable {
                 maintenance: configuration.maintenance, watchdog: watchdog, fatal: fatal)
         } catch {
             watchdog.stop()
-            await recorder?.discard(atMost: Patience.recording)
+            await recorder?.discard(atMost: ShutdownTimeout.recording)
             throw error
         }
         let readers = ReaderPool(source: opened.readers, bounds: configuration.readers, watchdog: watchdog, fatal: fatal, logger: logger)
@@ -143,10 +143,10 @@ public final class NodeRuntime: Sendable {
             for note in opened.problems + opened.notes + applied.notes { logger.warning("\(note)") }
             if let damage = opened.damagedLog { logger.warning("repaired the database at startup", metadata: ["reason": "\(damage)"]) }
             for file in opened.keptFiles { logger.warning("\(file.description)") }
-            let relief = LogRelief(
+            let walReset = ForcedWALReset(
                 warningBytes: configuration.maintenance.logWarningBytes, writer: opened.writer,
                 readers: readers, subscriptions: subscriptions)
-            let checkpoints = opened.startCheckpoints(configuration, relief, logger: logger, fatal: fatal, driver: driver)
+            let checkpoints = opened.startCheckpoints(configuration, walReset, logger: logger, fatal: fatal, driver: driver)
             logger.info(
                 "node is running",
                 metadata: [
@@ -161,10 +161,10 @@ public final class NodeRuntime: Sendable {
             ).noting(schemaFailure).reporting()
         } catch {
             await ownLoop?.stop()
-            _ = await readers.close(atMost: Patience.readers)
-            _ = await opened.writer.close(atMost: Patience.store)
+            _ = await readers.close(atMost: ShutdownTimeout.readers)
+            _ = await opened.writer.close(atMost: ShutdownTimeout.store)
             watchdog.stop()
-            await recorder?.discard(atMost: Patience.recording)
+            await recorder?.discard(atMost: ShutdownTimeout.recording)
             throw error
         }
     }
@@ -219,7 +219,7 @@ public final class NodeRuntime: Sendable {
         writer.transact(id, statements, key: key, by: bearer, timeout: timeout) { [self, driver] result in
             if case .failure(let error) = result { refusedWrites.withLock { $0[NodeMetrics.Refusal(error), default: 0] += 1 } }
             answer(result)
-            // Posted from the writer's thread, so that versions are broadcast in commit order. `CommitCall` wakes the loop.
+            // Posted from the writer's thread, so that versions are broadcast in commit order. `CommitNotifier` wakes the loop.
             switch result {
             case .success(let outcome):
                 if !outcome.chunks.isEmpty { driver.loop.leave { driver.transactionCommitted(outcome.chunks) } }
@@ -267,9 +267,9 @@ public final class NodeRuntime: Sendable {
 
     /// The node's current status; nil after `shutdown()`.
     public func status() async -> TelemetrySnapshot? {
-        guard let seen = await ask({ ($0.status(), $0.sampleHealth()) }), var status = seen.0, let look = seen.1 else { return nil }
-        (status.problems, status.freeBytes) = healthMonitor.take(look)
-        status.healthProblems = healthMonitor.watch.withLock { $0.healthProblems }
+        guard let seen = await ask({ ($0.status(), $0.sampleHealth()) }), var status = seen.0, let sample = seen.1 else { return nil }
+        (status.problems, status.freeBytes) = healthMonitor.take(sample)
+        status.healthProblems = healthMonitor.monitor.withLock { $0.healthProblems }
         return status
     }
 
@@ -300,7 +300,7 @@ public final class NodeRuntime: Sendable {
         return try? await driver.loop.submit { question(driver) }
     }
 
-    // MARK: End
+    // MARK: Shutdown
 
     /// Waits for a fatal storage error, such as an I/O error or corruption, after which the process should exit. A full disk is not fatal:
     /// writes fail and a health problem is reported. Returns nil if the runtime is shut down or the task is cancelled first.
@@ -331,25 +331,25 @@ public final class NodeRuntime: Sendable {
 
     private func end() async {
         // Queries first: they hold connections, their clients are going away, and no data is lost with them.
-        async let queriesEnded = readers.close(atMost: Patience.readers)
-        async let censusEnded = census.close(atMost: Patience.readers)
-        await writer.drain(atMost: Patience.commits)
-        if await !subscriptions.close(atMost: Patience.subscriptions) { logger.warning("shutdown: timed out closing the subscriptions") }
+        async let queriesEnded = readers.close(atMost: ShutdownTimeout.readers)
+        async let censusEnded = census.close(atMost: ShutdownTimeout.readers)
+        await writer.drain(atMost: ShutdownTimeout.commits)
+        if await !subscriptions.close(atMost: ShutdownTimeout.subscriptions) { logger.warning("shutdown: timed out closing the subscriptions") }
         // The loop has the events of all commits by now, so the leave message follows the last broadcast.
         let driver = driver
         _ = try? await driver.loop.submit { driver.deliver(.commanded(.leave)) }
-        if await driver.left.wait(atMost: Patience.farewell) == nil { logger.warning("shutdown: the graceful leave timed out") }
+        if await driver.left.wait(atMost: ShutdownTimeout.gracefulLeave) == nil { logger.warning("shutdown: the graceful leave timed out") }
         let transport = transport
         let transportClosed = try? await driver.loop.submit { transport.shutdown() }
-        let isTransportClosed = await transportClosed?.wait(atMost: Patience.transport) != nil
+        let isTransportClosed = await transportClosed?.wait(atMost: ShutdownTimeout.transport) != nil
         if !isTransportClosed { logger.warning("shutdown: timed out closing the transport") }
         _ = try? await driver.loop.submit { driver.stop() }
-        if let recorder, await !recorder.close(atMost: Patience.recording) { logger.warning("shutdown: timed out closing the event log") }
+        if let recorder, await !recorder.close(atMost: ShutdownTimeout.recording) { logger.warning("shutdown: timed out closing the event log") }
         // The writer closes last, because the last connection to close checkpoints the WAL.
         if await !queriesEnded { logger.warning("shutdown: timed out waiting for a query") }
         if await !censusEnded { logger.warning("shutdown: timed out waiting for a row count") }
-        if let checkpoints, await !checkpoints.close(atMost: Patience.checkpoint) { logger.warning("shutdown: timed out waiting for a checkpoint") }
-        if await !writer.close(atMost: Patience.store) { logger.warning("shutdown: timed out closing the database") }
+        if let checkpoints, await !checkpoints.close(atMost: ShutdownTimeout.checkpoint) { logger.warning("shutdown: timed out waiting for a checkpoint") }
+        if await !writer.close(atMost: ShutdownTimeout.store) { logger.warning("shutdown: timed out closing the database") }
         watchdog.stop()
         ended.complete(())
         // A stopped loop drops the results of late storage threads. A late transport still needs the loop, which then runs until the
@@ -361,11 +361,11 @@ public final class NodeRuntime: Sendable {
 extension WriterThread.Opened {
     /// Starts the checkpoint thread and the writer's background maintenance, now that a driver can receive their results.
     fileprivate func startCheckpoints(
-        _ configuration: RuntimeConfiguration, _ relief: LogRelief, logger: Logger, fatal: OneShot<StoreError>, driver: NodeDriver
+        _ configuration: RuntimeConfiguration, _ walReset: ForcedWALReset, logger: Logger, fatal: OneShot<StoreError>, driver: NodeDriver
     ) -> CheckpointThread? {
         guard let checkpointer else { return nil }
         let checkpoints = CheckpointThread(
-            checkpointer, warningBytes: configuration.maintenance.logWarningBytes, relief: relief, logger: logger, fatal: fatal,
+            checkpointer, warningBytes: configuration.maintenance.logWarningBytes, walReset: walReset, logger: logger, fatal: fatal,
             pace: { [writer] in writer.pace($0) }, finish: { [writer] in writer.finishCheckpoint() })
         writer.beginMaintenance(checkpoints, logger: logger) { update in
             driver.loop.execute { driver.storeUpdated(update) }

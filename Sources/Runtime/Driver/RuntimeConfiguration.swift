@@ -10,15 +10,15 @@ public struct RuntimeConfiguration: Sendable {
     public var location: StoreLocation
     /// The store's options. The runtime overrides `limits`, the commit feed and checkpointing.
     public var store = StoreOptions()
-    public var writer = WriterBounds()
-    public var readers = ReaderBounds()
+    public var writer = WriterLimits()
+    public var readers = ReaderLimits()
     /// The directory of the subscription log, created if it is missing. With nil, the log is next to the database.
     public var subscriptionsPath: String?
     public var maintenance = MaintenanceConfiguration()
     /// The limits of subscriptions.
     public var subscriptions = SubscriptionLimits()
     /// The bytes of changes that may queue while subscriptions process earlier ones. Beyond this, their queries are rerun in full.
-    public var unfollowedBytes = 64 << 20
+    public var pendingChangeBytes = 64 << 20
     /// Applied before the node starts.
     public var schema: [SchemaFile] = []
     /// Whether applying `schema` may drop tables and columns, and change columns.
@@ -46,7 +46,7 @@ public struct RuntimeConfiguration: Sendable {
     /// The program version that the health report carries.
     package var build = ""
     /// How often the node samples its own health. It is gossiped when it changes.
-    package var conditionPeriod = Duration.seconds(3)
+    package var healthReportPeriod = Duration.seconds(3)
     public var membership = MembershipConfiguration()
     public var broadcast = BroadcastConfiguration()
     public var sync = SyncConfiguration()

@@ -55,10 +55,10 @@ private struct RuntimeSQLAccess: SQLAccess {
     func confirm(
         _ version: UInt64, by wanted: ConfirmationRequest.Wanted, isRegional: Bool, timeout: Duration
     ) async -> ConfirmedVersion {
-        await node.confirm(version, by: wanted, isRegional: isRegional, patience: timeout)
+        await node.confirm(version, by: wanted, isRegional: isRegional, timeout: timeout)
     }
 
     func waitUntilSeen(_ versions: [ActorVersion], timeout: Duration) async -> Bool {
-        await node.waitUntilSeen(versions, patience: timeout)
+        await node.waitUntilSeen(versions, timeout: timeout)
     }
 }

@@ -25,7 +25,7 @@ protocol Transport: AnyObject, Sendable {
     /// The member at this address is suspected: replaces its connections if they are silent.
     func renewConnections(to address: Address)
     /// The member at this address is up again: resets its reconnect backoff.
-    func endPauses(towards address: Address)
+    func resetBackoff(towards address: Address)
     /// Sends queued data within a timeout and closes the socket, which completes the result.
     func shutdown() -> OneShot<Void>
 }

@@ -8,7 +8,7 @@ struct VersionWaits {
 
     private struct Arrival {
         let versions: [ActorVersion]
-        let told: OneShot<Bool>
+        let promise: OneShot<Bool>
     }
 
     private var arrivals: [Arrival] = []
@@ -17,35 +17,35 @@ struct VersionWaits {
     /// The ledger's fingerprint when `arrivals` were last checked.
     private var seen = Fingerprint.zero
 
-    /// Completes `told` with true once the ledger has all versions.
-    mutating func add(_ versions: [ActorVersion], _ ledger: VersionLedger, _ told: OneShot<Bool>) {
+    /// Completes `promise` with true once the ledger has all versions.
+    mutating func add(_ versions: [ActorVersion], _ ledger: VersionLedger, _ promise: OneShot<Bool>) {
         // Versions start at 1, so version 0 needs no wait.
         let versions = versions.filter { $0.version > 0 }
-        if versions.allSatisfy({ ledger.isComplete($0.actor, $0.version) }) { return told.complete(true) }
+        if versions.allSatisfy({ ledger.isComplete($0.actor, $0.version) }) { return promise.complete(true) }
         // Remove abandoned waits to make space.
-        if arrivals.count >= Self.limit { arrivals.removeAll { $0.told.current != nil } }
-        guard arrivals.count < Self.limit else { return told.complete(false) }
+        if arrivals.count >= Self.limit { arrivals.removeAll { $0.promise.current != nil } }
+        guard arrivals.count < Self.limit else { return promise.complete(false) }
         seen = ledger.fingerprint
-        arrivals.append(Arrival(versions: versions, told: told))
+        arrivals.append(Arrival(versions: versions, promise: promise))
     }
 
     var isEmpty: Bool { arrivals.isEmpty }
 
-    mutating func look(at ledger: VersionLedger) {
+    mutating func update(with ledger: VersionLedger) {
         guard ledger.fingerprint != seen else { return }
         seen = ledger.fingerprint
         arrivals.removeAll { arrival in
-            if arrival.told.current != nil { return true }
+            if arrival.promise.current != nil { return true }
             guard arrival.versions.allSatisfy({ ledger.isComplete($0.actor, $0.version) }) else { return false }
-            arrival.told.complete(true)
+            arrival.promise.complete(true)
             return true
         }
     }
 
-    /// Registers `told`, and returns the number for its request.
-    mutating func addConfirmation(_ told: OneShot<ConfirmedVersion>) -> UInt64 {
+    /// Registers `promise`, and returns the number for its request.
+    mutating func addConfirmation(_ promise: OneShot<ConfirmedVersion>) -> UInt64 {
         nextNumber += 1
-        confirmations[nextNumber] = told
+        confirmations[nextNumber] = promise
         return nextNumber
     }
 
@@ -54,7 +54,7 @@ struct VersionWaits {
     }
 
     mutating func endAll() {
-        for arrival in arrivals { arrival.told.complete(false) }
+        for arrival in arrivals { arrival.promise.complete(false) }
         arrivals = []
         endConfirmations(missing: [])
     }
@@ -62,7 +62,7 @@ struct VersionWaits {
     /// Fails all confirmation requests, because their node has stopped or was replaced.
     mutating func endConfirmations(missing: [ActorID]) {
         // unordered: each is told the same.
-        for (_, told) in confirmations { told.complete(ConfirmedVersion(version: 0, holders: [], missing: missing)) }
+        for (_, promise) in confirmations { promise.complete(ConfirmedVersion(version: 0, holders: [], missing: missing)) }
         confirmations = [:]
     }
 }

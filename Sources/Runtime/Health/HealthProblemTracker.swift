@@ -5,7 +5,7 @@ import PatinaProtocol
 /// Turns symptoms into health problems: tracks when each began, logs its start and end, and keeps its text stable.
 struct HealthProblemTracker {
     /// Every change of a text is gossiped to all members, so the numbers in it are updated at most this often.
-    static let figuresPause = Duration.seconds(60)
+    static let numberUpdateInterval = Duration.seconds(60)
 
     private struct Entry {
         var symptom: Symptom
@@ -53,8 +53,8 @@ struct HealthProblemTracker {
     private static func renew(_ entry: inout Entry, with symptom: Symptom, now: Instant) {
         entry.missed = nil
         guard symptom.text != entry.symptom.text else { return }
-        let withoutFigures = { (text: String) in text.utf8.filter { !(0x30...0x39).contains($0) } }
-        guard now - entry.worded >= figuresPause || withoutFigures(symptom.text) != withoutFigures(entry.symptom.text) else { return }
+        let withoutDigits = { (text: String) in text.utf8.filter { !(0x30...0x39).contains($0) } }
+        guard now - entry.worded >= numberUpdateInterval || withoutDigits(symptom.text) != withoutDigits(entry.symptom.text) else { return }
         entry.symptom = symptom
         entry.worded = now
     }

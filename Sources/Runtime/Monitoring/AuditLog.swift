@@ -13,7 +13,7 @@ struct AuditLog {
     /// The last findings were suppressed by the rate limit and still have to be logged.
     private(set) var isBehind = false
 
-    mutating func look(at status: AuditStatus, now: Instant, _ logger: Logger) {
+    mutating func update(with status: AuditStatus, now: Instant, _ logger: Logger) {
         isBehind = status.findings != findings && toldAt.map { now - $0 < Self.pause } == true
         guard status.findings != findings, !isBehind else { return }
         findings = status.findings

@@ -44,7 +44,7 @@ struct MemberHistory {
         }
     }
 
-    mutating func hear(_ measurement: Measurement) {
+    mutating func observe(_ measurement: Measurement) {
         switch measurement {
         case .probed(let actor, let roundTrip): compared(with: actor, roundTrip: roundTrip)
         case .synced(let actor, let chunks, _) where chunks > 0: compared(with: actor, roundTrip: nil)
@@ -86,11 +86,11 @@ struct MemberHistory {
         guard members.contains(where: { $0.state == .down }) else { return [] }
         let taken = Set(members.filter(\.state.isPresent).map(\.record.address))
         // It stays replaced when its successor leaves, as happens at each restart.
-        let goodbyes = Dictionary(
+        let leaveTimes = Dictionary(
             members.filter { $0.state == .left }.map { ($0.record.address, entry(for: $0).report.since ?? 0) }, uniquingKeysWith: max)
         let down = members.filter { $0.state == .down && !taken.contains($0.record.address) }
             .map { (member: $0, since: entry(for: $0).report.since ?? 0) }
-            .filter { $0.since >= goodbyes[$0.member.record.address] ?? 0 }
+            .filter { $0.since >= leaveTimes[$0.member.record.address] ?? 0 }
             .sorted { $0.since > $1.since }
         let lines = down.prefix(Self.namedDownLimit).map { each -> String in
             let name = each.member.attributes.host ?? "the member \(each.member.record.actor)"

@@ -17,7 +17,7 @@ struct WriteFailures {
     mutating func succeeded() { last = nil }
 
     /// True if no write has been attempted for `pause` since the last failure.
-    func needsTrial(now: Instant) -> Bool { last.map { now - $0.at >= Self.pause } ?? false }
+    func needsProbe(now: Instant) -> Bool { last.map { now - $0.at >= Self.pause } ?? false }
 
     /// The cause is another process's lock, not the disk. The text is SQLite's.
     var isLockedOut: Bool { last?.reason.contains("database is locked") == true }

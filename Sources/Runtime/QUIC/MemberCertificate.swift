@@ -8,7 +8,7 @@ public struct MemberCertificate: Hashable, Sendable {
     public static let name = "member.patina.internal"
 
     /// The certificate has the member name.
-    public private(set) var isMembers = false
+    public private(set) var hasMemberName = false
     /// The certificate has an IP address SAN, as that of every node that accepts connections must.
     private var namesAddress = false
     /// The extended key usages: client authentication and server authentication.
@@ -17,7 +17,7 @@ public struct MemberCertificate: Hashable, Sendable {
 
     /// Whether the certificate is accepted as a member's. It either has the member name, or looks like the node certificates of older
     /// releases: valid for both roles and with an IP address, unlike those of API clients and other servers.
-    var isNodes: Bool { isMembers || (isForClients && isForServers && namesAddress) }
+    var isMember: Bool { hasMemberName || (isForClients && isForServers && namesAddress) }
 
     /// Parses the first certificate of a file.
     ///
@@ -54,7 +54,7 @@ public struct MemberCertificate: Hashable, Sendable {
             switch UInt32(kind) {
             case GNUTLS_SAN_IPADDRESS.rawValue: namesAddress = true
             case GNUTLS_SAN_DNSNAME.rawValue:
-                if String(decoding: text[..<min(count, text.count)], as: UTF8.self).lowercased() == Self.name { isMembers = true }
+                if String(decoding: text[..<min(count, text.count)], as: UTF8.self).lowercased() == Self.name { hasMemberName = true }
             default: break
             }
         }

@@ -5,7 +5,7 @@ import PatinaProtocol
 
 /// Verifies this node's certificates as its peers will, so that a misconfiguration is reported here and not only in the peers' logs.
 struct OwnCertificates {
-    private var judged: (identity: TLSIdentity, address: Address)?
+    private var verified: (identity: TLSIdentity, address: Address)?
     /// One message for each certificate that peers will reject.
     private(set) var problems: [String] = []
 
@@ -13,34 +13,34 @@ struct OwnCertificates {
     ///
     /// - Parameter address: the node's advertised address.
     /// - Returns: the problems that are new since the last check.
-    mutating func look(at identity: TLSIdentity, address: Address) -> [String] {
-        if let judged, judged.identity === identity, judged.address == address { return [] }
-        judged = (identity, address)
+    mutating func update(with identity: TLSIdentity, address: Address) -> [String] {
+        if let verified, verified.identity === identity, verified.address == address { return [] }
+        verified = (identity, address)
         let known = problems
-        problems = identity.objections(at: address)
+        problems = identity.rejections(at: address)
         return problems.filter { !known.contains($0) }
     }
 }
 
 extension TLSIdentity {
     /// Why peers that trust the same CA will reject this node at an address, with one message per certificate.
-    fileprivate func objections(at address: Address) -> [String] {
+    fileprivate func rejections(at address: Address) -> [String] {
         guard verifiesServers else { return [] }
         guard let shown = serverCredentials.certificates, let caller = clientCredentials.certificates else { return [] }
         let authorities = clientCredentials.authorities
-        var objections: [String] = []
-        if let reason = shown.objection(to: GNUTLS_KP_TLS_WWW_SERVER, by: authorities) {
-            objections.append("peers will reject the certificate in gossip.tls.cert_file: \(reason)")
+        var rejections: [String] = []
+        if let reason = shown.rejection(to: GNUTLS_KP_TLS_WWW_SERVER, by: authorities) {
+            rejections.append("peers will reject the certificate in gossip.tls.cert_file: \(reason)")
         } else if !shown.names(address) {
-            objections.append(
+            rejections.append(
                 "the certificate in gossip.tls.cert_file does not name this node's advertised address \(address.host), so "
                     + "peers will reject it; generate one with `patina tls server generate \(address.host)`, or correct "
                     + "gossip.external_addr")
         }
-        if let reason = caller.objection(to: GNUTLS_KP_TLS_WWW_CLIENT, by: authorities) {
-            objections.append("peers will reject this node's client certificate: \(reason)")
+        if let reason = caller.rejection(to: GNUTLS_KP_TLS_WWW_CLIENT, by: authorities) {
+            rejections.append("peers will reject this node's client certificate: \(reason)")
         }
-        return objections
+        return rejections
     }
 
     /// Whether the server certificate names the address. Always false if servers are not verified.
@@ -64,7 +64,7 @@ extension TLSCertificateList {
     }
 
     /// Why the chain is invalid for a purpose; nil if it is valid. Expiry is checked elsewhere.
-    fileprivate func objection(to purpose: String, by authorities: gnutls_x509_trust_list_t?) -> String? {
+    fileprivate func rejection(to purpose: String, by authorities: gnutls_x509_trust_list_t?) -> String? {
         var status: UInt32 = 0
         let flags = GNUTLS_VERIFY_DISABLE_TIME_CHECKS.rawValue | GNUTLS_VERIFY_DISABLE_TRUSTED_TIME_CHECKS.rawValue
         let result = withBytes(of: purpose) { purpose in

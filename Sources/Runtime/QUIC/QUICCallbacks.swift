@@ -72,7 +72,7 @@ extension QUICConnection {
             return 0
         }
         table.acked_stream_data_offset = { _, id, offset, count, data, _ in
-            connection(data).care.hasProgress = true
+            connection(data).liveness.hasProgress = true
             connection(data).silence = nil
             connection(data).streamAcknowledged(id, to: offset + count)
             return 0

@@ -11,7 +11,7 @@ public enum QUICSecurity: Hashable, Sendable {
     case plaintext
 
     /// A warning about the peers that this mode does not authenticate; nil for mutual TLS.
-    var openness: String? {
+    var authenticationWarning: String? {
         switch self {
         case .mutualTLS: nil
         case .serverTLS(_, _, .some): "does not authenticate clients: any host that can reach it may join"

@@ -57,7 +57,7 @@ extension QUICConnection {
     /// Sends pending data as far as pacing, congestion control and flow control allow. Returns zero or an ngtcp2 error code.
     func write(now: Instant) -> CInt {
         if hasCompleted { feed() }
-        weighKeepAlive(now: now)
+        updateKeepAlive(now: now)
         // First byte, destination ID, packet number and authentication tag; then type and length of the frame.
         largestDatagram =
             min(

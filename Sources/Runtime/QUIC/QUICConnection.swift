@@ -58,10 +58,10 @@ final class QUICConnection {
     /// The outgoing messages that are not acknowledged yet.
     var messageCount = 0
     private var timer: (deadline: Deadline, at: Instant)?
-    var care = Care()
+    var liveness = Liveness()
     /// Set while sent data is unacknowledged.
     var silence: Silence?
-    var keeping = Keeping()
+    var keepAlive = KeepAlive()
 
     var isUsable: Bool { hasCompleted && phase != .ended }
 
@@ -243,7 +243,7 @@ final class QUICConnection {
         guard expiry != .max, phase != .ended else { return }
         var at = max(Instant(nanoseconds: Int64(clamping: expiry)), now)
         if let probeDue { at = min(at, max(probeDue, now)) }
-        if keeping.period != nil, keeping.overdueAt > now { at = min(at, keeping.overdueAt) }
+        if keepAlive.period != nil, keepAlive.overdueAt > now { at = min(at, keepAlive.overdueAt) }
         if let timer {
             if timer.at <= at { return }
             timer.deadline.cancel()

@@ -36,7 +36,7 @@ extension QUICEndpoint {
         guard peer.callBack != nil else { return }
         peer.callBack = nil
         // Keep the connection alive, because the peer's next attempt would be rejected too.
-        connection.keeping.isSurplus = false
+        connection.keepAlive.isSurplus = false
         warn(
             of: peer.address,
             "\(peer.address) proved its membership only as a server; upgrade it, or give it member certificates (`patina tls "

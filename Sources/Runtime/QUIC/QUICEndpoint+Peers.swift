@@ -79,7 +79,7 @@ extension QUICEndpoint {
         let now = Instant.now
         connection.phase = .established
         connection.establishedAt = now
-        connection.beginKeeping(now: now)
+        connection.startKeepAlive(now: now)
         counters.handshakesCompleted += 1
         switch connection.role {
         case .client:
@@ -114,7 +114,7 @@ extension QUICEndpoint {
     /// Updates keep-alives and sends queued data after a peer's connections changed.
     private func settle(_ peer: QUICPeer) {
         for connection in peer.connections where connection.isUsable {
-            connection.weighKeepAlive(now: .now)
+            connection.updateKeepAlive(now: .now)
             markDirty(connection)
         }
     }

@@ -50,8 +50,8 @@ extension QUICEndpoint {
             // Migration is disabled, so packets must come from the connection's original address.
             guard connection.remote == remote, connection.path.socket === socket else { return ignore() }
             let now = Instant.now
-            connection.care.hear()
-            connection.keeping.heardAt = now
+            connection.liveness.observe()
+            connection.keepAlive.heardAt = now
             read(packet, by: connection, now: now)
         case .closed(let rest):
             guard rest.remote == remote, let answer = rest.answer() else { return ignore() }

@@ -17,7 +17,7 @@ extension QUICEndpoint {
             return
         }
         peer.datagrams.append(bytes)
-        pursue(peer)
+        flush(peer)
     }
 
     /// Sends a message: delivered whole or not at all, in any order among others. At most `limits.messageBytes`.
@@ -36,7 +36,7 @@ extension QUICEndpoint {
         }
         peer.messages.append(bytes)
         peer.bytes += bytes.count + MessageLane.headerBytes
-        pursue(peer)
+        flush(peer)
     }
 
     /// Opens a session under an unused ID of the caller's choice (`initiator == .node`). A failure is reported as `sessionLost`.
@@ -56,7 +56,7 @@ extension QUICEndpoint {
         peer.bytes += stream.buffer.unacknowledged
         sessions[session] = QUICSession(id: session, peer: peer, stream: stream, connection: nil)
         peer.waitingSessions.append(stream)
-        pursue(peer)
+        flush(peer)
     }
 
     /// Writes to a session, in order. Does nothing if the session is closed or finished. If the peer stops reading until `queuedBytes` are
@@ -116,10 +116,10 @@ extension QUICEndpoint {
     }
 
     /// Sends a peer's queued data over its active connection, or connects first.
-    func pursue(_ peer: QUICPeer) {
+    func flush(_ peer: QUICPeer) {
         closeExpiring(of: peer)
         if let active = peer.active {
-            active.care.isInUse = true
+            active.liveness.isInUse = true
             markDirty(active)
         } else if peer.connections.isEmpty {
             connect(peer)

@@ -59,13 +59,13 @@ public final class QUICEndpoint: @unchecked Sendable {
     private(set) var isClosing = false
     private var watches: [Watch] = []
     private var sweep: Deadline?
-    var care: Deadline?
+    var liveness: Deadline?
     private let closed = OneShot<Void>()
     var answerLimit: RateLimit
     var warningLimit: RateLimit
     var callBackLimit: RateLimit
     /// Rate-limits the log lines about failed connections.
-    var refusals = CauseLog()
+    var refusals = RepeatedFailureLog()
 
     /// The buffer for outgoing packets, and the vectors that pass stream data to ngtcp2.
     let scratch: UnsafeMutablePointer<UInt8>
@@ -112,7 +112,7 @@ public final class QUICEndpoint: @unchecked Sendable {
         _ configuration: QUICConfiguration, on loop: EventLoop, listener: @escaping Listener, logger: Logger
     ) async throws -> QUICEndpoint {
         let endpoint = try QUICEndpoint(configuration, loop: loop, listener: listener, logger: logger)
-        if let openness = configuration.security.openness { logger.warning("QUIC on \(endpoint.localAddress) \(openness)") }
+        if let authenticationWarning = configuration.security.authenticationWarning { logger.warning("QUIC on \(endpoint.localAddress) \(authenticationWarning)") }
         do {
             try await loop.submit { try endpoint.startReading() }
         } catch let error as QUICError {
@@ -132,7 +132,7 @@ public final class QUICEndpoint: @unchecked Sendable {
             throw error
         }
         sweepLater()
-        careLater()
+        scheduleLivenessCheck()
     }
 
     /// Periodically removes idle peers.
@@ -143,7 +143,7 @@ public final class QUICEndpoint: @unchecked Sendable {
         }
     }
 
-    // MARK: the loop of work
+    // MARK: deferred work
 
     /// Queues an event for the listener.
     func note(_ event: Event) {
@@ -193,7 +193,7 @@ public final class QUICEndpoint: @unchecked Sendable {
     func perform(_ body: () -> Void) {
         isWorking = true
         body()
-        tellListener()
+        deliverEvents()
         let connections = dirty
         dirty.removeAll(keepingCapacity: true)
         let now = Instant.now
@@ -206,7 +206,7 @@ public final class QUICEndpoint: @unchecked Sendable {
         if !dirty.isEmpty || !events.isEmpty { scheduleWork() }
     }
 
-    private func tellListener() {
+    private func deliverEvents() {
         endGathering()
         while let event = events.popFirst() {
             switch event {
@@ -336,7 +336,7 @@ public final class QUICEndpoint: @unchecked Sendable {
         peers.removeAll()
         routes.removeAll()
         sweep?.cancel()
-        care?.cancel()
+        liveness?.cancel()
         closeSockets()
         closed.complete(())
     }

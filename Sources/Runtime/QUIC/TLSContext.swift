@@ -55,7 +55,7 @@ final class TLSIdentity: @unchecked Sendable {
             // Report unusable client files even if they end up unused.
             try TLSCredentials(reading: files).present(client)
             let certificate = try MemberCertificate(try files.read(client.certificate), of: client.certificate)
-            if certificate.isMembers, certificate.isForClients { return client }
+            if certificate.hasMemberName, certificate.isForClients { return client }
         }
         guard try MemberCertificate(try files.read(server.certificate), of: server.certificate).isForClients else {
             if let client {
@@ -83,7 +83,7 @@ final class TLSIdentity: @unchecked Sendable {
 
 /// The state that all TLS sessions of an endpoint share. It is used on the endpoint's loop.
 final class TLSContext {
-    private let place: RenewedIdentity
+    private let place: ReloadableIdentity
     /// The identity for new connections. Each connection keeps the one that it started with.
     var identity: TLSIdentity { place.identity }
     /// Signs the tokens of Retry packets.
@@ -99,7 +99,7 @@ final class TLSContext {
 
     /// - Throws: as `TLSIdentity`.
     init(_ security: QUICSecurity) throws(QUICError) {
-        place = try RenewedIdentity(security)
+        place = try ReloadableIdentity(security)
         var random = [UInt8](repeating: 0, count: 32)
         random.withUnsafeMutableBytes { fillRandom($0) }
         retrySecret = random

@@ -78,7 +78,7 @@ final class TLSSession {
         gnutls_session_set_ptr(handle, reference)
     }
 
-    // MARK: Who the peer is
+    // MARK: Peer verification
 
     /// Whether the peer's certificate is signed by the CA, currently valid, allowed for its role, and a member certificate.
     private func trustsPeer(of connection: QUICConnection) -> Bool {
@@ -88,28 +88,28 @@ final class TLSSession {
             verdict = "the peer presented no readable certificate"
             return false
         }
-        verdict = if let host { judgeServer(at: host, certificate, of: connection) } else { judgeCaller(certificate) }
+        verdict = if let host { verifyServer(at: host, certificate, of: connection) } else { verifyClient(certificate) }
         return verdict == nil
     }
 
     /// Why a server's certificate is rejected; nil if it is accepted.
-    private func judgeServer(at host: String, _ certificate: MemberCertificate, of connection: QUICConnection) -> String? {
-        guard connection.peer?.callBack != nil else { return objection(to: GNUTLS_KP_TLS_WWW_SERVER, host: host) }
+    private func verifyServer(at host: String, _ certificate: MemberCertificate, of connection: QUICConnection) -> String? {
+        guard connection.peer?.callBack != nil else { return rejection(to: GNUTLS_KP_TLS_WWW_SERVER, host: host) }
         // A peer that is called back may have connected from an address that its certificate does not name.
-        return objection(to: GNUTLS_KP_TLS_WWW_SERVER) ?? (certificate.isNodes ? nil : Self.foreign)
+        return rejection(to: GNUTLS_KP_TLS_WWW_SERVER) ?? (certificate.isMember ? nil : Self.foreign)
     }
 
     /// Why a client's certificate is rejected; nil if it is accepted.
-    private func judgeCaller(_ certificate: MemberCertificate) -> String? {
-        if let objection = objection(to: GNUTLS_KP_TLS_WWW_CLIENT) { return objection }
-        isUnproven = !certificate.isNodes
+    private func verifyClient(_ certificate: MemberCertificate) -> String? {
+        if let rejection = rejection(to: GNUTLS_KP_TLS_WWW_CLIENT) { return rejection }
+        isUnproven = !certificate.isMember
         return isUnproven ? Self.foreign : nil
     }
 
     private static let foreign = "the certificate is not a member certificate"
 
     /// Why GnuTLS rejects the peer's certificate for a purpose; nil if it is valid.
-    private func objection(to purpose: String, host: String? = nil) -> String? {
+    private func rejection(to purpose: String, host: String? = nil) -> String? {
         var status: UInt32 = 0
         let result = withBytes(of: purpose) { purpose in
             var wanted = [gnutls_typed_vdata_st(type: GNUTLS_DT_KEY_PURPOSE_OID, data: purpose, size: 0)]

@@ -150,7 +150,7 @@ package final class Quarantine: Sendable {
         }
     }
 
-    // MARK: Questions
+    // MARK: Queries
 
     /// The quarantined work, oldest first.
     package var reports: [QuarantineReport] { state.withLock { $0.list.quarantined }.map(report) }

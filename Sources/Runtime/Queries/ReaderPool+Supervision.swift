@@ -33,19 +33,19 @@ extension ReaderPool {
     /// The thread of a job that runs longer than this gets a lower priority.
     private static let long = Duration.milliseconds(50)
     /// The number of idle checks after which the supervisor exits.
-    private static let patienceOfSupervisor = 100
+    private static let supervisorIdleChecks = 100
 
     func supervise(_ wake: Supervision.Wake) {
         switch wake {
         case .none: break
         case .hurry: alarm.withLockSignalling { $0 = true }
-        case .start: startThread(named: "patina-pool") { [self] in watchOver() }
+        case .start: startThread(named: "patina-pool") { [self] in runSupervisor() }
         }
     }
 
-    private func watchOver() {
+    private func runSupervisor() {
         var taken: UInt64 = 0
-        var idleLooks = 0
+        var idleChecks = 0
         var warned: Instant?
         while true {
             let interval = state.withLock { $0.supervision.interval }
@@ -56,23 +56,23 @@ extension ReaderPool {
                 return .done(())
             }
             let now = Instant.now
-            let (running, expired, isCrowded, isOver) = state.withLock { state -> ([RunningQuery], [RunningQuery], Bool, Bool) in
-                let isBusy = giveWay(&state, now)
+            let (running, expired, isSaturated, isOver) = state.withLock { state -> ([RunningQuery], [RunningQuery], Bool, Bool) in
+                let isBusy = lowerPriority(&state, now)
                 // No job was taken since the last check, so all threads have long jobs.
                 let jobs = state.jobs - (state.isPaused ? state.queries.count : 0)
                 let isStuck = jobs > 0 && state.taken == taken && state.threads.count < bounds.connections
                 if isStuck || (state.idleThreads < jobs && state.threads.count < usualThreads) { startReading(&state) }
                 taken = state.taken
-                let isCrowded = !state.queries.isEmpty && state.open.count >= bounds.connections - bounds.reserved
-                endResting(&state, now, patience: isCrowded ? bounds.pressedPatience : bounds.patience)
+                let isSaturated = !state.queries.isEmpty && state.open.count >= bounds.connections - bounds.reserved
+                endResting(&state, now, idleTimeout: isSaturated ? bounds.contendedIdleTimeout : bounds.idleTimeout)
                 let expired = takeExpired(&state, now)
                 if state.idleThreads < state.jobs { state.recallThread() }
                 let isClose = state.jobs > 0 || isBusy
-                idleLooks = isClose ? 0 : idleLooks + 1
+                idleChecks = isClose ? 0 : idleChecks + 1
                 state.supervision = isClose ? .close : state.open.isEmpty ? state.supervision : .slow
-                let isOver = state.isStopped || (idleLooks > Self.patienceOfSupervisor && state.open.isEmpty)
+                let isOver = state.isStopped || (idleChecks > Self.supervisorIdleChecks && state.open.isEmpty)
                 if isOver { state.supervision = .none }
-                return (state.open.filter { $0.place == .running }, expired, isCrowded, isOver)
+                return (state.open.filter { $0.place == .running }, expired, isSaturated, isOver)
             }
             // A cancelled query needs a thread to finish it.
             if !running.isEmpty { state.withLockSignalling { _ in } }
@@ -80,7 +80,7 @@ extension ReaderPool {
             for query in expired {
                 query.sink.close(.busy(message: "no database connection became free within \(query.timeout ?? .zero)"))
             }
-            if isCrowded, warned.map({ .now - $0 > .seconds(10) }) ?? true {
+            if isSaturated, warned.map({ .now - $0 > .seconds(10) }) ?? true {
                 warned = .now
                 logger.warning(
                     "queries are waiting because all database connections are in use", metadata: ["connections": "\(bounds.connections)"])
@@ -90,22 +90,22 @@ extension ReaderPool {
     }
 
     /// Lowers the priority of threads with long jobs. Returns true if any thread has a job.
-    private func giveWay(_ state: inout State, _ now: Instant) -> Bool {
+    private func lowerPriority(_ state: inout State, _ now: Instant) -> Bool {
         var isBusy = false
         for thread in state.threads {
             guard let since = thread.since else { continue }
             isBusy = true
-            guard now - since > Self.long, !thread.isSpent, let number = thread.number else { continue }
-            thread.isSpent = true
-            number.giveWay()
+            guard now - since > Self.long, !thread.isDeprioritised, let number = thread.number else { continue }
+            thread.isDeprioritised = true
+            number.lowerPriority()
         }
         return isBusy
     }
 
-    /// Queues for cancellation the queries whose clients have read nothing for `patience`.
-    private func endResting(_ state: inout State, _ now: Instant, patience: Duration) {
-        for query in state.open where query.place == .resting && now - query.since > patience {
-            query.verdict = .busy(message: "the query was cancelled because its client read no rows for \(patience)")
+    /// Queues for cancellation the queries whose clients have read nothing for `idleTimeout`.
+    private func endResting(_ state: inout State, _ now: Instant, idleTimeout: Duration) {
+        for query in state.open where query.place == .resting && now - query.since > idleTimeout {
+            query.verdict = .busy(message: "the query was cancelled because its client read no rows for \(idleTimeout)")
             query.place = .running
             state.resumed.append(query)
         }

@@ -4,11 +4,11 @@ import PatinaStore
 
 /// The state of one reader thread. It is accessed only under the pool's lock.
 final class ReaderThread: @unchecked Sendable {
-    var number: ThreadNumber?
+    var number: ThreadID?
     /// When its current job started; nil while it is idle.
     @exclusivity(unchecked) var since: Instant?
     /// Its priority was lowered because of a long job. That cannot be undone, so the thread exits after the job.
-    @exclusivity(unchecked) var isSpent = false
+    @exclusivity(unchecked) var isDeprioritised = false
     /// Set while it waits for a client's next request instead of the event loop. It does not count as idle then.
     @exclusivity(unchecked) var loan: Loan?
     /// The query that it read from that client.
@@ -35,12 +35,12 @@ extension ReaderPool {
 
     private func run(_ thread: ReaderThread) {
         CrashRecorder.watchQueryThread()
-        let number = ThreadNumber.current
+        let number = ThreadID.current
         state.withLock { _ in thread.number = number }
-        Attendant.serving { attendant in
-            while let work = nextOfClient(thread, attendant) ?? next(thread) {
+        SocketHandoff.serving { handoff in
+            while let work = nextOfClient(thread, handoff) ?? next(thread) {
                 switch work {
-                case .query(let query): perform(query, on: thread, attendant)
+                case .query(let query): perform(query, on: thread, handoff)
                 case .read(let read, let connection): perform(read, connection)
                 }
             }
@@ -48,15 +48,15 @@ extension ReaderPool {
         state.withLock { state in
             state.threads.removeAll { $0 === thread }
             // A new thread inherits its creator's priority, so the supervisor starts the replacement for a deprioritised thread.
-            guard !thread.isSpent || state.isStopped else { return }
+            guard !thread.isDeprioritised || state.isStopped else { return }
             if state.idleThreads < state.jobs, state.threads.count < usualThreads { startReading(&state) }
         }
         endIfDone()
     }
 
-    // MARK: Finding something to do
+    // MARK: Finding work
 
-    private enum Look: Sendable {
+    private enum NextStep: Sendable {
         case nothing
         /// The query that the client sent.
         case own(Work)
@@ -65,12 +65,12 @@ extension ReaderPool {
     }
 
     /// Waits for the next query on a borrowed socket. Returns nil if there is no such socket, or if other work is waiting.
-    private func nextOfClient(_ thread: ReaderThread, _ attendant: Attendant) -> Work? {
-        while let loan = attendant.loan() {
-            let look = state.withLock { state -> Look in
+    private func nextOfClient(_ thread: ReaderThread, _ handoff: SocketHandoff) -> Work? {
+        while let loan = handoff.loan() {
+            let step = state.withLock { state -> NextStep in
                 let asked = thread.asked.take()
                 (thread.since, thread.loan) = (nil, nil)
-                guard !thread.isSpent, !state.isStopped else { return .other }
+                guard !thread.isDeprioritised, !state.isStopped else { return .other }
                 guard state.jobs > 0 else {
                     thread.loan = loan
                     return .nothing
@@ -80,11 +80,11 @@ extension ReaderPool {
                 thread.since = .now
                 return .own(work)
             }
-            switch look {
-            case .nothing: attendant.attend()
-            case .other: attendant.giveBack()
+            switch step {
+            case .nothing: handoff.waitAndRead()
+            case .other: handoff.giveBack()
             case .own(let work):
-                attendant.foundWork()
+                handoff.foundWork()
                 return work
             }
         }
@@ -96,7 +96,7 @@ extension ReaderPool {
         var isIdle = false
         let work: Work?? = state.wait { state -> Work?? in
             (thread.since, thread.loan) = (nil, nil)
-            guard !thread.isSpent else { return .some(nil) }
+            guard !thread.isDeprioritised else { return .some(nil) }
             if let work = take(&state) {
                 if isIdle { state.idleThreads -= 1 }
                 state.taken &+= 1
@@ -157,7 +157,7 @@ extension ReaderPool {
         if !isKept { connection?.close(watchdog) }
     }
 
-    // MARK: Doing it
+    // MARK: Running jobs
 
     private func perform(_ read: Read, _ known: ReaderConnection?) {
         do throws(StoreError) {
@@ -179,7 +179,7 @@ extension ReaderPool {
     /// A sync read that takes longer than this fails, and the peer retries.
     private static let readTimeout = Duration.seconds(30)
 
-    private func perform(_ query: RunningQuery, on thread: ReaderThread, _ attendant: Attendant) {
+    private func perform(_ query: RunningQuery, on thread: ReaderThread, _ handoff: SocketHandoff) {
         var failure: StoreError?
         do throws(StoreError) {
             guard try read(query) else { return }
@@ -196,7 +196,7 @@ extension ReaderPool {
         query.connection?.gate.leave()
         let connection = query.finish()
         // The client sends its next request as soon as it has the result. A deprioritised thread may not run again for a long time.
-        if state.withLock({ _ in thread.isSpent }) { attendant.retire() }
+        if state.withLock({ _ in thread.isDeprioritised }) { handoff.retire() }
         query.sink.close(failure)
         giveBack(connection) { state in
             query.place = .ended

@@ -54,7 +54,7 @@ final class ReaderPool: Sendable {
         func recallThread() { threads.first { $0.loan != nil }?.loan.take()?.recall() }
     }
 
-    let bounds: ReaderBounds
+    let bounds: ReaderLimits
     let state: Monitor<State>
     let source: ReaderSource
     let watchdog: Watchdog
@@ -66,7 +66,7 @@ final class ReaderPool: Sendable {
     /// The number of threads for short queries.
     let usualThreads: Int
 
-    init(source: ReaderSource, bounds: ReaderBounds, watchdog: Watchdog, fatal: OneShot<StoreError>, logger: Logger) {
+    init(source: ReaderSource, bounds: ReaderLimits, watchdog: Watchdog, fatal: OneShot<StoreError>, logger: Logger) {
         precondition(bounds.connections >= 2, "a pool needs a connection for queries and one for sync")
         self.source = source
         self.bounds = bounds
@@ -165,7 +165,7 @@ final class ReaderPool: Sendable {
     /// - Parameter job: the ID of the query that the change adds.
     @discardableResult
     private func submit<Result: Sendable>(adding job: JobID? = nil, _ change: (inout State) -> Result) -> Result {
-        let reading = Attendant.reading
+        let reading = SocketHandoff.reading
         let (result, isTaken, wake) = state.withLock { state -> (Result, Bool, Supervision.Wake) in
             let result = change(&state)
             let isTaken = state.leave(job, toThreadWith: reading)
@@ -179,7 +179,7 @@ final class ReaderPool: Sendable {
         return result
     }
 
-    // MARK: End
+    // MARK: Shutdown
 
     /// Cancels all queries and closes all connections. Returns false if that takes longer than `duration`.
     func close(atMost duration: Duration) async -> Bool {

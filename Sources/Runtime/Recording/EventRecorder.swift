@@ -100,7 +100,7 @@ final class EventRecorder: Sendable {
         }
     }
 
-    // MARK: Elsewhere
+    // MARK: Off the event loop
 
     /// Ends the recording, and waits until everything is written; false when that took longer than `duration`.
     func close(atMost duration: Duration) async -> Bool {

@@ -6,8 +6,8 @@ import PatinaStore
 /// The thread that checkpoints the WAL concurrently with the writer, whenever the writer reports that the WAL is long.
 ///
 /// A reader with an old snapshot prevents the WAL from restarting. The WAL then grows and reads get slower, but nothing blocks. This is
-/// logged, and the file is truncated once the reader has finished. If writes outpace the disk, the writer is throttled (`LogPace`). If
-/// readers overlap indefinitely, they are cancelled (`LogRelief`).
+/// logged, and the file is truncated once the reader has finished. If writes outpace the disk, the writer is throttled (`WALThrottle`). If
+/// readers overlap indefinitely, they are cancelled (`ForcedWALReset`).
 final class CheckpointThread: Sendable {
     private enum Request: Sendable {
         case idle, wanted, stop
@@ -24,16 +24,16 @@ final class CheckpointThread: Sendable {
     ///   - finish: called when few enough pages are left for the writer to checkpoint them itself.
     ///   - fatal: completed on a fatal storage error.
     init(
-        _ checkpointer: Handover<Checkpointer>, warningBytes: Int64, relief: LogRelief, logger: Logger, fatal: OneShot<StoreError>,
+        _ checkpointer: Handover<Checkpointer>, warningBytes: Int64, walReset: ForcedWALReset, logger: Logger, fatal: OneShot<StoreError>,
         pace: @escaping @Sendable (Duration) -> Void, finish: @escaping @Sendable () -> Void
     ) {
         startThread(named: "patina-checkpoint") { [self] in
             let checkpointer = checkpointer.take()
             let warningPages = Int(warningBytes / Self.pageBytes)
-            var judge = LogPace(limitPages: warningPages)
+            var throttle = WALThrottle(limitPages: warningPages)
             var warnedPages = warningPages
-            var failures = CauseLog()
-            var relief = relief
+            var failures = RepeatedFailureLog()
+            var walReset = walReset
             while true {
                 let isWanted = request.wait { request -> Bool? in
                     switch request {
@@ -49,8 +49,8 @@ final class CheckpointThread: Sendable {
                     let began = Instant.now
                     let found = try checkpointer.run()
                     let took = Instant.now - began
-                    let outcome = try relief.relieve(after: found, checkpointer, logger)
-                    let verdict = judge.judge(outcome, took: took)
+                    let outcome = try walReset.resetIfNeeded(after: found, checkpointer, logger)
+                    let verdict = throttle.diagnose(outcome, took: took)
                     let reason: Logger.Message
                     switch verdict {
                     case .nearlyMoved:

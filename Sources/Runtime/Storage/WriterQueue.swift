@@ -33,7 +33,7 @@ struct WriterJob: Sendable {
 struct WriterQueue: Sendable {
     enum Lane: Sendable, CaseIterable { case control, local, operation }
 
-    private let bounds: WriterBounds
+    private let bounds: WriterLimits
     private var control = Queue<WriterJob>()
     private var local = Queue<WriterJob>()
     private var operations = Queue<WriterJob>()
@@ -41,7 +41,7 @@ struct WriterQueue: Sendable {
     private var returned: WriterJob?
     private var streak = 0
 
-    init(bounds: WriterBounds) { self.bounds = bounds }
+    init(bounds: WriterLimits) { self.bounds = bounds }
 
     var isEmpty: Bool { !hasCallers && !hasOperations }
     /// A client or an operator is waiting for a result.

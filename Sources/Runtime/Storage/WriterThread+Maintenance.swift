@@ -55,7 +55,7 @@ extension WriterThread {
     /// The longest throttling delay for one transaction.
     private static let pauseBound = Duration.milliseconds(50)
 
-    /// The end of the throttling delay after `pages` pages were written; nil if there is none. See `LogPace`.
+    /// The end of the throttling delay after `pages` pages were written; nil if there is none. See `WALThrottle`.
     func pause(pages: Int) -> Instant? {
         let each = state.withLock { $0.pagePause }
         return each > .zero && pages > 0 ? .now + min(each * pages, Self.pauseBound) : nil

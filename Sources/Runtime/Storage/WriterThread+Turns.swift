@@ -14,26 +14,26 @@ extension WriterThread {
     /// - Parameters:
     ///   - notBefore: the end of a throttling delay. Only checkpoints run before it.
     ///   - nextLook: when the database files are next checked.
-    ///   - attendant: keeps a client's socket afterwards only if the turn is that client's transaction.
-    func nextTurn(_ plan: MaintenancePlan, notBefore: Instant?, _ nextLook: Instant, _ attendant: Attendant) -> Turn {
-        while let loan = attendant.loan() {
+    ///   - handoff: keeps a client's socket afterwards only if the turn is that client's transaction.
+    func nextTurn(_ plan: MaintenancePlan, notBefore: Instant?, _ nextCheck: Instant, _ handoff: SocketHandoff) -> Turn {
+        while let loan = handoff.loan() {
             let (found, asked) = state.withLock { state in
-                let found = choose(&state, plan, notBefore, nextLook)
+                let found = choose(&state, plan, notBefore, nextCheck)
                 if case .waiting = found { state.loan = loan }
                 return (found, state.asked.take())
             }
             switch found {
-            case .waiting(let deadline): attendant.attend(until: deadline)
+            case .waiting(let deadline): handoff.waitAndRead(until: deadline)
             case .done(let turn):
-                if case .job(let job) = turn, job.id == asked { attendant.foundWork() } else { attendant.giveBack() }
+                if case .job(let job) = turn, job.id == asked { handoff.foundWork() } else { handoff.giveBack() }
                 return turn
             }
         }
-        return state.waitWithDeadline { choose(&$0, plan, notBefore, nextLook) } ?? .maintenance
+        return state.waitWithDeadline { choose(&$0, plan, notBefore, nextCheck) } ?? .maintenance
     }
 
     private func choose(
-        _ state: inout State, _ plan: MaintenancePlan, _ notBefore: Instant?, _ nextLook: Instant
+        _ state: inout State, _ plan: MaintenancePlan, _ notBefore: Instant?, _ nextCheck: Instant
     ) -> Monitor<State>.Outcome<Turn> {
         state.loan = nil
         if state.phase == .stopping { return .done(.stop) }
@@ -53,7 +53,7 @@ extension WriterThread {
             return .done(.job(job))
         }
         guard mayMaintain else { return .waiting(until: nil) }
-        return plan.earliest <= now ? .done(.maintenance) : .waiting(until: min(plan.earliest, nextLook))
+        return plan.earliest <= now ? .done(.maintenance) : .waiting(until: min(plan.earliest, nextCheck))
     }
 
     /// Changes the state and wakes the thread, whether it waits on the condition or on a socket.

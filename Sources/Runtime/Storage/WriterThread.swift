@@ -73,11 +73,11 @@ final class WriterThread: Sendable {
     }
 
     /// The interval between checks that the database files still exist: while idle, and while writing.
-    private static let lookInterval: Duration = .seconds(1)
-    private static let busyLookInterval: Duration = .milliseconds(100)
+    private static let checkInterval: Duration = .seconds(1)
+    private static let busyCheckInterval: Duration = .milliseconds(100)
 
     let state: Monitor<State>
-    private let bounds: WriterBounds
+    private let bounds: WriterLimits
     private let maintenance: MaintenanceConfiguration
     private let gate: InterruptGate
     private let fatal: OneShot<StoreError>
@@ -87,7 +87,7 @@ final class WriterThread: Sendable {
     private let closed = OneShot<Void>()
 
     private init(
-        _ interrupter: Interrupter, bounds: WriterBounds, maintenance: MaintenanceConfiguration, watchdog: Watchdog,
+        _ interrupter: Interrupter, bounds: WriterLimits, maintenance: MaintenanceConfiguration, watchdog: Watchdog,
         fatal: OneShot<StoreError>
     ) {
         let state = Monitor(State(queue: WriterQueue(bounds: bounds)))
@@ -103,7 +103,7 @@ final class WriterThread: Sendable {
     /// Opens the store on a new thread.
     /// - Parameter fatal: completed on a fatal storage error.
     static func open(
-        _ location: StoreLocation, options: StoreOptions, bounds: WriterBounds,
+        _ location: StoreLocation, options: StoreOptions, bounds: WriterLimits,
         maintenance: MaintenanceConfiguration, watchdog: Watchdog, fatal: OneShot<StoreError>
     ) async throws(StoreError) -> Opened {
         let result: Result<Opened, StoreError> = await withCheckedContinuation { continuation in
@@ -125,7 +125,7 @@ final class WriterThread: Sendable {
                     return
                 }
                 continuation.resume(returning: .success(opened))
-                Attendant.serving { opened.writer.run(store, $0) }
+                SocketHandoff.serving { opened.writer.run(store, $0) }
             }
         }
         return try result.get()
@@ -142,25 +142,25 @@ final class WriterThread: Sendable {
 
     // MARK: The thread
 
-    private func run(_ store: Store, _ attendant: Attendant) {
+    private func run(_ store: Store, _ handoff: SocketHandoff) {
         var plan = MaintenancePlan(maintenance, now: .now)
         var log = LogGrowth()
         var pausedUntil: Instant?
-        var nextLook = Instant.zero
-        var waiting = WaitingWatch()
-        var derived = DerivedDataWatch()
+        var nextCheck = Instant.zero
+        var waiting = DeferredVersionMonitor()
+        var derived = DerivedDataMonitor()
         while true {
             // Return a borrowed socket first, so that its client's next request does not wait for these checks.
-            let isLookDue = Instant.now >= nextLook
-            if isLookDue || store.isPausing { attendant.giveBack() }
-            waiting.look(at: store, for: self)
-            derived.look(at: store, for: self)
+            let isCheckDue = Instant.now >= nextCheck
+            if isCheckDue || store.isPausing { handoff.giveBack() }
+            waiting.update(with: store, for: self)
+            derived.update(with: store, for: self)
             if store.failure == nil, store.needsUpkeep { plan.needsUpkeep() }
-            if isLookDue { nextLook = look(store) }
-            switch nextTurn(plan, notBefore: pausedUntil, nextLook, attendant) {
+            if isCheckDue { nextCheck = checkFiles(store) }
+            switch nextTurn(plan, notBefore: pausedUntil, nextCheck, handoff) {
             case .job(let job):
                 // A write to deleted files must not be acknowledged.
-                if Instant.now >= nextLook - Self.lookInterval + Self.busyLookInterval { nextLook = look(store) }
+                if Instant.now >= nextCheck - Self.checkInterval + Self.busyCheckInterval { nextCheck = checkFiles(store) }
                 let before = store.logPages
                 run(job, store)
                 finishJob()
@@ -180,10 +180,10 @@ final class WriterThread: Sendable {
     }
 
     /// Checks the database files. Returns the time of the next check.
-    private func look(_ store: Store) -> Instant {
+    private func checkFiles(_ store: Store) -> Instant {
         store.lookAfterFile()
         if let failure = store.failure { fatal.complete(failure) }
-        return .now + Self.lookInterval
+        return .now + Self.checkInterval
     }
 
     private func run(_ job: WriterJob, _ store: Store) {
@@ -378,7 +378,7 @@ final class WriterThread: Sendable {
     }
 
     func submit(_ job: WriterJob, to lane: WriterQueue.Lane) {
-        let reading = Attendant.reading
+        let reading = SocketHandoff.reading
         let refusal = state.withLockSignalling { state -> StoreError? in
             // The thread needs no wakeup for a request that it read itself.
             if let loan = state.loan.take() { if loan === reading { state.asked = job.id } else { loan.recall() } }
@@ -401,7 +401,7 @@ final class WriterThread: Sendable {
         }
     }
 
-    // MARK: End
+    // MARK: Shutdown
 
     /// Stops accepting local transactions, and waits up to `duration` for the accepted ones. After that the running one is interrupted and
     /// queued ones are refused.

@@ -55,24 +55,24 @@ final class LongQueries: LongRuns {
     }
 
     private func perform(_ first: Running) {
-        ThreadNumber.current.giveWay()
+        ThreadID.current.lowerPriority()
         CrashRecorder.watchQueryThread()
         var next: Running? = first
         while let running = next {
             let (began, worked) = (Instant.now, Instant.ofThread)
             let deadline = began + running.run.timeLimit
-            var beginsAnew = false
+            var restarts = false
             let result = running.run.perform(on: readers) {
-                if running.isDisplaced.load(ordering: .relaxed) { beginsAnew = true }
-                return beginsAnew || running.isCancelled || .coarseNow > deadline
+                if running.isDisplaced.load(ordering: .relaxed) { restarts = true }
+                return restarts || running.isCancelled || .coarseNow > deadline
             }
             let took = min(Instant.now - began, Instant.ofThread - worked)
             next = state.withLockBroadcasting { state in
                 state.running.removeAll { $0 === running }
-                if beginsAnew, !running.isCancelled { state.waiting.append(running.run) }
+                if restarts, !running.isCancelled { state.waiting.append(running.run) }
                 return Self.takeNext(&state)
             }
-            if !running.isCancelled, !beginsAnew { finished(running.run.number, result, took) }
+            if !running.isCancelled, !restarts { finished(running.run.number, result, took) }
         }
     }
 

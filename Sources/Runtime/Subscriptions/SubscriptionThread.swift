@@ -43,7 +43,7 @@ final class SubscriptionThread: Sendable {
     /// The delay after a turn in which the database could not be read.
     private static let restAfterFailure = Duration.milliseconds(50)
     /// The timeout for stopping slow queries at shutdown, and for a load report.
-    private static let patience = Duration.milliseconds(200)
+    private static let timeout = Duration.milliseconds(200)
 
     private let state = Monitor(State())
     private let ended = OneShot<Void>()
@@ -71,7 +71,7 @@ final class SubscriptionThread: Sendable {
             defer { state.withLock { $0.longQueries = nil } }
             do throws(StoreError) {
                 run(try open(readers, path, limits, longQueries, logger), logger)
-                longQueries.stop(atMost: Self.patience)
+                longQueries.stop(atMost: Self.timeout)
             } catch {
                 logger.error("subscriptions are unavailable", metadata: ["reason": "\(error)"])
                 refuse("subscriptions are unavailable: \(error)")
@@ -118,7 +118,7 @@ final class SubscriptionThread: Sendable {
         CrashRecorder.watchQueryThread()
         var clients: [JobID: Subscriptions.ClientNumber] = [:]
         var rested = Instant.zero
-        var failures = CauseLog()
+        var failures = RepeatedFailureLog()
         while true {
             if let damage = subscriptions.damage { fatal.complete(damage) }
             switch next(subscriptions, notBefore: rested) {
@@ -135,11 +135,11 @@ final class SubscriptionThread: Sendable {
                     case .resume(let number): subscriptions.resume(number)
                     case .finish(let number, let result, let took): subscriptions.finish(number, result, took: took)
                     case .leave(let id): if let number = clients.removeValue(forKey: id) { subscriptions.leave(number) }
-                    case .summarize(let told): told.complete(subscriptions.summaries())
-                    case .weigh(let told):
+                    case .summarize(let promise): promise.complete(subscriptions.summaries())
+                    case .weigh(let promise):
                         let load = subscriptions.loads()
                         state.withLock { ($0.load, $0.weighing) = (load, nil) }
-                        told.complete(())
+                        promise.complete(())
                     }
                 }
                 // A steady stream of commands must not starve commits.
@@ -176,7 +176,7 @@ final class SubscriptionThread: Sendable {
 
     /// - Returns: the pause before the next commits are processed.
     @discardableResult
-    private func turn(_ subscriptions: Subscriptions, _ failures: inout CauseLog, _ logger: Logger) -> Duration {
+    private func turn(_ subscriptions: Subscriptions, _ failures: inout RepeatedFailureLog, _ logger: Logger) -> Duration {
         let began = Instant.now
         subscriptions.prepareTurn()
         state.withLock {
@@ -248,8 +248,8 @@ final class SubscriptionThread: Sendable {
         case .subscribe(_, _, let sink, _): sink.refuse(.unavailable(reason))
         case .follow(_, _, let sink, _): sink.refuse(.unavailable(reason))
         case .followChanges(_, _, let sink, _): sink.refuse(.unavailable(reason))
-        case .summarize(let told): told.complete(nil)
-        case .weigh(let told): told.complete(())
+        case .summarize(let promise): promise.complete(nil)
+        case .weigh(let promise): promise.complete(())
         case .resume, .finish, .leave: break
         }
     }
@@ -273,21 +273,21 @@ final class SubscriptionThread: Sendable {
 
     /// Nil if the thread has exited.
     func summaries() async -> [SubscriptionSummary]? {
-        let told = OneShot<[SubscriptionSummary]?>()
-        send(.summarize(told))
-        return await told.wait() ?? nil
+        let promise = OneShot<[SubscriptionSummary]?>()
+        send(.summarize(promise))
+        return await promise.wait() ?? nil
     }
 
     /// Requests a load report. If the thread is busy for too long, the previous report is returned.
     func loads() async -> FollowingLoad {
-        let (told, isNew) = state.withLock { state in
+        let (promise, isNew) = state.withLock { state in
             let isNew = state.weighing == nil
-            let told = state.weighing ?? OneShot<Void>()
-            state.weighing = told
-            return (told, isNew)
+            let promise = state.weighing ?? OneShot<Void>()
+            state.weighing = promise
+            return (promise, isNew)
         }
-        if isNew { send(.weigh(told)) }
-        _ = await told.wait(atMost: Self.patience)
+        if isNew { send(.weigh(promise)) }
+        _ = await promise.wait(atMost: Self.timeout)
         return state.withLock { $0.load }
     }
 

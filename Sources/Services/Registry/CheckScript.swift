@@ -20,7 +20,7 @@ enum CheckScript {
         } catch {
             return CheckResult(.critical, "cannot run '\(program)': \(error.reason)")
         }
-        Sockets.neverWait(pipe[0])
+        Sockets.setNonBlocking(pipe[0])
         var output: [UInt8] = []
         let ending = waitForProcess(process, atMost: limit, output: pipe[0]) { read(pipe[0], &output, outputLimit) }
         read(pipe[0], &output, outputLimit)

@@ -32,7 +32,7 @@ final class BlockingStream {
     deinit { close(descriptor) }
 
     private func greet(_ secure: SecureStream) throws(HTTPClientError) {
-        Sockets.neverWait(descriptor)
+        Sockets.setNonBlocking(descriptor)
         while true {
             switch secure.greet() {
             case .done: return

@@ -44,7 +44,7 @@ public enum WebEndpoint: Hashable, Sendable, CustomStringConvertible {
     func startConnecting() throws(SystemError) -> CInt {
         switch self {
         case .plain(let address), .secure(let address, _): return try Sockets.startConnecting(to: address)
-        case .unix(let path): return try Sockets.connectAtOnce(toUnix: path)
+        case .unix(let path): return try Sockets.connectNonBlocking(toUnix: path)
         }
     }
 

@@ -31,5 +31,5 @@ public protocol WebHandler: Sendable {
     func answer(_ request: Request, _ exchange: Exchange)
 }
 
-/// A handler that may be called on any thread, for several connections at once: also on one that has just answered (see `Attendant`).
+/// A handler that may be called on any thread, for several connections at once: also on one that has just answered (see `SocketHandoff`).
 package protocol AnyThreadHandler: WebHandler {}

@@ -68,7 +68,7 @@ final class SocketConnection: ByteTransport, Lendable, @unchecked Sendable {
 
     func send(_ vectors: UnsafeBufferPointer<iovec>) -> Int {
         if let secure { return secure.send(vectors) }
-        if isLendable { Attendant.sends(to: self) }
+        if isLendable { SocketHandoff.sends(to: self) }
         while true {
             let count: Int
             if vectors.count == 1 {

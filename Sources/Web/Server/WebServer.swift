@@ -88,7 +88,7 @@ public final class WebServer: SocketConnection.Owner, @unchecked Sendable {
     public func start(on address: Address) throws(SystemError) -> Address {
         let descriptor = try Sockets.listen(on: address)
         // Connections inherit it.
-        Sockets.sendAtOnce(descriptor)
+        Sockets.setNoDelay(descriptor)
         let bound: Address
         do throws(SystemError) {
             bound = try Sockets.localAddress(of: descriptor)
@@ -112,7 +112,7 @@ public final class WebServer: SocketConnection.Owner, @unchecked Sendable {
             self.place = place
             self.reach = reach
             do throws(SystemError) {
-                acceptor = try Acceptor(listener, on: loop, connected: { [self] in connected($0) }, troubled: { [self] in troubled($0) })
+                acceptor = try Acceptor(listener, on: loop, connected: { [self] in connected($0) }, overloaded: { [self] in overloaded($0) })
                 acceptor?.makeRoom = { [self] in makeRoomAnywhere() }
                 Self.serving.withLock { $0.append(self) }
             } catch {
@@ -154,7 +154,7 @@ public final class WebServer: SocketConnection.Owner, @unchecked Sendable {
                 WebConnection(limits: limits, handler: handler(of: descriptor), budget: budget, transport: socket, date: .current))
         } catch {
             Glibc.close(descriptor)
-            return troubled(error)
+            return overloaded(error)
         }
         (socket.index, socket.arrival) = (sockets.count, arrivals)
         arrivals += 1
@@ -193,7 +193,7 @@ public final class WebServer: SocketConnection.Owner, @unchecked Sendable {
             guard socket.isDispensable(limits) else { continue }
             socket.drain(isFinal: true)
             socket.close()
-            troubled(SystemError("accept", code: EMFILE))
+            overloaded(SystemError("accept", code: EMFILE))
             return true
         }
         return false
@@ -220,7 +220,7 @@ public final class WebServer: SocketConnection.Owner, @unchecked Sendable {
         logger.debug("a client and the server did not agree on TLS", metadata: ["address": place, "reason": reason])
     }
 
-    private func troubled(_ error: SystemError) {
+    private func overloaded(_ error: SystemError) {
         let now = Instant.now
         if let lastTrouble, now - lastTrouble < Self.troublePause { return }
         lastTrouble = now

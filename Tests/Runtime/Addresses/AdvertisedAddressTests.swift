@@ -111,7 +111,7 @@ struct AdvertisedAddressTests {
 
     @Test("advertised address: members that an IPv4 socket cannot reach are named until they tell another address")
     func families() throws {
-        var families = ForeignFamilies()
+        var families = AddressFamilyMismatches()
         let bound = Address("10.0.0.1:4001")
         var record = MemberRecord(actor: ActorID(high: 1, low: 2), address: try #require(Address("[fd00::7]:4001")), generation: 1)
         let member = Member(record: record, incarnation: 0, state: .down)

@@ -75,7 +75,7 @@ import Testing
             guard Self.asks(question, "c.test") else { return [Self.answer(question, code: 2)] }
             return [Self.answer(question, [.alias("d.test"), .ipv4(4, of: "d.test")])]
         } _: { server in
-            let found = try NameServer(address: server, patience: .seconds(30)).addresses(of: "a.test", port: 7, withIPv6: true)
+            let found = try NameServer(address: server, timeout: .seconds(30)).addresses(of: "a.test", port: 7, withIPv6: true)
             #expect(found.map(\.description) == ["10.0.0.4:7"])
         }
     }
@@ -96,7 +96,7 @@ import Testing
             default: []
             }
         } _: { address in
-            let server = NameServer(address: address, patience: name == "silent" ? .milliseconds(20) : .seconds(30))
+            let server = NameServer(address: address, timeout: name == "silent" ? .milliseconds(20) : .seconds(30))
             let failure = #expect(throws: NameServer.Failure.self) { try server.addresses(of: name, port: 1, withIPv6: false) }
             #expect(failure?.reason.contains(words) == true, "\(failure as Any)")
         }
@@ -104,7 +104,7 @@ import Testing
 
     @Test("name server: damaged answers are read or passed over, never worse (seed)", arguments: 0..<4 as Range<UInt64>)
     func fuzz(seed: UInt64) {
-        let question = NameQuestion(name: Self.labels("a.test"), kind: .ipv4, id: 7)
+        let question = AddressQuery(name: Self.labels("a.test"), kind: .ipv4, id: 7)
         let whole = Self.answer(question.bytes, [.alias("b.test"), .ipv4(1, of: "b.test"), .ipv4(2)])
         #expect(question.answer(in: whole)?.addresses.map(\.host) == ["10.0.0.1"])
         var random = Random(seed: seed)

@@ -58,7 +58,7 @@ final class CompressedInput {
         case .message: receive(format.envelope(0).dropLast() + bytes)
         case .dictionary:
             name = DictionaryName(fingerprint: CompressionDictionary(bytes)?.fingerprint ?? .zero, epoch: name.epoch + 1)
-            let word = DictionaryWord(kind: .content, sender: peer.record.actor, name: name, content: bytes[...])
+            let word = DictionaryMessage(kind: .content, sender: peer.record.actor, name: name, content: bytes[...])
             receive(format.envelope(CompressedFormat.Kind.word.rawValue) + word.bytes)
         case .block:
             let number = withUnsafeBytes(of: name.fingerprint.dictionaryNumber.littleEndian) { Array($0) }

@@ -74,7 +74,7 @@ enum TestDictionaries {
     static let trained: (bytes: [UInt8], later: [[UInt8]]) = {
         var rows = DiscoveryRows(hosts: 30)
         let samples = (0..<CompressionLimits.firstSamples).map { _ in Array(rows.message().dropFirst(Envelope.overhead)) }
-        return (DictionaryTraining(samples: samples, rival: nil, level: 3).run() ?? [], (0..<300).map { _ in rows.message() })
+        return (DictionaryTraining(samples: samples, incumbent: nil, level: 3).run() ?? [], (0..<300).map { _ in rows.message() })
     }()
 
     /// As good, and another one for each number.

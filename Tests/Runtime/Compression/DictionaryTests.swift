@@ -9,9 +9,9 @@ import Testing
 @Suite struct DictionaryTests {
     private let rows = TestDictionaries.trained.later
 
-    private func word(_ kind: DictionaryWord.Kind, of end: CompressionEnd, _ bytes: [UInt8], epoch: UInt64) throws -> [UInt8] {
+    private func word(_ kind: DictionaryMessage.Kind, of end: CompressionEnd, _ bytes: [UInt8], epoch: UInt64) throws -> [UInt8] {
         let name = DictionaryName(fingerprint: try #require(CompressionDictionary(bytes)).fingerprint, epoch: epoch)
-        let word = DictionaryWord(kind: kind, sender: end.record.actor, name: name, content: kind == .content ? bytes[...] : [])
+        let word = DictionaryMessage(kind: kind, sender: end.record.actor, name: name, content: kind == .content ? bytes[...] : [])
         return end.compression.format.envelope(CompressedFormat.Kind.word.rawValue) + word.bytes
     }
 
@@ -95,7 +95,7 @@ import Testing
         #expect(offers.count == 5)
         for offer in offers { reader.receive(offer, from: writer) }
         #expect(reader.sent.count == 1)
-        reader.receive(offers[0], from: writer, now: .zero + CompressionLimits.dictionaryPatience)
+        reader.receive(offers[0], from: writer, now: .zero + CompressionLimits.dictionaryTimeout)
         #expect(reader.sent.count == 2)
     }
 
@@ -127,17 +127,17 @@ import Testing
     func rivals() {
         var other = DiscoveryRows(hosts: 10, hasRandomIDs: true)
         let samples = (0..<128).map { _ in other.message() }
-        let better = DictionaryTraining(samples: samples, rival: TestDictionaries.trained.bytes, level: 3).run()
+        let better = DictionaryTraining(samples: samples, incumbent: TestDictionaries.trained.bytes, level: 3).run()
         #expect(better != nil)
-        #expect(DictionaryTraining(samples: samples, rival: better, level: 3).run() == nil)
-        #expect(DictionaryTraining(samples: [[1, 2, 3]], rival: nil, level: 3).run() == nil)
+        #expect(DictionaryTraining(samples: samples, incumbent: better, level: 3).run() == nil)
+        #expect(DictionaryTraining(samples: [[1, 2, 3]], incumbent: nil, level: 3).run() == nil)
     }
 
     @Test("dictionaries: with the actors of the members single rows take a quarter of their bytes (1,000 hosts)", arguments: [false, true])
     func manyWriters(hasRandomIDs: Bool) throws {
         var source = DiscoveryRows(hosts: 1_000, hasRandomIDs: hasRandomIDs)
         let samples = (0..<CompressionLimits.samples).map { _ in Array(source.message().dropFirst(Envelope.overhead)) }
-        let trained = try #require(DictionaryTraining(samples: samples, actors: source.actors, rival: nil, level: 5).run())
+        let trained = try #require(DictionaryTraining(samples: samples, actors: source.actors, incumbent: nil, level: 5).run())
         let (writer, reader) = (CompressionEnd(1), CompressionEnd(2, isEnabled: false))
         writer.meet(reader.record)
         writer.compression.trained(trained, now: .zero)
@@ -157,7 +157,7 @@ import Testing
         func size(hosts: Int) throws -> Int {
             var source = DiscoveryRows(hosts: hosts)
             let samples = (0..<CompressionLimits.firstSamples).map { _ in source.message() }
-            return try #require(DictionaryTraining(samples: samples, actors: source.actors + idle, rival: nil, level: 3).run()).count
+            return try #require(DictionaryTraining(samples: samples, actors: source.actors + idle, incumbent: nil, level: 3).run()).count
         }
         #expect(try size(hosts: 3) < 16 << 10)
         let rest = try size(hosts: 1_000) - 16 * CompressionLimits.trainedActors

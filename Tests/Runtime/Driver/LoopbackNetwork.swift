@@ -112,7 +112,7 @@ final class LoopbackTransport: Transport, @unchecked Sendable {
     func closeConnections() {}
     func keepConnection(to address: Address, now: Instant) { network.keep(address) }
     func renewConnections(to address: Address) {}
-    func endPauses(towards address: Address) { network.unpause(address) }
+    func resetBackoff(towards address: Address) { network.unpause(address) }
 
     func shutdown() -> OneShot<Void> {
         network.remove(localAddress)

@@ -27,22 +27,22 @@ func instantAt(_ seconds: Int) -> Instant { .zero + .seconds(seconds) }
 
     @Test("troubles: one that comes and goes begins once, and ends when it has stayed away")
     func flapping() {
-        var book = HealthProblemTracker(calm: .seconds(5))
+        var tracker = HealthProblemTracker(calm: .seconds(5))
         for second in 0..<20 {
-            book.enter(second % 4 == 0 ? [Symptom(.disk, "full")] : [], now: instantAt(second), wall: 1_000 + Int64(second), logger)
-            #expect(book.healthProblems == [HealthProblem(.disk, "full", since: 1_000)])
+            tracker.enter(second % 4 == 0 ? [Symptom(.disk, "full")] : [], now: instantAt(second), wall: 1_000 + Int64(second), logger)
+            #expect(tracker.healthProblems == [HealthProblem(.disk, "full", since: 1_000)])
         }
-        book.enter([], now: instantAt(22), wall: 0, logger)
-        #expect(book.healthProblems == [])
+        tracker.enter([], now: instantAt(22), wall: 0, logger)
+        #expect(tracker.healthProblems == [])
         #expect(logged == ["disk health problem: full", "disk health problem resolved"])
     }
 
     @Test("troubles: figures are renewed once a minute, and other words at once")
     func steadiness() {
-        var book = HealthProblemTracker(calm: .seconds(5))
+        var tracker = HealthProblemTracker(calm: .seconds(5))
         let texts = [(0, "9 left"), (30, "10 left"), (60, "7 left"), (61, "6 left"), (62, "none left")].map { second, text in
-            book.enter([Symptom(.disk, text, about: "room")], now: instantAt(second), wall: 0, logger)
-            return book.healthProblems.map(\.text)
+            tracker.enter([Symptom(.disk, text, about: "room")], now: instantAt(second), wall: 0, logger)
+            return tracker.healthProblems.map(\.text)
         }
         #expect(texts == [["9 left"], ["9 left"], ["7 left"], ["7 left"], ["none left"]])
         #expect(logged.count == 1)
@@ -50,19 +50,19 @@ func instantAt(_ seconds: Int) -> Instant { .zero + .seconds(seconds) }
 
     @Test("troubles: one that is only counted now is not said to be over")
     func displaced() {
-        var book = HealthProblemTracker(calm: .zero)
+        var tracker = HealthProblemTracker(calm: .zero)
         let all = (0..<12).map { Symptom(.cutOff, "host-\($0)") }
-        book.enter([all[11]], now: instantAt(0), wall: 0, logger)
-        book.enter(Symptom.limited(all, more: "more"), now: instantAt(1), wall: 0, logger)
-        #expect(book.healthProblems.count == Symptom.namedLimit + 1 && book.healthProblems.last?.text == "more: 2")
+        tracker.enter([all[11]], now: instantAt(0), wall: 0, logger)
+        tracker.enter(Symptom.limited(all, more: "more"), now: instantAt(1), wall: 0, logger)
+        #expect(tracker.healthProblems.count == Symptom.namedLimit + 1 && tracker.healthProblems.last?.text == "more: 2")
         #expect(!logged.contains("cut_off trouble is over"))
     }
 
     @Test("troubles: being alone is a problem at once, and a trouble only some time after a start or a standstill")
-    func loneliness() {
+    func isolationProblem() {
         var watch = HealthMonitor(HealthSettings(), now: .zero, logger: logger)
         func isReported(at second: Int, isAlone: Bool = true) -> Bool {
-            let problems = watch.take(HealthMonitor.Look(at: instantAt(second), wall: 0, symptoms: isAlone ? [Symptom(.cutOff, "x")] : []))
+            let problems = watch.take(HealthMonitor.Sample(at: instantAt(second), wall: 0, symptoms: isAlone ? [Symptom(.cutOff, "x")] : []))
             #expect(problems == (isAlone ? ["x"] : []))
             return !watch.healthProblems.isEmpty
         }
@@ -74,23 +74,23 @@ func instantAt(_ seconds: Int) -> Instant { .zero + .seconds(seconds) }
     @Test("troubles: a look that was overtaken, or is of a node that has left, begins none")
     func stale() {
         var watch = HealthMonitor(HealthSettings(), now: .zero, logger: logger)
-        _ = watch.take(HealthMonitor.Look(at: instantAt(2), wall: 0))
-        _ = watch.take(HealthMonitor.Look(at: instantAt(1), wall: 0, symptoms: [Symptom(.other, "x")]))
-        _ = watch.take(HealthMonitor.Look(at: instantAt(3), wall: 0, symptoms: [Symptom(.other, "x")], hasLeft: true))
+        _ = watch.take(HealthMonitor.Sample(at: instantAt(2), wall: 0))
+        _ = watch.take(HealthMonitor.Sample(at: instantAt(1), wall: 0, symptoms: [Symptom(.other, "x")]))
+        _ = watch.take(HealthMonitor.Sample(at: instantAt(3), wall: 0, symptoms: [Symptom(.other, "x")], hasLeft: true))
         #expect(watch.healthProblems == [] && logged == [])
     }
 
     @Test("troubles: mended rows are named for a while after each mending")
-    func mended() {
+    func repaired() {
         var watch = HealthMonitor(HealthSettings(), now: .zero, logger: logger)
-        let looks: [(Int, UInt64)] = [(0, 0), (5, 2), (604, 2), (605, 2), (610, 3)]
-        #expect(looks.map { watch.take(HealthMonitor.Look(at: instantAt($0), wall: 0, mended: $1)).count } == [0, 1, 1, 0, 1])
+        let checks: [(Int, UInt64)] = [(0, 0), (5, 2), (604, 2), (605, 2), (610, 3)]
+        #expect(checks.map { watch.take(HealthMonitor.Sample(at: instantAt($0), wall: 0, repaired: $1)).count } == [0, 1, 1, 0, 1])
     }
 
     @Test("troubles: tables are read seldom, but at every turn while one is named")
     func purge() {
         var watch = HealthMonitor(HealthSettings(), now: .zero, logger: logger)
-        _ = watch.take(HealthMonitor.Look(at: .zero, wall: 0))
+        _ = watch.take(HealthMonitor.Sample(at: .zero, wall: 0))
         func wantsMore(after rows: Int, hour: Int) -> Bool {
             var table = DatabaseStatistics.Table(name: "events")
             table.rows = UInt64(rows)

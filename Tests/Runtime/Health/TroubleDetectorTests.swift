@@ -14,15 +14,15 @@ import Testing
 
     @Test("disk: little room is named, until there is clearly more")
     func littleRoom() {
-        var watch = DiskWatch()
+        var watch = DiskSpaceDetector()
         let sizes: [UInt64] = [256, 255, 257, 287, 288, 257]
-        #expect(sizes.map { watch.look(free: $0 << 20, of: "/a", settings, now: .zero).count } == [0, 1, 1, 1, 0, 0])
+        #expect(sizes.map { watch.update(free: $0 << 20, of: "/a", settings, now: .zero).count } == [0, 1, 1, 1, 0, 0])
     }
 
     /// The minutes of five hours at which a disk is named.
     private func filling(_ megabytes: (Int) -> Int) -> [Int] {
-        var watch = DiskWatch()
-        return (0..<300).filter { !watch.look(free: UInt64(megabytes($0)) << 20, of: "/a", settings, now: instantAt($0 * 60)).isEmpty }
+        var watch = DiskSpaceDetector()
+        return (0..<300).filter { !watch.update(free: UInt64(megabytes($0)) << 20, of: "/a", settings, now: instantAt($0 * 60)).isEmpty }
     }
 
     @Test("disk: one that fills is named after an hour, and no more when that has stopped")
@@ -42,10 +42,10 @@ import Testing
 
     /// What is said at readings of both clocks, in milliseconds.
     private func jumps(_ readings: [(boot: Int64, wall: Int64)]) -> [String?] {
-        var jumps = ClockJumps()
+        var jumps = ClockJumpDetector()
         return readings.map { boot, wall in
-            let reading = ClockJumps.Reading(wall: wall * 1_000_000, boot: boot * 1_000_000)
-            return jumps.look(at: reading, settings, now: .zero + .milliseconds(boot)).map { String($0.text.prefix { $0 != ":" }) }
+            let reading = ClockJumpDetector.Reading(wall: wall * 1_000_000, boot: boot * 1_000_000)
+            return jumps.update(with: reading, settings, now: .zero + .milliseconds(boot)).map { String($0.text.prefix { $0 != ":" }) }
         }
     }
 
@@ -63,7 +63,7 @@ import Testing
 
     @Test("clock: who is ahead is named, and this host where several are")
     func apart() {
-        var leads = ClockLeads(settings)
+        var leads = ClockSkewDetector(settings)
         let actors = (1...9).map { ActorID(high: 1, low: $0) }
         let record = MemberRecord(actor: actors[0], address: Address(ipv4: 1, port: 1), generation: 1)
         let members = [Member(record: record, incarnation: 0, state: .alive, attributes: MemberAttributes(host: "host-1"))]
@@ -74,7 +74,7 @@ import Testing
         #expect(leads.symptom(among: members, now: .zero)?.text.contains("find which of these clocks") == true)
         for actor in actors { leads.note(actor, by: .seconds(30), now: instantAt(10)) }
         let text = leads.symptom(among: members, now: instantAt(609))?.text ?? ""
-        #expect(text.contains("set the clock of this host") && !text.contains("\(actors[ClockLeads.limit])"))
+        #expect(text.contains("set the clock of this host") && !text.contains("\(actors[ClockSkewDetector.limit])"))
         #expect(leads.symptom(among: members, now: instantAt(610)) == nil)
     }
 
@@ -82,19 +82,19 @@ import Testing
 
     @Test("behind: begins at the threshold, ends at half of it, and not by a standstill alone")
     func behind() {
-        var watch = BehindWatch()
+        var watch = ReplicationLagDetector()
         let named = [(59, 900), (500, 5), (60, 900), (31, 900), (29, 900), (59, 900)].map { behind, awake in
-            watch.look(behind: .seconds(behind), missing: 5, hasCaughtUp: true, awake: .seconds(awake), settings, now: .zero) != nil
+            watch.update(behind: .seconds(behind), missing: 5, hasCaughtUp: true, awake: .seconds(awake), settings, now: .zero) != nil
         }
         #expect(named == [false, false, true, true, false, false])
     }
 
     @Test("behind: a first load is none while it gets on")
     func firstLoad() {
-        var watch = BehindWatch()
+        var watch = ReplicationLagDetector()
         let first = stride(from: 0, to: 9_000, by: 5).first { second in
             let (time, missing) = (Duration.seconds(second), UInt64(10_000 - min(second, 3_600)))
-            return watch.look(behind: time, missing: missing, hasCaughtUp: false, awake: time, settings, now: .zero + time) != nil
+            return watch.update(behind: time, missing: missing, hasCaughtUp: false, awake: time, settings, now: .zero + time) != nil
         }
         #expect(first == 3_600 + 600)
     }
@@ -103,11 +103,11 @@ import Testing
 
     /// The hours of four days at which a table is named.
     private func growing(_ settings: HealthSettings = HealthSettings(), hasCaughtUp: Bool = true, _ rows: (Int) -> Int) -> [Int] {
-        var watch = GrowthWatch()
+        var watch = TableGrowthDetector()
         return (0..<96).filter { hour in
             var table = DatabaseStatistics.Table(name: "Events")
             table.rows = UInt64(rows(hour))
-            return !watch.look(at: [table], hasCaughtUp: hasCaughtUp, settings, now: instantAt(hour * 3_600)).isEmpty
+            return !watch.update(with: [table], hasCaughtUp: hasCaughtUp, settings, now: instantAt(hour * 3_600)).isEmpty
         }
     }
 
@@ -133,12 +133,12 @@ import Testing
     // MARK: Subscribers
 
     /// Whether a subscription is named, at looks that are half a minute apart.
-    private func slow(awake: Int = 900, _ looks: [(backlog: UInt64, stalled: Int)]) -> [Bool] {
-        var watch = SubscriberWatch()
-        return looks.enumerated().map { number, look in
+    private func slow(awake: Int = 900, _ checks: [(backlog: UInt64, stalled: Int)]) -> [Bool] {
+        var watch = SlowSubscriberDetector()
+        return checks.enumerated().map { number, look in
             var subscription = DatabaseStatistics.Subscription(id: "a", sql: "SELECT 1")
             (subscription.listeners, subscription.backlog, subscription.stalled) = (1, look.backlog, .seconds(look.stalled))
-            return !watch.look(at: [subscription], awake: .seconds(awake), settings, now: instantAt(number * 30)).isEmpty
+            return !watch.update(with: [subscription], awake: .seconds(awake), settings, now: instantAt(number * 30)).isEmpty
         }
     }
 

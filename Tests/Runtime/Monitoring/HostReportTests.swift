@@ -13,7 +13,7 @@ import Testing
         guard case .file(let path) = configuration.location else { preconditionFailure("these nodes have files") }
         configuration.attributes = MemberAttributes(host: "host-\(path.suffix(4).prefix(1))", region: "ams")
         configuration.build = "build-\(path.suffix(4).prefix(1))"
-        configuration.conditionPeriod = .milliseconds(200)
+        configuration.healthReportPeriod = .milliseconds(200)
     }
 
     @Test("hosts: each node knows build, room and lags of all (3 nodes)")
@@ -55,7 +55,7 @@ import Testing
             try await eventually("the first has heard that the second is behind", pause: .milliseconds(100)) {
                 row += 1
                 try await nodes[0].write([row])
-                return await other()?.behind ?? .zero >= Arrears.least
+                return await other()?.behind ?? .zero >= ReplicationLagMeter.least
             }
             stop()
             try await eventually("and that this is over") { await other()?.behind == .zero }

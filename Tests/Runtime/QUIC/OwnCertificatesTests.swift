@@ -17,7 +17,7 @@ struct OwnCertificatesTests {
 
     private func problems(_ security: QUICSecurity, at address: Address? = nil) throws -> [String] {
         var certificates = OwnCertificates()
-        let news = certificates.look(at: try TLSIdentity(security), address: address ?? here)
+        let news = certificates.update(with: try TLSIdentity(security), address: address ?? here)
         #expect(news == certificates.problems)
         return news
     }
@@ -34,10 +34,10 @@ struct OwnCertificatesTests {
     func otherAddress() throws {
         let identity = try TLSIdentity(root.mutualTLS(host: "10.0.0.4"))
         var certificates = OwnCertificates()
-        let problem = try #require(certificates.look(at: identity, address: here).first)
+        let problem = try #require(certificates.update(with: identity, address: here).first)
         #expect(problem.contains("patina tls server generate 10.0.0.3") && certificates.problems == [problem])
-        #expect(certificates.look(at: identity, address: here).isEmpty && certificates.problems == [problem])
-        #expect(certificates.look(at: identity, address: try #require(Address("10.0.0.4:4001"))).isEmpty && certificates.problems.isEmpty)
+        #expect(certificates.update(with: identity, address: here).isEmpty && certificates.problems == [problem])
+        #expect(certificates.update(with: identity, address: try #require(Address("10.0.0.4:4001"))).isEmpty && certificates.problems.isEmpty)
     }
 
     @Test("own certificates: an authority between that is for servers alone is named before callers are refused for it")

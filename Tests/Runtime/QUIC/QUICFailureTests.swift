@@ -65,7 +65,7 @@ import Testing
             try await withPeers([back]) {
                 try await a.on { $0.sendMessage(to: target, [2]) }
                 #expect(try await a.counters.connectsStarted == 1)
-                try await a.on { $0.endPauses(towards: target) }
+                try await a.on { $0.resetBackoff(towards: target) }
                 try await expectSoon("the message arrives") { back.recorder.state.messages == [[2]] }
             }
         }
@@ -78,13 +78,13 @@ import Testing
         try await withPeers([a]) {
             let young = try await a.on { endpoint in
                 endpoint.sendMessage(to: target, [1])
-                endpoint.endPauses(towards: target)
+                endpoint.resetBackoff(towards: target)
                 return endpoint.counters.connectsStarted
             }
             #expect(young == 1)
             for _ in 0..<2 {
                 try await Task.sleep(for: .seconds(1))
-                try await a.on { $0.endPauses(towards: target) }
+                try await a.on { $0.resetBackoff(towards: target) }
                 let counters = try await a.counters
                 #expect(counters.connectsStarted == UInt64(connections) && counters.connections == 1)
             }
@@ -110,7 +110,7 @@ import Testing
             try await a.on { $0.sendMessage(to: target, [1]) }
             try await expectSoon("it is answered") { try await a.counters.packetsReceived > 0 }
             try await Task.sleep(for: .seconds(1))
-            try await a.on { $0.endPauses(towards: target) }
+            try await a.on { $0.resetBackoff(towards: target) }
             let counters = try await a.counters
             #expect(counters.connectsStarted == 1 && counters.connections == 1 && counters.handshakesCompleted == 0)
         }
@@ -132,7 +132,7 @@ import Testing
             try await expectSoon("the room is taken") { other.recorder.state.messages == [[2]] }
             let waits = try await a.on { endpoint in
                 endpoint.sendMessage(to: target, [3])
-                endpoint.endPauses(towards: target)
+                endpoint.resetBackoff(towards: target)
                 return endpoint.peers[target]?.hasWork
             }
             #expect(waits == true)

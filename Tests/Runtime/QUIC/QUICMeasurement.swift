@@ -28,7 +28,7 @@ struct QUICMeasurement {
             endpoint?.sendDatagram(to: target, [UInt8](repeating: 7, count: 64))
         }
 
-        func hear(_ event: Event) {
+        func observe(_ event: Event) {
             if case .datagramReceived = event {
                 state.withLock { $0.roundTrips.append((Instant.now - $0.sentAt).nanoseconds) }
                 ping()
@@ -100,7 +100,7 @@ struct QUICMeasurement {
         let pinger = Pinger()
         let endpoint = try await QUICEndpoint.bind(
             QUICConfiguration(bind: TestPeer.loopback, security: .plaintext), on: TestLoops.next(),
-            listener: { [weak pinger] in pinger?.hear($0) }, logger: LogLines().logger)
+            listener: { [weak pinger] in pinger?.observe($0) }, logger: LogLines().logger)
         pinger.state.withLock {
             $0.endpoint = endpoint
             $0.target = b.address

@@ -69,14 +69,14 @@ import Testing
 
     @Test("care: the silence of a suspect counts only over a connection that is used")
     func doubt() {
-        var care = QUICConnection.Care()
-        for _ in 0..<3 { care.look(isUnanswered: false) }
-        care.isDoubted = true
-        #expect(!care.isFailing)
-        care.isInUse = true
-        #expect(care.isFailing)
-        care.hear()
-        #expect(!care.isFailing)
+        var liveness = QUICConnection.Liveness()
+        for _ in 0..<3 { liveness.update(isUnanswered: false) }
+        liveness.isSuspected = true
+        #expect(!liveness.isFailing)
+        liveness.isInUse = true
+        #expect(liveness.isFailing)
+        liveness.observe()
+        #expect(!liveness.isFailing)
     }
 
     @Test("closed connection: answers the first, second, fourth and eighth late packet")

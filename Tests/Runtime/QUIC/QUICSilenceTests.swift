@@ -67,7 +67,7 @@ private final class OneWayCut: Sendable {
                 if let destination = way.destination(of: sender) { socket.send(bytes, to: destination) }
             }
             let target = socket.address
-            func silence() async throws -> Int64? { try await a.on { $0.peers[target]?.active?.keeping.silence(now: .now) } }
+            func silence() async throws -> Int64? { try await a.on { $0.peers[target]?.active?.keepAlive.silence(now: .now) } }
             try await a.on { $0.sendMessage(to: target, [0]) }
             try await expectSoon("the connection stands") { try await a.counters.handshakesCompleted == 1 }
             try await expectSoon("all is said") { try await silence() ?? 0 > 1_000_000_000 }

@@ -39,7 +39,7 @@ final class Recorder: Sendable {
         if let (endpoint, reaction) = link.withLock({ $0 }), reaction.contains(wanted) { body(endpoint) }
     }
 
-    func hear(_ event: Event) {
+    func observe(_ event: Event) {
         switch event {
         case .datagramReceived(let address, let bytes):
             note {
@@ -103,7 +103,7 @@ struct TestPeer {
         let recorder = Recorder()
         let log = LogLines()
         let endpoint = try await QUICEndpoint.bind(
-            configuration, on: TestLoops.next(), listener: { [weak recorder] in recorder?.hear($0) }, logger: log.logger)
+            configuration, on: TestLoops.next(), listener: { [weak recorder] in recorder?.observe($0) }, logger: log.logger)
         recorder.react(reaction, with: endpoint)
         return TestPeer(endpoint: endpoint, recorder: recorder, log: log)
     }

@@ -108,7 +108,7 @@ private final class LazySink: RowSink {
     @Test("reader pool: a client that takes nothing for too long loses its query (patience 50 ms)")
     func patience() async throws {
         let directory = try TemporaryDirectory()
-        let runtime = try await start(directory) { $0.readers.patience = .milliseconds(50) }
+        let runtime = try await start(directory) { $0.readers.idleTimeout = .milliseconds(50) }
         let sink = LazySink()
         _ = runtime.sql(for: .anonymous).query(.endlessRows, timeout: nil, into: sink)
         let error = try #require(await sink.ended.wait() ?? nil)

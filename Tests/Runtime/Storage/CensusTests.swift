@@ -137,15 +137,15 @@ import Testing
         let eager = TableCensus(try store.readers(), rest: .zero, restFactor: 0, wallClock: systemWallClock)
         let resting = TableCensus(try store.readers(), rest: .seconds(3_600), wallClock: systemWallClock)
         for census in [eager, resting] {
-            #expect(census.looks == 0)
+            #expect(census.checks == 0)
             try await eventually("all is measured") { await census.tables().allSatisfy { $0.bytes != nil } && census.isIdle }
-            #expect(await census.tables().map(\.rows) == [50, 0, 0] && census.isIdle && census.looks == 6)
+            #expect(await census.tables().map(\.rows) == [50, 0, 0] && census.isIdle && census.checks == 6)
         }
         let before = try #require(await eager.tables()[0].bytes)
         try run(store, fill("a", 51...1_000), "DELETE FROM a WHERE id <= 10")
-        #expect(await resting.tables().map(\.rows) == [990, 0, 0] && resting.isIdle && resting.looks == 6)
+        #expect(await resting.tables().map(\.rows) == [990, 0, 0] && resting.isIdle && resting.checks == 6)
         try await eventually("the table is measured again") { await eager.tables()[0].bytes ?? 0 > before && eager.isIdle }
-        #expect(await eager.tables().map(\.rows) == [990, 0, 0] && eager.looks == 8)
+        #expect(await eager.tables().map(\.rows) == [990, 0, 0] && eager.checks == 8)
     }
 
     @Test("census: a large table that changes is measured again, and not counted again")
@@ -155,8 +155,8 @@ import Testing
         let census = TableCensus(try store.readers(), rest: .zero, restFactor: 0, wallClock: systemWallClock)
         try await eventually("all is measured") { await census.tables().allSatisfy { $0.bytes != nil } && census.isIdle }
         try run(store, "DELETE FROM c WHERE id <= 10")
-        try await eventually("the table is looked at") { await census.tables()[2].rows == 20_990 && census.looks > 6 && census.isIdle }
-        #expect(census.looks == 7)
+        try await eventually("the table is looked at") { await census.tables()[2].rows == 20_990 && census.checks > 6 && census.isIdle }
+        #expect(census.checks == 7)
     }
 
     @Test("census: rates are those of the last minute")
@@ -183,7 +183,7 @@ import Testing
     @Test("census: who comes after a long time is told the present rate at the second look")
     func ratesAfterPause() {
         var rates = ChangeRates(start: .zero)
-        let looks: [(second: Int, sum: UInt64)] = [(3_600, 3_600), (3_602, 5_600)]
-        #expect(looks.map { rates.perSecond([("a", $0.sum)], now: .zero + .seconds($0.second)) } == [[1], [1_000]])
+        let checks: [(second: Int, sum: UInt64)] = [(3_600, 3_600), (3_602, 5_600)]
+        #expect(checks.map { rates.perSecond([("a", $0.sum)], now: .zero + .seconds($0.second)) } == [[1], [1_000]])
     }
 }

@@ -94,16 +94,16 @@ import Testing
     }
 
     @Test("transactions: after its turn one goes on while nobody waits, and is interrupted when somebody does", arguments: [true, false])
-    func indulgence(isWanted: Bool) throws {
+    func overtimeCheckInterval(isWanted: Bool) throws {
         let directory = try TemporaryDirectory()
         let store = try Store(.file(directory.file("a.db")), options: StoreOptions())
         defer { store.close() }
         let watchdog = Watchdog()
         watchdog.start()
         defer { watchdog.stop() }
-        let looks = Atomic<Int>(0)
+        let checks = Atomic<Int>(0)
         let gate = InterruptGate(store.interrupter, watchdog: watchdog) {
-            looks.add(1, ordering: .relaxed)
+            checks.add(1, ordering: .relaxed)
             return isWanted
         }
         let job = JobID.next()
@@ -113,7 +113,7 @@ import Testing
         let result = Result { () throws(StoreError) in
             repeat {
                 _ = try store.transact([Statement(longRead)]) { gate.allow(nil) }
-            } while isWanted || looks.load(ordering: .relaxed) == 0
+            } while isWanted || checks.load(ordering: .relaxed) == 0
         }
         gate.leave()
         #expect(gate.hasEvicted(job) == isWanted)
@@ -125,7 +125,7 @@ import Testing
         let directory = try TemporaryDirectory()
         let store = try Store(.file(directory.file("a.db")), options: StoreOptions())
         defer { store.close() }
-        let watchdog = Watchdog(patience: .milliseconds(1))
+        let watchdog = Watchdog(reportDelay: .milliseconds(1))
         watchdog.start()
         defer { watchdog.stop() }
         let gate = InterruptGate(store.interrupter, watchdog: watchdog)

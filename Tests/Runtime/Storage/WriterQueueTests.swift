@@ -21,8 +21,8 @@ import Testing
         return order
     }
 
-    private func bounds(_ change: (inout WriterBounds) -> Void) -> WriterBounds {
-        var bounds = WriterBounds()
+    private func bounds(_ change: (inout WriterLimits) -> Void) -> WriterLimits {
+        var bounds = WriterLimits()
         change(&bounds)
         return bounds
     }

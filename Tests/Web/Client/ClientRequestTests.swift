@@ -99,7 +99,7 @@ import Testing
         // As short as it gets.
         #expect(listen(listener, 0) == 0)
         var waiting: [CInt] = []
-        while let descriptor = try? Sockets.connectAtOnce(toUnix: path) { waiting.append(descriptor) }
+        while let descriptor = try? Sockets.connectNonBlocking(toUnix: path) { waiting.append(descriptor) }
         #expect(!waiting.isEmpty)
         try await onThread {
             #expect(throws: HTTPClientError.timedOut) {

@@ -108,7 +108,7 @@ import Testing
             let socket = try Sockets.connect(to: address, timeout: .seconds(60))
             defer { close(socket) }
             Sockets.set(socket, SOL_SOCKET, SO_RCVBUF, 65_536)
-            Sockets.neverWait(socket)
+            Sockets.setNonBlocking(socket)
             let client = try SecureStream(trust.credentials, on: socket, as: .client(of: trust.name))
             func wait(for events: CInt) {
                 var wanted = pollfd(fd: socket, events: Int16(events), revents: 0)

@@ -22,7 +22,7 @@ private struct Keeping: AnyThreadHandler {
     func tooLarge(_ head: RequestHead, limit: Int) -> Response { Response(status: 413) }
 
     func answer(_ request: Request, _ exchange: Exchange) {
-        let next = Asked(path: request.head.path, exchange: exchange, isBorrowed: Attendant.reading != nil)
+        let next = Asked(path: request.head.path, exchange: exchange, isBorrowed: SocketHandoff.reading != nil)
         asked.withLockBroadcasting { $0.append(next) }
     }
 
@@ -33,7 +33,7 @@ private struct Keeping: AnyThreadHandler {
 private struct Talk {
     let handler: Keeping
     let client: CInt
-    let attendant: Attendant
+    let handoff: SocketHandoff
 
     func send(_ text: String) { _ = Glibc.send(client, text, text.utf8.count, CInt(MSG_NOSIGNAL)) }
     static func request(_ path: String, _ fields: String = "") -> String { "GET \(path) HTTP/1.1\r\nhost: x\r\n\(fields)\r\n" }
@@ -53,7 +53,7 @@ private struct Talk {
         while true {
             send(Self.request("/first"))
             _ = answer()
-            if let loan = attendant.loan() { return loan }
+            if let loan = handoff.loan() { return loan }
         }
     }
 }
@@ -66,7 +66,7 @@ private struct Talk {
             let client = try Sockets.connect(to: address, timeout: .seconds(60))
             defer { close(client) }
             startThread(named: "worker") {
-                Attendant.serving { result.complete(body(Talk(handler: handler, client: client, attendant: $0))) }
+                SocketHandoff.serving { result.complete(body(Talk(handler: handler, client: client, handoff: $0))) }
             }
             _ = await result.wait(atMost: .seconds(120))
         }
@@ -80,9 +80,9 @@ private struct Talk {
             repeat {
                 _ = talk.borrow()
                 talk.send(Talk.request("/own"))
-                talk.attendant.attend()
+                talk.handoff.waitAndRead()
             } while !talk.answer().isBorrowed
-            talk.attendant.giveBack()
+            talk.handoff.giveBack()
             talk.send(Talk.request("/later"))
             return talk.answer()
         }
@@ -94,8 +94,8 @@ private struct Talk {
         let (hasLoan, asked) = try await talk { talk in
             let loan = talk.borrow()
             if isRecalled { loan.recall() }
-            talk.attendant.attend()
-            let hasLoan = talk.attendant.loan() != nil
+            talk.handoff.waitAndRead()
+            let hasLoan = talk.handoff.loan() != nil
             talk.send(Talk.request("/later"))
             return (hasLoan, talk.answer())
         }
@@ -106,10 +106,10 @@ private struct Talk {
     func retired() async throws {
         let loans = try await talk { talk -> Int in
             _ = talk.borrow()
-            talk.attendant.retire()
+            talk.handoff.retire()
             var count = 0
-            for _ in 0..<20 * Attendant.streak {
-                if talk.attendant.loan() != nil { count += 1 }
+            for _ in 0..<20 * SocketHandoff.streak {
+                if talk.handoff.loan() != nil { count += 1 }
                 talk.send(Talk.request("/later"))
                 _ = talk.answer()
             }
@@ -123,7 +123,7 @@ private struct Talk {
         let (paths, rest) = try await talk { talk in
             _ = talk.borrow()
             talk.send(Talk.request("/a") + Talk.request("/b") + Talk.request("/c", "connection: close\r\n"))
-            talk.attendant.attend()
+            talk.handoff.waitAndRead()
             let paths = (0..<3).map { _ in talk.answer().path }
             var byte: UInt8 = 0
             return (paths, recv(talk.client, &byte, 1, 0))
@@ -136,7 +136,7 @@ private struct Talk {
         let path = try await talk { talk in
             _ = talk.borrow()
             talk.send(Talk.request("/long"))
-            talk.attendant.attend()
+            talk.handoff.waitAndRead()
             let (asked, isGone) = (talk.handler.next(), Monitor(false))
             asked.exchange.onGone { isGone.withLockBroadcasting { $0 = true } }
             shutdown(talk.client, CInt(SHUT_WR))
@@ -152,14 +152,14 @@ private struct Talk {
             let client = try Sockets.connect(to: address, timeout: .seconds(60))
             defer { close(client) }
             startThread(named: "worker") {
-                Attendant.serving { attendant in
+                SocketHandoff.serving { handoff in
                     let request = Talk.request("/")
-                    let lent = (0..<20 * Attendant.streak).count { number in
+                    let lent = (0..<20 * SocketHandoff.streak).count { number in
                         _ = send(client, request, request.utf8.count, CInt(MSG_NOSIGNAL))
                         while exchanges.value.count <= number { sched_yield() }
                         exchanges.value[number].respond(status: 204)
-                        defer { attendant.giveBack() }
-                        return attendant.loan() != nil
+                        defer { handoff.giveBack() }
+                        return handoff.loan() != nil
                     }
                     loans.complete(lent)
                 }

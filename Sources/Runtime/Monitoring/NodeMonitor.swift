@@ -1,0 +1,191 @@
+import PatinaAccess
+import PatinaLogging
+import PatinaProtocol
+import PatinaStore
+
+/// Observes a node's notices and notifications, and turns them into log lines, counters and symptoms of health problems.
+///
+/// It is a plain value without a loop, lock or clock, and never affects the node.
+struct NodeMonitor {
+    /// Whether the node has caught up with its peers since startup.
+    enum CatchUpState: Equatable {
+        case wanted(since: Instant)
+        /// It found no peer, and continues alone.
+        case missing
+        /// It has caught up, or expects no peers.
+        case caughtUp
+    }
+
+    /// A node that finds no peer within this time is considered ready.
+    static let peerDiscoveryTimeout = Duration.seconds(10)
+
+    private(set) var catchUp: CatchUpState
+    var counters = NodeCounters()
+    var catchUpFilter = CatchUpFilter()
+    var origins = OriginLags()
+    var writes = WriteFailures()
+    /// The problems that the store reported when it was opened.
+    var storeProblems: [String] = []
+    var keptFiles: [KeptFile] = []
+
+    private let actor: ActorID
+    private let bound: Address
+    private let logger: Logger
+    private var lag = LagWindow()
+    private var refusals = RepeatedFailureLog()
+    private var failures = RepeatedFailureLog()
+    private var addresses = SharedAddresses()
+    private var families = AddressFamilyMismatches()
+    private var certificates = OwnCertificates()
+    private(set) var auditLog = AuditLog()
+    private(set) var snapshots = SnapshotMonitor()
+    private var foreignNodes = ForeignNodeLog()
+    private var hadClone = false
+    private var longAbsence: Symptom?
+
+    /// - Parameters:
+    ///   - bound: the address of the node's socket.
+    ///   - expectsOthers: if false, there is nothing to catch up with.
+    init(of actor: ActorID, bound: Address, expectsOthers: Bool, now: Instant, logger: Logger) {
+        self.actor = actor
+        self.bound = bound
+        self.logger = logger
+        catchUp = expectsOthers ? .wanted(since: now) : .caughtUp
+        if !expectsOthers { catchUpFilter.caughtUp(at: now) }
+    }
+
+    // MARK: Inputs
+
+    /// - Parameter members: all known members. Evaluated only when a member comes up or goes down.
+    mutating func observe(_ notice: Notice, among members: @autoclosure () -> [Member], now: Instant) {
+        counters.add(notice)
+        switch notice {
+        case .memberUp(let member):
+            logger.info("member is up", metadata: member.metadata)
+            catchUpFilter.came(member.actor, at: now)
+            let members = members()
+            addresses.joined(member, members)
+            if let words = families.came(member, bound: bound, among: members) { logger.error("\(words)") }
+        case .memberSuspected(let member):
+            logger.info("member is suspected", metadata: member.metadata)
+            catchUpFilter.went(member.actor)
+        case .memberDown(let member):
+            logger.warning("member is down", metadata: member.metadata)
+            catchUpFilter.went(member.actor)
+            if let holder = addresses.holder(insteadOf: member, members()), holder != actor {
+                logger.error(
+                    "a member is unreachable because another node responds at its advertised address: give each node its own "
+                        + "gossip.external_addr",
+                    metadata: ["address": "\(member.address)", "unreachable": "\(member.actor)", "answers": "\(holder)"])
+            }
+        case .memberLeft(let member):
+            logger.info("member left", metadata: member.metadata)
+            catchUpFilter.went(member.actor)
+            addresses.left(member)
+        case .refuted(let incarnation):
+            logger.info("refuted a suspicion about this node", metadata: ["incarnation": "\(incarnation)"])
+        case .malformed(let address, let reason):
+            logger.debug("dropped malformed input from a peer", metadata: ["from": "\(address)", "reason": "\(reason)"])
+        case .chunkRefused(let chunk, let reason):
+            if let line = refusals.line(reason, ["chunk": "\(chunk)"], now: now) { logger.warning("a change was refused", metadata: line) }
+        case .storeFailed(let reason):
+            if let line = failures.line(reason, now: now) { logger.error("a storage operation failed", metadata: line) }
+        case .left, .versionApplied, .confirmed: break
+        }
+    }
+
+    mutating func observe(_ notification: NodeNotification, now: Instant) {
+        switch notification {
+        case .caughtUp:
+            guard catchUp != .caughtUp else { return }
+            catchUp = .caughtUp
+            catchUpFilter.caughtUp(at: now)
+            logger.info("caught up with the cluster")
+        case .foreignNodeSeen(let address): foreignNodes.update(with: address, logger)
+        case .audited(let status): auditLog.update(with: status, now: now, logger)
+        case .resolveClone(let parting):
+            hadClone = true
+            guard let address = parting.address else {
+                return logger.error(
+                    "another process had this node's actor ID: the machine or its database was cloned",
+                    metadata: ["actor": "\(actor)", "consequence": "the other process has taken a new actor ID"])
+            }
+            let loser = parting.step == .giveUpIdentity ? "this node" : "the other process"
+            logger.error(
+                "another process has this node's actor ID: the machine or its database was cloned",
+                metadata: ["address": "\(address)", "actor": "\(actor)", "consequence": "\(loser) takes a new actor ID"])
+        case .snapshot(let news): snapshots.observe(news, now: now, logger)
+        case .absentVersionsChanged: break
+        }
+    }
+
+    mutating func observe(_ task: CopyTask, now: Instant) { snapshots.observe(task, now: now, logger) }
+
+    /// Records the replication lag of merged versions.
+    mutating func merged(_ lags: [(actor: ActorID, lag: Duration)], among members: @autoclosure () -> [Member], now: Instant) {
+        // A member that refuted a suspicion through other nodes may never respond to this node directly.
+        for each in lags where catchUpFilter.isAway(each.actor) {
+            if members().contains(where: { $0.record.actor == each.actor && $0.state == .alive }) { catchUpFilter.came(each.actor, at: now) }
+        }
+        for each in lags where catchUpFilter.counts(each.lag, of: each.actor, now: now) {
+            lag.record(each.lag, now: now)
+            origins.record(each.lag, of: each.actor, now: now)
+        }
+    }
+
+    /// Logs why peers will reject the node's current certificates, and keeps that as a health problem.
+    mutating func update(with identity: TLSIdentity, address: Address) {
+        for problem in certificates.update(with: identity, address: address) { logger.warning("\(problem)") }
+    }
+
+    /// Records `Store.longAbsence`.
+    mutating func note(longAbsence absence: Duration?) {
+        let symptom = absence.map(Symptom.longAbsence)
+        if let symptom, longAbsence == nil { logger.warning("\(symptom.text)") }
+        longAbsence = symptom
+    }
+
+    // MARK: Queries
+
+    /// Whether the node has received everything that its peers knew when it started, or has given up looking for peers.
+    mutating func isReady(isAlone: Bool, now: Instant) -> Bool {
+        guard case .wanted(let since) = catchUp else { return true }
+        guard isAlone, now - since >= Self.peerDiscoveryTimeout else { return false }
+        catchUp = .missing
+        catchUpFilter.caughtUp(at: now)
+        logger.info("no other member was found; continuing with the local data")
+        return true
+    }
+
+    func lag99(now: Instant) -> Duration? { lag.percentile99(now: now) }
+
+    /// The connectivity problems between this node and other members, apart from members that are down.
+    func obstacles(_ observation: NodeObservation) -> [Symptom] {
+        let unreachable = addresses.unreachable(observation.members, own: actor, isAlone: observation.isAlone).map { actor, holder in
+            "the member \(actor) advertises the address of \(holder), so no peer can reach it: give each node its own gossip.external_addr"
+        }
+        let alone = observation.isolationProblem.map { [Symptom(.cutOff, $0, about: "alone")] } ?? []
+        return (unreachable + families.problems(observation.members)).map { Symptom(.cutOff, $0) } + alone
+    }
+
+    /// All symptoms that this value knows of.
+    func symptoms(_ observation: NodeObservation) -> [Symptom] {
+        var symptoms = obstacles(observation)
+        symptoms += certificates.problems.map { Symptom(.certificate, $0) }
+        let twin = "another process had this node's actor ID: the machine or its database was cloned; see the log for details"
+        let others: [(kind: HealthProblem.Kind, subject: String, text: String?)] = [
+            (.other, "twin", hadClone ? twin : nil),
+            (writes.isLockedOut ? .other : .disk, "writes", writes.problem), (.unapplied, "schema", observation.deferredVersionsProblem),
+            (.unapplied, "held", observation.refusal), (.differingRows, "open", observation.audit.openText),
+        ]
+        symptoms += others.compactMap { each in each.text.map { Symptom(each.kind, $0, about: each.subject) } }
+        if let longAbsence { symptoms.append(longAbsence) }
+        return symptoms + (storeProblems + keptFiles.filter(\.isThere).map(\.description)).map { Symptom(.other, $0) }
+    }
+}
+
+extension MemberRecord {
+    fileprivate var metadata: Logger.Metadata {
+        ["actor": "\(actor)", "address": "\(address)", "generation": "\(generation)"]
+    }
+}

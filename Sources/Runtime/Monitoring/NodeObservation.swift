@@ -1,0 +1,62 @@
+import PatinaProtocol
+
+/// The facts about a node at one moment from which health problems follow, with the texts of those problems.
+struct NodeObservation {
+    var members: [Member] = []
+    /// No other member is present.
+    var isAlone = false
+    /// Bootstrap entries are configured, or the previous run knew other members.
+    var expectsOthers = false
+    /// The other node that a peer found at this node's advertised address.
+    var addressHolder: ActorID?
+    /// The address of the last node of another cluster that sent a message.
+    var stranger: Address?
+    /// A hint about the advertised address.
+    var addressHint: String?
+    /// The number of deferred versions, and what one of them needs from the schema.
+    var waitingVersions = 0
+    var waitingReason: String?
+    /// The number of held values and rows, which the tables cannot store as written.
+    var heldValues = 0
+    var audit = AuditStatus()
+
+    /// The likely reason why no peer responds; nil if one does, or none is expected.
+    var isolationProblem: String? {
+        guard isAlone, expectsOthers else { return nil }
+        return addressHint.map { "\(silence); \($0)" } ?? silence
+    }
+
+    private var silence: String {
+        if let addressHolder {
+            return "this node advertises the address of \(addressHolder), so no peer can reach it: give each node its own "
+                + "gossip.external_addr"
+        }
+        if let stranger {
+            return "no other member responds, but a node of another cluster does, at \(stranger): its gossip.cluster_id or "
+                + "gossip.member_id differs from this node's"
+        }
+        return "no other member responds, although gossip.bootstrap or the previous run lists some: local writes are not replicated "
+            + "until one does"
+    }
+
+    /// The problem text for deferred versions, which mostly lack a table or column; nil if there are none.
+    var deferredVersionsProblem: String? {
+        guard waitingVersions > 0 else { return nil }
+        let subject = waitingVersions == 1 ? "1 transaction from another node is waiting" : "\(waitingVersions) transactions from other nodes are waiting"
+        // There is no reason for versions that waited for a pause, or right after startup. The schema may then be correct.
+        guard let waitingReason else { return "\(subject) to be merged: if this persists, `patina db waiting` shows why" }
+        return "\(subject) for a table or column that this node does not have (\(waitingReason)): give it the schema files of the "
+            + "other nodes and run `patina reload`"
+    }
+
+    /// The problem text for held values; nil if there are none.
+    var refusal: String? {
+        guard heldValues > 0 else { return nil }
+        if heldValues == 1 {
+            return "1 value or row from another node does not fit this node's tables: `patina db waiting` lists it with the reason; "
+                + "give all nodes the same schema, or write it again so that it fits"
+        }
+        return "\(heldValues) values or rows from other nodes do not fit this node's tables: `patina db waiting` lists them with the "
+            + "reasons; give all nodes the same schema, or write them again so that they fit"
+    }
+}

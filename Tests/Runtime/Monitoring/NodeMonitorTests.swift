@@ -1,0 +1,87 @@
+// Goal: operators are told what a node says, without a node.
+// Method: a watch hears one thing after the other; its log and its problems are compared.
+
+import PatinaLogging
+import PatinaProtocol
+import Synchronization
+import Testing
+
+@testable import PatinaRuntime
+
+@Suite struct NodeWatchTests {
+    private final class Lines: Sendable {
+        let all = Mutex<[String]>([])
+    }
+
+    private let lines = Lines()
+
+    private func watch() -> NodeMonitor {
+        NodeMonitor(
+            of: ActorID(high: 1, low: 1), bound: Address(ipv4: 0x7F00_0001, port: 1), expectsOthers: true, now: .zero,
+            logger: Logger(label: "test") { [lines] record in lines.all.withLock { $0.append(record.message) } })
+    }
+
+    @Test("watch: who finds nobody is ready after a while, and has caught up only once it has")
+    func catchUp() {
+        var watch = watch()
+        let late = Instant.zero + NodeMonitor.peerDiscoveryTimeout
+        let answers = [(true, Instant.zero), (false, late), (true, late)].map { watch.isReady(isAlone: $0, now: $1) }
+        #expect(answers == [false, false, true])
+        #expect(watch.catchUp == .missing)
+        for _ in 0..<2 { watch.observe(.caughtUp, now: late) }
+        #expect(watch.catchUp == .caughtUp)
+        #expect(lines.all.withLock { $0 } == ["no other member was found; continuing with the local data", "caught up with the cluster"])
+    }
+
+    @Test("watch: a copy is followed from its first byte until it is installed, and the log has a line now and then")
+    func copy() {
+        var watch = watch()
+        let giver = Address(ipv4: 0x7F00_0001, port: 2)
+        watch.observe(.snapshot(.begun(giver: giver, offset: 0, databaseBytes: 1_000)), now: .zero)
+        for second in 1...25 {
+            watch.observe(CopyTask.write(offset: UInt64(second - 1) * 2, [0, 0]), now: .zero + .seconds(second))
+        }
+        #expect(watch.snapshots.progress?.bytes == 50 && watch.snapshots.progress?.isInstalling == false)
+        #expect(lines.all.withLock { $0 }.count { $0.hasSuffix("in progress") } == 2)
+        watch.observe(CopyTask.install, now: .zero + .seconds(25))
+        #expect(watch.snapshots.progress?.isInstalling == true)
+        watch.observe(.snapshot(.installed(giver: giver, bytes: 50)), now: .zero + .seconds(26))
+        #expect(watch.snapshots.progress == nil)
+    }
+
+    @Test(
+        "watch: a copy that is resumed has what had come, and one that is given up or dropped is shown no more", arguments: [false, true])
+    func copyEnds(isDropped: Bool) {
+        var watch = watch()
+        watch.observe(.snapshot(.begun(giver: Address(ipv4: 0x7F00_0001, port: 2), offset: 300, databaseBytes: 1_000)), now: .zero)
+        #expect(watch.snapshots.progress?.bytes == 300)
+        if isDropped {
+            watch.observe(CopyTask.dropTaken, now: .zero)
+        } else {
+            watch.observe(.snapshot(.abandoned(reason: "damaged")), now: .zero)
+        }
+        #expect(watch.snapshots.progress == nil)
+    }
+
+    @Test("watch: other schema files are advised only where a table or column is known to be missing")
+    func advice() {
+        #expect(NodeObservation(waitingVersions: 2).deferredVersionsProblem?.contains("patina reload") == false)
+        #expect(NodeObservation(waitingVersions: 2, waitingReason: "unknown table t").deferredVersionsProblem?.contains("patina reload") == true)
+    }
+
+    @Test("watch: one thing that waits is not many")
+    func singular() {
+        let (one, two) = (NodeObservation(waitingVersions: 1, heldValues: 1), NodeObservation(waitingVersions: 2, heldValues: 2))
+        #expect(one.deferredVersionsProblem?.hasPrefix("1 transaction from") == true && one.refusal?.hasPrefix("1 value or row from") == true)
+        #expect(two.deferredVersionsProblem?.hasPrefix("2 transactions from") == true && two.refusal?.hasPrefix("2 values or rows from") == true)
+    }
+
+    @Test("watch: a copy, and being alone, are problems")
+    func problems() {
+        var watch = watch()
+        #expect(watch.symptoms(NodeObservation()) == [])
+        watch.observe(.resolveClone(Parting(step: .renumber, floor: 1, copy: 1, address: nil)), now: .zero)
+        let problems = watch.symptoms(NodeObservation(isAlone: true, expectsOthers: true)).map(\.text)
+        #expect(problems.map { $0.prefix(23) } == ["no other member respond", "another process had thi"])
+    }
+}

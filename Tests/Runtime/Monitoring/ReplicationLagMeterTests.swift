@@ -1,0 +1,106 @@
+// Goal: a node says that it is behind when it is, and by how much; and how long writes take, by origin, in bounded memory.
+// Method: looks and lags at given times.
+
+import PatinaProtocol
+import Testing
+
+@testable import PatinaRuntime
+
+@Suite struct ArrearsTests {
+    private let writer = ActorID(high: 1, low: 1)
+
+    /// What it says after each of so many looks, three seconds apart, in seconds.
+    private func behind(checks: UInt64, _ fill: (inout Lack, UInt64) -> Void) -> [Int64] {
+        var lagMeter = ReplicationLagMeter()
+        return (0..<checks).map { look in
+            var lack = Lack()
+            fill(&lack, look)
+            lagMeter.update(with: lack, now: .zero + .seconds(3 * look))
+            return lagMeter.behind.milliseconds / 1_000
+        }
+    }
+
+    @Test("behind: a busy node that lacks something else at every look is not")
+    func busy() {
+        let said = behind(checks: 5) { lack, look in
+            lack.spans[writer] = (100 * look + 1)...(100 * look + 9)
+            (lack.queued, lack.stored) = (1_000 * look + 500, 1_000 * look)
+            lack.fetchingSince = .zero + .seconds(3 * look) - .milliseconds(300)
+        }
+        #expect(said == [0, 0, 0, 0, 0])
+    }
+
+    @Test("behind: by the age of the oldest gap that is still open")
+    func gaps() {
+        let spans: [ClosedRange<UInt64>?] = [5...5, 5...5, 5...20, 5...20, 20...20, nil]
+        #expect(behind(checks: 6) { $0.spans[writer] = spans[Int($1)] } == [0, 3, 6, 9, 6, 0])
+    }
+
+    @Test("behind: a store that takes half of what comes falls further behind, for as long as it lasts")
+    func slowStore() {
+        let said = behind(checks: 400) { ($0.queued, $0.stored) = (100 * ($1 + 1), 50 * $1) }
+        #expect(said[10] == 15)
+        #expect((400...600).contains(said[399]))
+    }
+
+    @Test("behind: what the store fails to write has been lacking since it came, until it is written")
+    func failingStore() {
+        var lagMeter = ReplicationLagMeter()
+        let said = (0..<6 as Range<UInt64>).map { look in
+            var lack = Lack()
+            (lack.queued, lack.stored) = (1, look < 2 ? 0 : 1)
+            // Each try fails, and later versions that wait elsewhere are not those of the first mark.
+            if look >= 2 { lack.spans[writer] = (look < 5 ? 1 : 4)...look }
+            if look >= 2 { lagMeter.storeDropped() }
+            lagMeter.update(with: lack, now: .zero + .seconds(3 * look))
+            return lagMeter.behind.milliseconds / 1_000
+        }
+        #expect(said == [0, 3, 6, 9, 12, 3])
+    }
+
+    @Test("behind: while sync fetches what is above all heads")
+    func fetching() { #expect(behind(checks: 4) { $0.fetchingSince = $1 < 3 ? .zero : nil } == [0, 3, 6, 0]) }
+
+    @Test("behind: versions that are on their way are not told as lacking, unless the node is catching up")
+    func lacking() {
+        var (own, lack) = (OwnHealth(missingVersions: 5), Lack())
+        lack.spans[writer] = 1...5
+        own.lagMeter.update(with: lack, now: .zero)
+        #expect(own.lacking(hasCaughtUp: true) == 0 && own.lacking(hasCaughtUp: false) == 5)
+        own.lagMeter.update(with: lack, now: .zero + .seconds(3))
+        #expect(own.lacking(hasCaughtUp: true) == 5)
+    }
+
+    private func origins(of count: UInt64, regions: UInt64) -> OriginLags {
+        var origins = OriginLags()
+        let rows = (0..<count).map { number in
+            let record = MemberRecord(actor: ActorID(high: 1, low: number), address: Address(ipv4: 1, port: 1), generation: 1)
+            return MemberChanges.Row(
+                record: record, state: .alive, attributes: MemberAttributes(region: "r\(number % regions)"), roundTripClass: nil)
+        }
+        origins.show(MemberChanges(rows: rows))
+        return origins
+    }
+
+    @Test("lags by origin: median and tail of each host and region, for two minutes")
+    func lags() {
+        var origins = origins(of: 3, regions: 2)
+        for number in 0..<100 { origins.record(.microseconds(number < 90 ? 1_000 : 64_000), of: writer, now: .zero) }
+        let expected = [ArrivalLag.Origin.region("r1"), .host(writer)].map {
+            ArrivalLag($0, median: .microseconds(1_024), percentile99: .microseconds(65_536))
+        }
+        let (early, late) = (origins.lags(now: .zero + .seconds(100)), origins.lags(now: .zero + .seconds(150)))
+        #expect(early == expected && late == [])
+        // The totals outlive the window.
+        origins.record(.milliseconds(270), of: writer, now: .zero + .seconds(150))
+        #expect(origins.totals.mapValues(\.count) == ["r1": 101] && origins.totals["r1"]?.sum == .seconds(1))
+    }
+
+    @Test("lags by origin: a large cluster has those of regions only, and of a bounded number")
+    func large() {
+        var origins = origins(of: 200, regions: 100)
+        for number in 0..<200 { origins.record(.milliseconds(1), of: ActorID(high: 1, low: UInt64(number)), now: .zero) }
+        let found = origins.lags(now: .zero).map(\.origin)
+        #expect(found == (0..<OriginLags.regionLimit).map { .region("r\($0)") })
+    }
+}

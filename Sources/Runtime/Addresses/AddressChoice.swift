@@ -45,7 +45,8 @@ struct AddressChoice {
             }
         }
         let certified = interfaces.map(\.address).filter { address in
-            address.isAdvertisable && isCertified(address) && families.contains(address.ipv4 != nil) && !found.contains(where: address.isSameHost)
+            address.isAdvertisable && isCertified(address) && families.contains(address.ipv4 != nil)
+                && !found.contains(where: address.isSameHost)
         }
         if found.isEmpty, certified.isEmpty { found.append(fallback(families)) }
         found = found.filter(isCertified) + certified + found.filter { !isCertified($0) }

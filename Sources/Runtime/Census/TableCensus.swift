@@ -197,7 +197,9 @@ final class TableCensus: Sendable {
             // Rows written during the count may or may not be in it, whereas the tracked count includes them all.
             let concurrentChanges = after.sums.changes &- before.sums.changes
             finding.isLasting = isLarge && rows != nil && concurrentChanges == 0
-            if let rows, let tracked = state.known[before.name]?.rows(of: before), max(rows, tracked) - min(rows, tracked) <= concurrentChanges {
+            if let rows, let tracked = state.known[before.name]?.rows(of: before),
+                max(rows, tracked) - min(rows, tracked) <= concurrentChanges
+            {
                 finding.value = tracked
                 if state.known[before.name]?.rows?.isLasting == true { finding.isLasting = isLarge }
             }

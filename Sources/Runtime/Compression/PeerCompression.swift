@@ -146,7 +146,8 @@ final class PeerCompression {
             if let message = try format.decompress(bytes, limit: messageBytes, dictionary: { cache.use($0, now: now) }) { return message }
             counted.unread += 1
             transmit(DictionaryMessage(kind: .lack, sender: actor), to: sender)
-        case .word: if let word = try DictionaryMessage.read(bytes.dropFirst(Envelope.overhead)) { try observe(word, from: sender, now: now) }
+        case .word:
+            if let word = try DictionaryMessage.read(bytes.dropFirst(Envelope.overhead)) { try observe(word, from: sender, now: now) }
         }
         return nil
     }
@@ -169,7 +170,8 @@ final class PeerCompression {
             guard let asked = [cache.chosen, cache.best].compactMap(\.self).first(where: { $0.name == word.name }),
                 sendingLimit.take(now: now) != nil
             else { return }
-            return transmit(DictionaryMessage(kind: .content, sender: actor, name: asked.name, content: asked.dictionary.bytes[...]), to: address)
+            return transmit(
+                DictionaryMessage(kind: .content, sender: actor, name: asked.name, content: asked.dictionary.bytes[...]), to: address)
         case .content: if try cache.take(word.content, as: word.name, of: word.sender, now: now) { answer(.have) }
         case .have: break
         case .lack: return peers.noteLack(of: word.sender)

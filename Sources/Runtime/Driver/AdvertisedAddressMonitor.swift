@@ -77,7 +77,8 @@ final class AdvertisedAddressMonitor: @unchecked Sendable {
     func configured(_ external: Address?) -> Address? {
         isChoosing = external == nil
         if let external {
-            return advertise(external.port == 0 ? Address(high: external.high, low: external.low, port: bound.port) : external, because: nil)
+            return advertise(
+                external.port == 0 ? Address(high: external.high, low: external.low, port: bound.port) : external, because: nil)
         }
         guard bound.isWildcard else { return advertise(bound, because: nil) }
         if let present, present.port == bound.port, AddressChoice.ofMachine.has(present) { return nil }

@@ -23,7 +23,9 @@ extension NodeDriver {
                     if error.isFatal || error == .closed {
                         return logger.error("failed to resolve a duplicate actor ID", metadata: ["reason": "\(error)"])
                     }
-                    if !isAdvertisable { logger.error("failed to resolve a duplicate actor ID; retrying", metadata: ["reason": "\(error)"]) }
+                    if !isAdvertisable {
+                        logger.error("failed to resolve a duplicate actor ID; retrying", metadata: ["reason": "\(error)"])
+                    }
                     isAdvertisable = true
                     try? await Task.sleep(for: Store.partingPause)
                 }

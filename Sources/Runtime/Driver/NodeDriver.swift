@@ -409,7 +409,9 @@ final class NodeDriver: @unchecked Sendable {
         }
     }
 
-    private func warnIfAlone() { if running != nil, isAlone, let isolationProblem = observation.isolationProblem { logger.warning("\(isolationProblem)") } }
+    private func warnIfAlone() {
+        if running != nil, isAlone, let isolationProblem = observation.isolationProblem { logger.warning("\(isolationProblem)") }
+    }
 
     // MARK: Waiting for versions
 

@@ -69,7 +69,9 @@ extension NodeRuntime: Administration {
         startThread(named: "patina-dicts") { [settings = driver.configuration.compression] in read.complete(DictionaryFiles.read(settings))
         }
         // Wait in a separate task, which is never cancelled.
-        guard let (files, faults) = await Task(operation: { await read.wait() }).value else { preconditionFailure("the dictionary thread must deliver a result") }
+        guard let (files, faults) = await Task(operation: { await read.wait() }).value else {
+            preconditionFailure("the dictionary thread must deliver a result")
+        }
         if let fault = faults.first { throw fault }
         await ask { $0.compression?.replace(files) }
         return files.count

@@ -76,7 +76,8 @@ extension NodeDriver {
         sample.symptoms += (running?.writer.derivedDataProblems ?? []).map { Symptom(.other, $0) }
         sample.symptoms += configuration.quarantine?.symptoms ?? []
         sample.symptoms += monitor.symptoms(observation)
-        sample.symptoms += Symptom.refusals(running?.node.refusedWrites ?? [], among: observation.members, isWaitingNamed: isWaitingNamed, now: now)
+        sample.symptoms += Symptom.refusals(
+            running?.node.refusedWrites ?? [], among: observation.members, isWaitingNamed: isWaitingNamed, now: now)
         sample.symptoms += (history?.problems(among: observation.members) ?? []).enumerated().map { number, text in
             guard number < MemberHistory.namedDownLimit else { return Symptom(.cutOff, text, about: Symptom.rest) }
             return Symptom(.cutOff, "\(text); start its agent, or check the network between the two hosts")

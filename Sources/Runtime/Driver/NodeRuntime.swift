@@ -334,7 +334,9 @@ public final class NodeRuntime: Sendable {
         async let queriesEnded = readers.close(atMost: ShutdownTimeout.readers)
         async let censusEnded = census.close(atMost: ShutdownTimeout.readers)
         await writer.drain(atMost: ShutdownTimeout.commits)
-        if await !subscriptions.close(atMost: ShutdownTimeout.subscriptions) { logger.warning("shutdown: timed out closing the subscriptions") }
+        if await !subscriptions.close(atMost: ShutdownTimeout.subscriptions) {
+            logger.warning("shutdown: timed out closing the subscriptions")
+        }
         // The loop has the events of all commits by now, so the leave message follows the last broadcast.
         let driver = driver
         _ = try? await driver.loop.submit { driver.deliver(.commanded(.leave)) }
@@ -344,11 +346,15 @@ public final class NodeRuntime: Sendable {
         let isTransportClosed = await transportClosed?.wait(atMost: ShutdownTimeout.transport) != nil
         if !isTransportClosed { logger.warning("shutdown: timed out closing the transport") }
         _ = try? await driver.loop.submit { driver.stop() }
-        if let recorder, await !recorder.close(atMost: ShutdownTimeout.recording) { logger.warning("shutdown: timed out closing the event log") }
+        if let recorder, await !recorder.close(atMost: ShutdownTimeout.recording) {
+            logger.warning("shutdown: timed out closing the event log")
+        }
         // The writer closes last, because the last connection to close checkpoints the WAL.
         if await !queriesEnded { logger.warning("shutdown: timed out waiting for a query") }
         if await !censusEnded { logger.warning("shutdown: timed out waiting for a row count") }
-        if let checkpoints, await !checkpoints.close(atMost: ShutdownTimeout.checkpoint) { logger.warning("shutdown: timed out waiting for a checkpoint") }
+        if let checkpoints, await !checkpoints.close(atMost: ShutdownTimeout.checkpoint) {
+            logger.warning("shutdown: timed out waiting for a checkpoint")
+        }
         if await !writer.close(atMost: ShutdownTimeout.store) { logger.warning("shutdown: timed out closing the database") }
         watchdog.stop()
         ended.complete(())

@@ -40,7 +40,8 @@ struct ClockJumpDetector {
         guard let jump, now - jump.at < settings.memory else { return nil }
         let way = jump.by > .zero ? "forward by \(Symptom.words(jump.by))" : "back by \(Symptom.words(.zero - jump.by))"
         return Symptom(
-            .clock, "the clock of this host jumped \(way); check that it is correct now, and that exactly one service synchronises it "
+            .clock,
+            "the clock of this host jumped \(way); check that it is correct now, and that exactly one service synchronises it "
                 + "(`timedatectl`)",
             about: "jump")
     }

@@ -37,7 +37,7 @@ struct ClockSkewDetector {
         let advice = present.count < Self.limit ? "find which of these clocks is wrong and set it" : "check and set the clock of this host"
         let text =
             "clock skew: writes from \(names.joined(separator: ", ")) are dated \(Symptom.words(least)) ahead of this host's "
-                + "time; \(advice), and keep it synchronised (`timedatectl`)"
+            + "time; \(advice), and keep it synchronised (`timedatectl`)"
         return Symptom(.clock, text, about: "apart")
     }
 }

@@ -65,7 +65,8 @@ struct HealthMonitor {
         remembered = sample.disk.map { disk.update(free: $0.free, of: $0.path, settings, now: now) } ?? []
         let others = [
             jumps.update(with: sample.clocks, settings, now: now), repairSymptom(sample.repaired, now: now),
-            behind.update(behind: sample.behind, missing: sample.missingVersions, hasCaughtUp: hasCaughtUp, awake: awake, settings, now: now),
+            behind.update(
+                behind: sample.behind, missing: sample.missingVersions, hasCaughtUp: hasCaughtUp, awake: awake, settings, now: now),
         ]
         remembered += others.compactMap(\.self)
         let all = sample.symptoms + remembered + growing + slow

@@ -10,7 +10,8 @@ struct TableGrowthDetector {
     private var tables: [String: (trend: Trend, isGrowing: Bool)] = [:]
 
     /// - Parameter hasCaughtUp: if false, rows arrive because the node is catching up, which says nothing about the table.
-    mutating func update(with present: [DatabaseStatistics.Table], hasCaughtUp: Bool, _ settings: HealthSettings, now: Instant) -> [Symptom] {
+    mutating func update(with present: [DatabaseStatistics.Table], hasCaughtUp: Bool, _ settings: HealthSettings, now: Instant) -> [Symptom]
+    {
         let known = tables
         tables = [:]
         guard hasCaughtUp else { return [] }
@@ -33,8 +34,8 @@ struct TableGrowthDetector {
             guard isGrowing else { continue }
             let text =
                 "the table \(table.name) has grown continuously for \(Symptom.words(settings.tableGrowth)), from "
-                    + "\(UInt64(trend.ends.first)) to \(UInt64(trend.ends.last)) rows: find its writer and delete obsolete rows, or "
-                    + "list it in troubles.growing_tables"
+                + "\(UInt64(trend.ends.first)) to \(UInt64(trend.ends.last)) rows: find its writer and delete obsolete rows, or "
+                + "list it in troubles.growing_tables"
             symptoms.append(Symptom(.growingTable, text, about: table.name))
         }
         return Symptom.limited(symptoms, more: "more tables are growing")

@@ -125,7 +125,9 @@ struct NodeMonitor {
     mutating func merged(_ lags: [(actor: ActorID, lag: Duration)], among members: @autoclosure () -> [Member], now: Instant) {
         // A member that refuted a suspicion through other nodes may never respond to this node directly.
         for each in lags where catchUpFilter.isAway(each.actor) {
-            if members().contains(where: { $0.record.actor == each.actor && $0.state == .alive }) { catchUpFilter.came(each.actor, at: now) }
+            if members().contains(where: { $0.record.actor == each.actor && $0.state == .alive }) {
+                catchUpFilter.came(each.actor, at: now)
+            }
         }
         for each in lags where catchUpFilter.counts(each.lag, of: each.actor, now: now) {
             lag.record(each.lag, now: now)

@@ -42,7 +42,9 @@ struct NodeObservation {
     /// The problem text for deferred versions, which mostly lack a table or column; nil if there are none.
     var deferredVersionsProblem: String? {
         guard waitingVersions > 0 else { return nil }
-        let subject = waitingVersions == 1 ? "1 transaction from another node is waiting" : "\(waitingVersions) transactions from other nodes are waiting"
+        let subject =
+            waitingVersions == 1
+            ? "1 transaction from another node is waiting" : "\(waitingVersions) transactions from other nodes are waiting"
         // There is no reason for versions that waited for a pause, or right after startup. The schema may then be correct.
         guard let waitingReason else { return "\(subject) to be merged: if this persists, `patina db waiting` shows why" }
         return "\(subject) for a table or column that this node does not have (\(waitingReason)): give it the schema files of the "

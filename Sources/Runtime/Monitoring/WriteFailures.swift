@@ -22,7 +22,9 @@ struct WriteFailures {
     /// The cause is another process's lock, not the disk. The text is SQLite's.
     var isLockedOut: Bool { last?.reason.contains("database is locked") == true }
 
-    private var advice: String { isLockedOut ? " by another program with an open transaction: end the transaction or stop the program" : "" }
+    private var advice: String {
+        isLockedOut ? " by another program with an open transaction: end the transaction or stop the program" : ""
+    }
 
     /// The problem text; nil if writes succeed.
     var problem: String? {

@@ -112,7 +112,9 @@ public final class QUICEndpoint: @unchecked Sendable {
         _ configuration: QUICConfiguration, on loop: EventLoop, listener: @escaping Listener, logger: Logger
     ) async throws -> QUICEndpoint {
         let endpoint = try QUICEndpoint(configuration, loop: loop, listener: listener, logger: logger)
-        if let authenticationWarning = configuration.security.authenticationWarning { logger.warning("QUIC on \(endpoint.localAddress) \(authenticationWarning)") }
+        if let authenticationWarning = configuration.security.authenticationWarning {
+            logger.warning("QUIC on \(endpoint.localAddress) \(authenticationWarning)")
+        }
         do {
             try await loop.submit { try endpoint.startReading() }
         } catch let error as QUICError {

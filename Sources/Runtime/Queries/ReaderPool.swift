@@ -88,7 +88,9 @@ final class ReaderPool: Sendable {
         let refusal = submit(adding: query.job) { state -> StoreError? in
             if state.isStopped { return .closed }
             state.begun &+= 1
-            guard state.queries.count < bounds.waitingQueries else { return .busy(message: "too many queries are waiting for the database") }
+            guard state.queries.count < bounds.waitingQueries else {
+                return .busy(message: "too many queries are waiting for the database")
+            }
             state.queries.append(query)
             return nil
         }

@@ -104,7 +104,9 @@ final class SubscriptionThread: Sendable {
         do throws(StoreError) {
             return try make(path)
         } catch {
-            logger.warning("keeping the subscription log in memory; subscriptions will not survive a restart", metadata: ["path": "\(path)", "reason": "\(error)"])
+            logger.warning(
+                "keeping the subscription log in memory; subscriptions will not survive a restart",
+                metadata: ["path": "\(path)", "reason": "\(error)"])
             return try make(nil)
         }
     }

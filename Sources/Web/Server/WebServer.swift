@@ -112,7 +112,8 @@ public final class WebServer: SocketConnection.Owner, @unchecked Sendable {
             self.place = place
             self.reach = reach
             do throws(SystemError) {
-                acceptor = try Acceptor(listener, on: loop, connected: { [self] in connected($0) }, overloaded: { [self] in overloaded($0) })
+                acceptor = try Acceptor(
+                    listener, on: loop, connected: { [self] in connected($0) }, overloaded: { [self] in overloaded($0) })
                 acceptor?.makeRoom = { [self] in makeRoomAnywhere() }
                 Self.serving.withLock { $0.append(self) }
             } catch {

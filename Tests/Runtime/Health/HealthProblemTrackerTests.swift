@@ -62,7 +62,8 @@ func instantAt(_ seconds: Int) -> Instant { .zero + .seconds(seconds) }
     func isolationProblem() {
         var watch = HealthMonitor(HealthSettings(), now: .zero, logger: logger)
         func isReported(at second: Int, isAlone: Bool = true) -> Bool {
-            let problems = watch.take(HealthMonitor.Sample(at: instantAt(second), wall: 0, symptoms: isAlone ? [Symptom(.cutOff, "x")] : []))
+            let problems = watch.take(
+                HealthMonitor.Sample(at: instantAt(second), wall: 0, symptoms: isAlone ? [Symptom(.cutOff, "x")] : []))
             #expect(problems == (isAlone ? ["x"] : []))
             return !watch.healthProblems.isEmpty
         }

@@ -66,14 +66,19 @@ import Testing
     @Test("watch: other schema files are advised only where a table or column is known to be missing")
     func advice() {
         #expect(NodeObservation(waitingVersions: 2).deferredVersionsProblem?.contains("patina reload") == false)
-        #expect(NodeObservation(waitingVersions: 2, waitingReason: "unknown table t").deferredVersionsProblem?.contains("patina reload") == true)
+        #expect(
+            NodeObservation(waitingVersions: 2, waitingReason: "unknown table t").deferredVersionsProblem?.contains("patina reload") == true
+        )
     }
 
     @Test("watch: one thing that waits is not many")
     func singular() {
         let (one, two) = (NodeObservation(waitingVersions: 1, heldValues: 1), NodeObservation(waitingVersions: 2, heldValues: 2))
-        #expect(one.deferredVersionsProblem?.hasPrefix("1 transaction from") == true && one.refusal?.hasPrefix("1 value or row from") == true)
-        #expect(two.deferredVersionsProblem?.hasPrefix("2 transactions from") == true && two.refusal?.hasPrefix("2 values or rows from") == true)
+        #expect(
+            one.deferredVersionsProblem?.hasPrefix("1 transaction from") == true && one.refusal?.hasPrefix("1 value or row from") == true)
+        #expect(
+            two.deferredVersionsProblem?.hasPrefix("2 transactions from") == true && two.refusal?.hasPrefix("2 values or rows from") == true
+        )
     }
 
     @Test("watch: a copy, and being alone, are problems")

@@ -37,7 +37,8 @@ struct OwnCertificatesTests {
         let problem = try #require(certificates.update(with: identity, address: here).first)
         #expect(problem.contains("patina tls server generate 10.0.0.3") && certificates.problems == [problem])
         #expect(certificates.update(with: identity, address: here).isEmpty && certificates.problems == [problem])
-        #expect(certificates.update(with: identity, address: try #require(Address("10.0.0.4:4001"))).isEmpty && certificates.problems.isEmpty)
+        #expect(
+            certificates.update(with: identity, address: try #require(Address("10.0.0.4:4001"))).isEmpty && certificates.problems.isEmpty)
     }
 
     @Test("own certificates: an authority between that is for servers alone is named before callers are refused for it")

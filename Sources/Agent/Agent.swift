@@ -5,16 +5,16 @@ import PatinaLogging
 import PatinaProtocol
 import PatinaStore
 
-/// A node with everything that its users touch: the HTTP API and the admin socket.
+/// The long-running process of a host: it starts the node, opens the listeners and the admin socket, and shuts them down in order.
 public struct Agent: Sendable {
     public let configuration: AgentConfiguration
-    /// The file that the configuration came from: it is read again on SIGHUP and `patina reload`. Nil: nothing is.
+    /// The configuration file, which SIGHUP and `patina reload` read again; nil if there is none.
     public var configurationFile: String?
-    /// Told once, when everything listens.
+    /// Called once, when all listeners are open.
     public var onReady: @Sendable (AgentAddresses) -> Void = { _ in }
-    /// Signals that end the agent gracefully.
+    /// The signals that trigger a graceful shutdown.
     public var signals: [CInt] = [SIGTERM, SIGINT]
-    /// The whole of a shutdown; what is not finished then is cut short.
+    /// The time limit for the whole shutdown.
     var shutdownLimit = Duration.milliseconds(4_900)
     private let log: AgentLog
     private let logger: Logger
@@ -22,9 +22,9 @@ public struct Agent: Sendable {
     private let startNode: NodeStarter
 
     /// - Parameters:
-    ///   - configuration: what `AgentConfiguration.load` gave.
-    ///   - log: whose filter the admin socket may change.
-    ///   - environment: where systemd leaves its addresses.
+    ///   - configuration: the result of `AgentConfiguration.load`.
+    ///   - log: the log, whose filter the admin socket can change.
+    ///   - environment: provides systemd's notification variables.
     public init(configuration: AgentConfiguration, log: AgentLog, environment: [String: String] = Environment.variables) {
         self.init(configuration: configuration, log: log, environment: environment, startNode: startRuntime)
     }
@@ -37,24 +37,24 @@ public struct Agent: Sendable {
         logger = log.logger(label: "patina.agent")
     }
 
-    /// Runs until a signal, the cancellation of the task, or a failure, and ends within 5 seconds then.
+    /// Runs until a signal, task cancellation or a fatal error, and then shuts down within 5 seconds.
     ///
-    /// - Throws: `AgentError` when it could not start or its storage broke.
+    /// - Throws: `AgentError` if startup or the storage failed.
     public func run() async throws {
-        // A reader of our output that goes away must not end us.
+        // A closed output pipe must not kill the agent.
         signal(SIGPIPE, SIG_IGN)
-        // Nor must a file that may not get any larger: that is an error of the write.
+        // Nor must the file size limit, which should only make the write fail.
         signal(SIGXFSZ, SIG_IGN)
-        // Nothing is to be read again yet. An agent that takes no signals leaves this one alone too.
+        // Ignore SIGHUP until there is something to reload. An agent that handles no signals leaves it alone too.
         let hangup = signals.isEmpty || signals.contains(SIGHUP) ? [] : [SIGHUP]
-        // Programs that rotate logs send these. They would end us without a word.
+        // Log rotation tools send these, and their default action would silently kill the agent.
         let foreign = signals.isEmpty ? [] : [SIGUSR1, SIGUSR2].filter { !signals.contains($0) }
         for number in hangup + foreign { signal(number, SIG_IGN) }
         LastWords.atBusError(
-            "error: a block of \(configuration.database.path), or of a file beside it, cannot be read: the disk is damaged, or the file "
-                + "was cut short. Start the agent again; if that does not help, restore the database from a backup, or move it away and "
-                + "let the node join with an empty one")
-        // What is printed next stands behind the log.
+            "error: failed to read a block of \(configuration.database.path) or a related file: the disk is damaged, or the "
+                + "file was truncated. Restart the agent. If that does not help, restore the database from a backup, or move it away "
+                + "and let the node rejoin with an empty one")
+        // Flush, so that a final error message appears after the log.
         defer { log.flush() }
         OpenFiles.raiseLimit()
         MemoryBudget(configuration).available.economise()
@@ -68,13 +68,13 @@ public struct Agent: Sendable {
                 reloader.reload()
             } else if foreign.contains(signal) {
                 let name = signal == SIGUSR1 ? "SIGUSR1" : "SIGUSR2"
-                logger.notice("\(name) does nothing here: the log has no file of its own, and SIGHUP reads the files again")
+                logger.notice("\(name) is ignored: the agent has no log file to reopen; use SIGHUP to reload the configuration")
             } else {
                 end.complete(())
             }
         }
         let result = await withTaskCancellationHandler {
-            // Tasks of their own: that this one is cancelled must not cut the shutdown short.
+            // Unstructured tasks, so that cancelling this task does not cut the shutdown short.
             Task {
                 do {
                     try await serve(node, until: end, reloader) { [shutdownLimit] in
@@ -93,13 +93,13 @@ public struct Agent: Sendable {
             end.complete(())
         }
         await watch?.cancel()
-        logger.notice("agent ended")
+        logger.notice("agent stopped")
         try result?.get()
     }
 
-    /// Opens the doors, waits for the end or a failure of the storage, and closes everything.
+    /// Opens the listeners, waits for a stop request or a storage failure, and closes everything.
     ///
-    /// - Parameter ending: told when the shutdown begins.
+    /// - Parameter ending: called when the shutdown begins.
     private func serve(_ node: any AgentNode, until end: OneShot<Void>, _ reloader: Reloader, ending: () -> Void) async throws {
         let notifier = SystemdNotifier(environment: environment)
         let configuration = configuration.withOwnToken
@@ -137,10 +137,10 @@ public struct Agent: Sendable {
         templates.stop()
         consul?.cancel()
         if failure == .identityTaken {
-            notifier.send("STATUS=starting again with a new identity")
+            notifier.send("STATUS=restarting with a new identity")
         } else if let failure {
             logger.critical(
-                "the database failed; the agent ends", metadata: ["path": "\(configuration.database.path)", "reason": "\(failure)"])
+                "the database failed; shutting down", metadata: ["path": "\(configuration.database.path)", "reason": "\(failure)"])
             notifier.send("STATUS=the database failed: \(failure)")
         }
         if failure != .identityTaken { notifier.send("STOPPING=1") }
@@ -159,7 +159,7 @@ public struct Agent: Sendable {
         notifier.send("READY=1\nSTATUS=serving on \(api.joined(separator: ", "))")
     }
 
-    /// Waits for the end. Nil when the agent was asked to end.
+    /// Waits for a fatal storage error. Returns nil if the agent was asked to stop first.
     private func failure(of node: any AgentNode, until end: OneShot<Void>) async -> StoreError? {
         await withTaskGroup(of: StoreError?.self) { group in
             group.addTask { await node.untilFatal() }

@@ -1,42 +1,41 @@
 import PatinaCore
 
-/// How names are answered. The defaults are Consul's.
+/// The settings of the DNS server. The defaults are Consul's.
 public struct DNSSettings: Hashable, Sendable {
-    /// The domain whose names are answered.
+    /// The zone's domain.
     public var domain = "consul"
-    /// A second one, whose answers stay in it.
+    /// An alternative domain. Names in its answers stay within it.
     public var otherDomain: String?
-    /// What may stand between the kind of a name and the domain: `web.service.dc1.consul`.
+    /// The optional datacenter label, as in `web.service.dc1.consul`.
     public var datacenter = "dc1"
-    /// Seconds for which answers may be remembered: by the name of a service, by its beginning with a star behind it, or `*` for all. The
-    /// longest that fits counts.
+    /// TTLs in seconds, keyed by service name, by a prefix followed by `*`, or by `*` alone. The longest match applies.
     public var serviceTTL: [String: UInt32] = [:]
     public var nodeTTL: UInt32 = 0
     public var zoneTimes = ZoneTimes()
-    /// Services that a check warns of are left out.
+    /// Omit instances with a warning.
     public var onlyPassing = false
-    /// Records in an answer over UDP to a client that says nothing of itself, 1 to 8.
+    /// The maximum number of records in a UDP answer to a client without EDNS, 1 to 8.
     public var answerLimit = 3
-    /// Addresses in any answer; 0: all.
+    /// The maximum number of addresses in any answer; 0 for no limit.
     public var addressLimit = 0
-    /// Answers that were cut say so, and clients ask again over TCP.
+    /// Set the TC flag on truncated answers, so that clients retry over TCP.
     public var marksCut = false
-    /// Who is asked for names of other domains; none: such questions are refused.
+    /// The upstream resolvers for other domains. Without any, such queries are refused.
     public var resolvers: [Address] = []
-    /// How long each of them has.
+    /// The timeout for each resolver.
     public var resolverTimeout: Duration = .seconds(2)
 
-    /// Seconds, for whoever copies or remembers the domain.
+    /// The timers of the SOA record, in seconds.
     public struct ZoneTimes: Hashable, Sendable {
         public var refresh: UInt32 = 3_600
         public var retry: UInt32 = 600
         public var expire: UInt32 = 86_400
-        /// For so long it may be remembered that something is not there.
+        /// The TTL of negative answers.
         public var minimum: UInt32 = 0
 
         public init() {}
 
-        /// - Parameter name: `refresh`, `retry`, `expire` or `min_ttl`; false for others.
+        /// Sets `refresh`, `retry`, `expire` or `min_ttl`. Returns false for any other name.
         public mutating func set(_ name: String, _ seconds: UInt32) -> Bool {
             switch name {
             case "refresh": refresh = seconds
@@ -51,7 +50,7 @@ public struct DNSSettings: Hashable, Sendable {
 
     public init() {}
 
-    /// Of a service by its name in lower case.
+    /// The TTL for a service, given its lower-case name.
     func ttl(of service: String) -> UInt32 {
         if serviceTTL.isEmpty { return 0 }
         if let exact = serviceTTL[service] { return exact }

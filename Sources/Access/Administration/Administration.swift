@@ -93,10 +93,10 @@ package struct QuarantinedItem: Hashable, Sendable {
     }
 }
 
-/// Why the dictionaries of `gossip.compression` cannot be used as they are configured.
+/// Why the dictionaries configured in `gossip.compression` cannot be loaded.
 package enum DictionaryError: Error, Hashable, Sendable {
-    /// - Parameter code: `errno`, of which `reason` has the words.
+    /// The directory cannot be read. `code` is the `errno`, and `reason` its description.
     case directory(String, reason: String, code: Int32)
-    /// The one to write with is not there, or is none.
+    /// The dictionary for outgoing messages is missing or invalid.
     case file(String, directory: String)
 }

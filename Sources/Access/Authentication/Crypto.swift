@@ -1,6 +1,6 @@
 import CGnuTLS
 
-/// SHA-256, and what is made of it.
+/// The cryptographic primitives that authentication needs, provided by GnuTLS.
 package enum Crypto {
     static let bytes = 32
 
@@ -33,7 +33,7 @@ package enum Crypto {
     private static func digest(_ fill: (UnsafeMutableRawPointer?) -> CInt) -> [UInt8] {
         var result = [UInt8](repeating: 0, count: bytes)
         let code = result.withUnsafeMutableBytes { fill($0.baseAddress) }
-        precondition(code == 0, "GnuTLS has no SHA-256 (error \(code)), without which no node can speak to another either")
+        precondition(code == 0, "GnuTLS does not provide SHA-256 (error \(code)), which gossip also requires")
         return result
     }
 }

@@ -1,9 +1,9 @@
 import PatinaJSON
 
-/// What is kept of a password for SCRAM-SHA-256 (RFC 5802, RFC 7677), written as PostgreSQL does in `pg_authid` (RFC 5803):
-/// `SCRAM-SHA-256$iterations:salt$StoredKey:ServerKey`, the last three in Base64.
+/// The stored form of a password for SCRAM-SHA-256 (RFC 5802, RFC 7677). Its text format is that of PostgreSQL's `pg_authid` (RFC 5803):
+/// `SCRAM-SHA-256$iterations:salt$StoredKey:ServerKey`, with the last three fields in Base64.
 package struct ScramVerifier: Hashable, Sendable, CustomStringConvertible {
-    /// PostgreSQL's default, and the least that all of its clients take.
+    /// PostgreSQL's default, and the lowest count that all of its clients accept.
     package static let usualIterations: UInt32 = 4_096
     private static let mechanism = "SCRAM-SHA-256"
 
@@ -12,9 +12,9 @@ package struct ScramVerifier: Hashable, Sendable, CustomStringConvertible {
     package let storedKey: [UInt8]
     package let serverKey: [UInt8]
 
-    /// Takes as long as the iterations do.
+    /// Runs PBKDF2, so it is deliberately slow.
     ///
-    /// - Parameter password: as SASLprep leaves it, which changes no printable ASCII.
+    /// - Parameter password: the password after SASLprep, which leaves printable ASCII unchanged.
     package init(password: [UInt8], salt: [UInt8], iterations: UInt32 = usualIterations) {
         let salted = Crypto.pbkdf2(password, salt: salt, iterations: iterations)
         self.iterations = iterations
@@ -38,7 +38,7 @@ package struct ScramVerifier: Hashable, Sendable, CustomStringConvertible {
         "\(Self.mechanism)$\(iterations):\(Base64.text(salt))$\(Base64.text(storedKey)):\(Base64.text(serverKey))"
     }
 
-    /// Takes as long as the iterations do.
+    /// Checks a plaintext password. Runs PBKDF2, so it is deliberately slow.
     package func accepts(_ password: [UInt8]) -> Bool {
         let other = ScramVerifier(password: password, salt: salt, iterations: iterations)
         return Crypto.constantTimeEqual(other.storedKey + other.serverKey, storedKey + serverKey)

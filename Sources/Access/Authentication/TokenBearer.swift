@@ -1,20 +1,21 @@
 import PatinaStore
 
-/// Knows the named tokens of an agent.
+/// Looks up an agent's named tokens.
 package protocol TokenSource: Sendable {
-    /// Whose token this is; nil when it is nobody's. For event loops: what a wrong one costs is one hash of it.
+    /// Returns the token's identity, or nil if the token is invalid. An invalid token costs only one hash, so event loops may call this.
     func bearer(of token: String) -> TokenBearer?
 
     /// Returns the stored SCRAM verifier and the identity of the token with this name, or nil if there is none.
     func credential(named name: String) -> (verifier: ScramVerifier, bearer: TokenBearer)?
 }
 
-/// Somebody who has shown a named token.
+/// A client that has presented a valid named token.
 package struct TokenBearer: Sendable {
     package typealias Watch = @Sendable (@escaping @Sendable () -> Void) -> @Sendable () -> Void
 
     package let rights: Rights
-    /// Has something called when the token is revoked or loses a right, at once if it has; returns what has that forgotten.
+    /// Registers a callback for when the token is revoked or loses a right. If that has already happened, the callback runs at once.
+    /// Returns a function that unregisters it.
     package let watch: Watch
 
     package init(_ rights: Rights, watch: @escaping Watch) {
@@ -24,16 +25,16 @@ package struct TokenBearer: Sendable {
 }
 
 extension Rights.Tables {
-    /// Of names in any order and case; `*` stands for all.
+    /// Accepts names in any order and case. `*` stands for all tables.
     package init(listing names: [String]) { self = names.contains("*") ? .all : .named(Set(names.map(Self.lowered)).sorted()) }
 
-    /// As `init(listing:)` takes them.
+    /// The inverse of `init(listing:)`.
     package var listing: [String] { if case .named(let names) = self { names } else { ["*"] } }
 
     package func covers(table: String) -> Bool {
         guard case .named(let names) = self else { return true }
         let wanted = Self.lowered(table)
-        // Texts that are equal for Swift may be two names for SQLite.
+        // Compare bytes: strings that are equal in Swift can be different names in SQLite.
         return names.contains { $0.utf8.elementsEqual(wanted.utf8) }
     }
 
@@ -48,7 +49,7 @@ extension Rights.Tables {
 }
 
 extension Rights {
-    /// Whether these allow all that the others do.
+    /// Whether these rights include all of `other`.
     package func covers(_ other: Rights) -> Bool {
         read.covers(other.read) && write.covers(other.write) && follow.covers(other.follow) && (administers || !other.administers)
     }

@@ -61,7 +61,7 @@ package protocol SQLAccess: Sendable {
     func waitUntilSeen(_ versions: [ActorVersion], timeout: Duration) async -> Bool
 }
 
-/// The rows of a query, in batches, pulled by the consumer: the query rests while nobody asks.
+/// The rows of a query, which the consumer pulls in batches. The query is suspended between batches.
 public struct RowBatches: Sendable {
     public let columns: [String]
     private let pull: @Sendable () async throws(StoreError) -> [[Value]]?

@@ -1,4 +1,4 @@
-/// What compression has done since a node started; `StatusMetric` has the meanings. All but `dictionaries` only grow.
+/// Compression statistics since the node started. `StatusMetric` describes each field. All except `dictionaries` are counters.
 package struct CompressionCounters: Hashable, Sendable {
     package var rawBytes: UInt64 = 0
     package var sentBytes: UInt64 = 0

@@ -1,24 +1,24 @@
 import PatinaProtocol
 
-/// What a node holds and what its clients cost, at one moment: more than `TelemetrySnapshot`, and dearer to ask for.
+/// Statistics of a node's tables and subscriptions. They are costly to collect, so they are an optional section of `TelemetrySnapshot`.
 package struct DatabaseStatistics: Hashable, Sendable {
     package struct Table: Hashable, Sendable {
         package var name: String
-        /// Nil until they were counted.
+        /// Nil until the rows have been counted.
         package var rows: UInt64?
-        /// On the disk, with indexes and clocks; nil until that was measured.
+        /// Size on disk, including indexes and clocks; nil until it has been measured.
         package var bytes: UInt64?
-        /// Rows that were changed since the start, here or elsewhere.
+        /// Rows changed by local or remote writes since the node started.
         package var changes: UInt64 = 0
         /// Over the last minute.
         package var changesPerSecond = 0.0
         package var lastWriter: ActorID?
         /// Milliseconds since 1970.
         package var lastWritten: Int64?
-        /// Cells that were written here, and cells of others that won here, since the start. A deletion counts as one.
+        /// Cells written locally, and remote cells that won the merge, since the node started. A deletion counts as one cell.
         package var localCells: UInt64 = 0
         package var remoteCells: UInt64 = 0
-        /// Rows of others with a cell that lost against, or overrode, another value that was written without knowledge of it.
+        /// Remote rows with a cell that was written concurrently with the local value, whichever side won.
         package var conflicts: UInt64 = 0
 
         package init(name: String) { self.name = name }
@@ -31,9 +31,9 @@ package struct DatabaseStatistics: Hashable, Sendable {
         package var tables: [String] = []
         package var listeners = 0
         package var rows: UInt64 = 0
-        /// What keeping it up to date has taken since the start.
+        /// CPU time spent keeping the result up to date since the node started.
         package var cost = Duration.zero
-        /// Changes that its slowest listener has yet to take, and for how long that one has taken nothing.
+        /// The changes queued for the slowest client, and how long that client has not read any.
         package var backlog: UInt64 = 0
         package var stalled = Duration.zero
 
@@ -43,17 +43,17 @@ package struct DatabaseStatistics: Hashable, Sendable {
         }
     }
 
-    /// The replicated ones, by name.
+    /// The replicated tables, sorted by name.
     package var tables: [Table] = []
-    /// The dearest first.
+    /// The most expensive first.
     package var subscriptions: [Subscription] = []
     package var databaseBytes: UInt64 = 0
     package var logBytes: UInt64 = 0
-    /// Of all subscriptions since the start, those that are gone included.
+    /// CPU time of all subscriptions since the node started, including those that have ended.
     package var subscriptionCost = Duration.zero
-    /// Memory that their results take.
+    /// Memory used by subscription results.
     package var resultBytes: UInt64 = 0
-    /// Clients that follow the keys of a table, and those that follow all changes.
+    /// The number of clients subscribed to a table's updates, and to the feed of all changes.
     package var tableFollowers = 0
     package var changeFollowers = 0
 

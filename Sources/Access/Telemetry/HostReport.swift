@@ -1,29 +1,29 @@
 import PatinaProtocol
 
-/// A member as an operator sees it: what this node has seen of it, and what it has said of itself.
+/// A member as the status page shows it: this node's observations combined with the member's own health report.
 package struct HostReport: Hashable, Sendable {
     package var member: MemberReport
     package var isSelf = false
-    /// When this node last heard from it or, by way of others, of its being alive, in milliseconds since 1970: now, for a member
-    /// that nobody suspects.
+    /// When this node last learned, directly or through gossip, that the member was alive, in milliseconds since 1970. For a member that is
+    /// not suspected this is the current time.
     package var lastHeard: Int64?
-    /// Nil for a build that does not tell, and before it has. Of another member texts may be cut short and the last problems left out;
-    /// those of `HealthProblem.Kind.cutOff` are not told.
+    /// Nil until the first report arrives, and for releases that send none. A remote member's report may have truncated texts and omit its
+    /// last problems, and never includes `HealthProblem.Kind.cutOff`.
     package var condition: MemberCondition?
-    /// When the member said that, in milliseconds since 1970 by this node's clock. It says nothing while nothing changes.
+    /// When the report arrived, in milliseconds since 1970 on this node's clock. Members report only when something changes.
     package var toldAt: Int64?
-    /// How long writes took to get to it over the last two minutes, by where they were made; empty where it has not told.
+    /// The member's replication lag over the last two minutes, by origin of the writes; empty if it has not been reported.
     package var lags: [ArrivalLag] = []
-    /// Of this node: the writes that have arrived since its start, by region.
+    /// Local node only: the writes received since it started, by region.
     package var lagTotals: [String: LagTotal] = [:]
-    /// Of this node: what stands between it and members now, a sentence each. Its other troubles of `HealthProblem.Kind.cutOff` are about
-    /// members that are down, or are over.
+    /// Local node only: what currently prevents it from reaching members, one sentence each. Its other `HealthProblem.Kind.cutOff` problems
+    /// concern members that are down, or have already cleared.
     package var obstacles: [String] = []
 
     package init(_ member: MemberReport) { self.member = member }
 }
 
-/// A number of writes, and the sum of the times that they took to arrive.
+/// The count and total replication lag of a set of writes, for a Prometheus summary.
 package struct LagTotal: Hashable, Sendable {
     package var count: UInt64
     package var sum: Duration
@@ -34,7 +34,7 @@ package struct LagTotal: Hashable, Sendable {
 }
 
 extension MemberCondition {
-    /// Its problems. A kind of a later build is `other`.
+    /// The reported problems. A kind that only a newer release knows becomes `other`.
     package var healthProblems: [HealthProblem] {
         get {
             problems.map {

@@ -1,13 +1,14 @@
 import PatinaProtocol
 
-/// How far the copy of a database has got that a node takes (`docs/internals/snapshot-transfer.md`).
+/// The progress of a snapshot transfer that this node is receiving (`docs/internals/snapshot-transfer.md`).
 package struct IncomingSnapshot: Hashable, Sendable {
     package let giver: Address
-    /// Of the giver's database. No index travels, so a copy mostly has fewer; nobody knows how many before it is made.
+    /// The size of the sender's database. Indexes are not transferred, so the snapshot is usually smaller; its size is not known in
+    /// advance.
     package let databaseBytes: UInt64
-    /// What has come, before compression.
+    /// Uncompressed bytes received so far.
     package var bytes: UInt64
-    /// All has come, and local transactions wait for the one that installs it.
+    /// The transfer is complete, and local transactions are blocked while the snapshot is installed.
     package var isInstalling = false
 
     package init(giver: Address, databaseBytes: UInt64, bytes: UInt64) {

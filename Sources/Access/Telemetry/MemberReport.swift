@@ -1,28 +1,28 @@
 import PatinaProtocol
 
-/// A member, with what the node has seen of it over time.
+/// A cluster member together with its history as observed by this node.
 package struct MemberReport: Hashable, Sendable {
     package enum Standing: Hashable, Sendable {
-        /// It is of the node's cluster, in the state that `member` has.
+        /// It belongs to the node's cluster, and `member` has its state.
         case remembered
-        /// The last run knew it, and this one has not heard of it: only `member.record` says anything.
+        /// It was known before the restart and has not been heard from since. Only `member.record` is valid.
         case unheard
-        /// It was a member when the node left that cluster a moment ago, and is told as it was then.
+        /// It belongs to a cluster that the node has just left, and is reported with its last known state.
         case leftBehind(cluster: UInt16)
     }
 
     package var member: Member
     package var standing = Standing.remembered
-    /// When its process was started, and a little more for each generation since: a later generation has a greater stamp. When it was
-    /// first seen, for a member that does not say.
+    /// The start time of its process, advanced slightly for each later generation so that newer generations sort higher. For a member that
+    /// does not report its start time, the time it was first seen.
     package var identity = HybridTimestamp.zero
-    /// Milliseconds since 1970 at which this node saw it come into its state.
+    /// When this node saw it enter its current state, in milliseconds since 1970.
     package var since: Int64?
-    /// Of its latest probes, the newest first.
+    /// The round-trip times of the latest probes, newest first.
     package var roundTrips: [Duration] = []
     /// `MemberChanges.Row.roundTripClass`
     package var roundTripClass: Int?
-    /// When the two last compared what they have: by the digest in the answer to a probe, or by a session that brought something.
+    /// When the two nodes last compared versions, either by the digest in a probe's ack or in a sync session that transferred data.
     package var lastCompared: HybridTimestamp?
 
     package init(_ member: Member, standing: Standing = .remembered) {

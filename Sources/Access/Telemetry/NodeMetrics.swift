@@ -1,14 +1,14 @@
 import PatinaProtocol
 import PatinaStore
 
-/// What a node counts for metrics alone. Sums are those since the start.
+/// Counters and gauges that only Prometheus needs: an optional section of `TelemetrySnapshot`. Counters start at zero with the node.
 package struct NodeMetrics: Hashable, Sendable {
-    /// Durations, by how long they were.
+    /// A histogram of durations.
     package struct Histogram: Hashable, Sendable {
-        /// The upper ends of the buckets in milliseconds: Corrosion's, so that quantiles of both can be added up.
+        /// The upper bounds of the buckets in milliseconds. They are Corrosion's, so that histograms of a mixed cluster can be aggregated.
         package static let bounds: [Int64] = [1, 5, 25, 50, 100, 200, 1_000, 2_000, 3_000, 4_000, 5_000, 10_000, 30_000, 60_000]
 
-        /// One for each bound, and one for what is beyond all.
+        /// One count per bound, and a final one for larger values.
         package private(set) var counts = [UInt64](repeating: 0, count: bounds.count + 1)
         package private(set) var seconds = 0.0
 
@@ -21,7 +21,7 @@ package struct NodeMetrics: Hashable, Sendable {
         }
     }
 
-    /// Why a transaction of a client was not committed. The raw values are labels of metrics: they stay.
+    /// Why a client's transaction was not committed. The raw values are metric labels and must not change.
     package enum Refusal: String, CaseIterable, Sendable {
         case invalid, constraint, forbidden
         case tooLarge = "too_large"
@@ -49,7 +49,7 @@ package struct NodeMetrics: Hashable, Sendable {
         }
     }
 
-    /// Connections that read, and the queries that have one or wait for one.
+    /// The state of the pool of read connections.
     package struct Readers: Hashable, Sendable {
         package var connections: Int
         package var idle: Int
@@ -62,18 +62,18 @@ package struct NodeMetrics: Hashable, Sendable {
         }
     }
 
-    /// From the commit of a version elsewhere to its commit here, also of those that this node catches up with.
+    /// The time from a version's commit at its origin to its commit here, including versions received while catching up.
     package var commitLag = Histogram()
     package var membersAdded: UInt64 = 0
     package var membersRemoved: UInt64 = 0
     package var refusedWrites: [Refusal: UInt64] = [:]
-    /// Of other nodes, and not yet in the hands of the store.
+    /// Remote chunks and changes that are queued for the store.
     package var waitingChunks = 0
     package var waitingChanges: UInt64 = 0
-    /// Changes of versions that are here and not merged, by who wrote them.
+    /// Changes that were received but not yet merged, by the actor that wrote them.
     package var bufferedChanges: [ActorID: UInt64] = [:]
     package var readers = Readers()
-    /// Memory of chunks that wait for the store, of those that are kept for peers, and of the statements of clients.
+    /// Memory used by chunks queued for the store, by chunks cached for peers, and by clients' statements.
     package var pendingBytes = 0
     package var cachedBytes = 0
     package var queryBytes = 0

@@ -1,11 +1,11 @@
-/// What an endpoint has done since it was bound. All but `connections` and `halfOpen` only grow.
+/// Traffic statistics of a QUIC endpoint since it was bound. All except `connections` and `halfOpen` are counters.
 public struct QUICCounters: Hashable, Sendable {
-    /// UDP payloads, and their bytes, that came in and went out.
+    /// UDP payloads received and sent, and their sizes.
     public var packetsReceived: UInt64 = 0
     public var bytesReceived: UInt64 = 0
     public var packetsSent: UInt64 = 0
     public var bytesSent: UInt64 = 0
-    /// UDP payloads that belong to no connection and begin none.
+    /// UDP payloads that neither belong to a connection nor open one.
     public var packetsIgnored: UInt64 = 0
     /// Packets that the socket refused to send.
     public var packetsUnsent: UInt64 = 0
@@ -21,22 +21,21 @@ public struct QUICCounters: Hashable, Sendable {
     public var messagesRefused: UInt64 = 0
     public var sessionsOpened: UInt64 = 0
     public var sessionsLost: UInt64 = 0
-    /// Attempts to connect, and connections that peers began.
+    /// Outgoing and incoming connection attempts.
     public var connectsStarted: UInt64 = 0
     public var acceptsStarted: UInt64 = 0
-    /// Handshakes that ended well; that failed; and that were turned away because too many were under way.
+    /// Handshakes that succeeded, that failed, and that were rejected because too many were in progress.
     public var handshakesCompleted: UInt64 = 0
     public var handshakesFailed: UInt64 = 0
     public var handshakesRefused: UInt64 = 0
-    /// Established connections that ended without this endpoint wanting it.
+    /// Established connections that ended unexpectedly.
     public var connectionsLost: UInt64 = 0
     public var retriesSent: UInt64 = 0
     public var resetsSent: UInt64 = 0
     public var resetsReceived: UInt64 = 0
-    /// Present connections, and those of them whose handshake a peer began and has not finished.
+    /// Current connections, and incoming ones whose handshake has not finished.
     public var connections: Int = 0
     public var halfOpen: Int = 0
 
-    /// All zero.
     public init() {}
 }

@@ -1,14 +1,15 @@
 import PatinaJSON
 import PatinaProtocol
 
-/// A number that a running agent tells of itself, declared once: `/v1/status`, `/v1/health`, the admin socket and the table in
-/// `docs/reference/http-api.md` take name, unit, meaning and value from here. A new one is a field of `TelemetrySnapshot` and an entry of
-/// `status`.
+/// The declaration of one value that an agent reports about itself. `/v1/status`, `/v1/health`, the admin socket, Prometheus and the table
+/// in `docs/reference/http-api.md` all take its name, unit, meaning and value from here.
+///
+/// To add one, add a field to `TelemetrySnapshot` and an entry to `status`.
 public struct StatusMetric: Sendable {
     public enum Kind: String, Sendable {
-        /// How things are now.
+        /// A current value.
         case gauge
-        /// Since the start; only grows.
+        /// A total since the node started.
         case counter
     }
 
@@ -17,13 +18,13 @@ public struct StatusMetric: Sendable {
         case truth = "true or false"
     }
 
-    /// Words in lower case; in JSON, what stands before a point is an object of its own.
+    /// Lower case. In JSON, the part before a dot becomes a nested object.
     public let name: String
     public let kind: Kind
     public let unit: Unit
-    /// A sentence without its full stop.
+    /// The help text, without a final period.
     public let meaning: String
-    /// A number, a truth, or null where nobody knows.
+    /// A number, a Boolean, or null if unknown.
     public let value: @Sendable (TelemetrySnapshot) -> JSONValue
 
     private init(
@@ -40,12 +41,12 @@ public struct StatusMetric: Sendable {
         self.init(name, kind, .number, meaning) { .unsigned(count($0)) }
     }
 
-    /// The value under the last word of its name.
+    /// The value, keyed by the last component of its name.
     public func member(of status: TelemetrySnapshot) -> JSONValue.Member {
         JSONValue.Member(String(name.split(separator: ".").last ?? ""), value(status))
     }
 
-    /// The values under their names, in this order.
+    /// The values as JSON members, in the given order.
     public static func members(_ measures: [StatusMetric], of status: TelemetrySnapshot) -> [JSONValue.Member] {
         var members: [JSONValue.Member] = []
         var rest = measures[...]
@@ -65,72 +66,73 @@ public struct StatusMetric: Sendable {
 extension StatusMetric {
     public static let all = status + [auditMendedElsewhere, auditLeft]
 
-    /// Those of `/v1/status`, in its order.
+    /// The fields of `/v1/status`, in order.
     public static let status = [
         members, caughtUp, gaps, partial, queue, unapplied, waitingForSchema, lag, auditRows, auditPasses, auditMended, auditNotMended,
         auditOpen, diskFree, rawBytes, sentBytes, dictionaries, unread,
     ]
 
-    /// Those of `patina cluster audit`.
+    /// The fields of `patina cluster audit`.
     public static let audit = [members, auditRows, auditPasses, auditMended, auditNotMended, auditMendedElsewhere, auditLeft]
 
-    /// Those of `/v1/health`, which begins as Corrosion's does.
+    /// The fields of `/v1/health`, starting with Corrosion's.
     public static let health = [gaps, members, lag, queue, unapplied, waitingForSchema]
 
-    static let members = StatusMetric("members", .gauge, "members that are alive or suspected, this node included") {
+    static let members = StatusMetric("members", .gauge, "members that are alive or suspected, including this node") {
         UInt64(clamping: $0.aliveMembers)
     }
     static let caughtUp = StatusMetric(
         "caught_up", .gauge, .truth,
-        "the node has what its peers knew when it started; false while it has met nobody although it knows of others, also when it is ready"
+        "the node has received everything its peers had when it started; false while it knows of peers but has reached none, "
+            + "even if it is ready"
     ) { .boolean($0.hasCaughtUp) }
-    static let gaps = StatusMetric("gaps", .gauge, "versions that are known of and not here") { $0.gaps }
-    static let partial = StatusMetric("partial", .gauge, "versions that are here in part") { status in
+    static let gaps = StatusMetric("gaps", .gauge, "versions that are known to exist but have not been received") { $0.gaps }
+    static let partial = StatusMetric("partial", .gauge, "versions that have been partly received") { status in
         status.progress.reduce(0) { $0 + UInt64($1.partials.count) }
     }
-    static let queue = StatusMetric("queue_size", .gauge, "changes of other nodes that wait for the database") {
+    static let queue = StatusMetric("queue_size", .gauge, "remote changes queued for merging") {
         UInt64(clamping: $0.queueLength)
     }
     static let unapplied = StatusMetric(
-        "unapplied", .gauge, "values and rows of other nodes that no table here takes as they are; `patina db waiting FILE` lists them"
+        "unapplied", .gauge, "remote values and rows that the local schema rejects; `patina db waiting FILE` lists them"
     ) { UInt64(clamping: $0.heldValues) }
     public static let waitingForSchema = StatusMetric(
-        "waiting_for_schema", .gauge, "versions that wait for a table or column that is not in the schema here yet"
+        "waiting_for_schema", .gauge, "versions deferred because the local schema lacks a table or column"
     ) { UInt64(clamping: $0.waitingVersions) }
-    /// Never null, which typed clients refuse.
+    /// Never null, because typed clients reject that.
     static let lag = StatusMetric(
         "p99_lag", .gauge, .seconds,
-        "how long the changes of other nodes took to get here: 99 of 100 of the last two minutes; 0 when there were none"
+        "99th percentile of replication lag over the last two minutes; 0 if no remote changes arrived"
     ) { .real($0.lagSeconds) }
-    static let auditRows = StatusMetric("audit.rows", .counter, "rows that were compared with those of other nodes") {
+    static let auditRows = StatusMetric("audit.rows", .counter, "rows compared with other nodes by audits") {
         $0.audit.rows
     }
-    static let auditPasses = StatusMetric("audit.passes", .counter, "comparisons that have come to their end") { $0.audit.passes }
-    static let auditMended = StatusMetric("audit.mended", .counter, "rows that differed and were mended here") { $0.audit.repaired }
-    static let auditNotMended = StatusMetric("audit.not_mended", .counter, "rows that were to be mended here, and could not be") {
+    static let auditPasses = StatusMetric("audit.passes", .counter, "completed audit passes") { $0.audit.passes }
+    static let auditMended = StatusMetric("audit.mended", .counter, "divergent rows repaired on this node") { $0.audit.repaired }
+    static let auditNotMended = StatusMetric("audit.not_mended", .counter, "divergent rows that could not be repaired on this node") {
         $0.audit.refused
     }
-    static let auditMendedElsewhere = StatusMetric("audit.mended_elsewhere", .counter, "rows that another node has otherwise than most") {
+    static let auditMendedElsewhere = StatusMetric("audit.mended_elsewhere", .counter, "rows in which another node differs from the majority") {
         $0.audit.elsewhere
     }
-    static let auditLeft = StatusMetric("audit.left", .gauge, "rows that differ, and are left to the next comparison") { $0.audit.left }
-    static let auditOpen = StatusMetric("audit.open", .gauge, "rows that differ without anybody knowing which is right") {
+    static let auditLeft = StatusMetric("audit.left", .gauge, "divergent rows left for the next audit pass") { $0.audit.left }
+    static let auditOpen = StatusMetric("audit.open", .gauge, "divergent rows for which the correct value cannot be determined") {
         UInt64($0.audit.unresolved.count)
     }
-    static let diskFree = StatusMetric("disk_free_bytes", .gauge, .bytes, "room on the disk of the database; null where nobody knows") {
+    static let diskFree = StatusMetric("disk_free_bytes", .gauge, .bytes, "free space on the database's disk; null if unknown") {
         $0.freeBytes.map { .unsigned($0) } ?? .null
     }
     static let rawBytes = StatusMetric(
-        "compression.raw_bytes", .counter, .bytes, "what broadcast and sync had to send; 0 unless this node [compresses](compression.md)"
+        "compression.raw_bytes", .counter, .bytes, "broadcast and sync traffic before compression; 0 unless this node [compresses](compression.md)"
     ) { .unsigned($0.compression.rawBytes) }
-    static let sentBytes = StatusMetric("compression.sent_bytes", .counter, .bytes, "what was sent for that, dictionaries included") {
+    static let sentBytes = StatusMetric("compression.sent_bytes", .counter, .bytes, "broadcast and sync traffic after compression, including dictionaries") {
         .unsigned($0.compression.sentBytes)
     }
-    static let dictionaries = StatusMetric("compression.dictionaries", .gauge, "dictionaries that this node has") {
+    static let dictionaries = StatusMetric("compression.dictionaries", .gauge, "compression dictionaries loaded on this node") {
         $0.compression.dictionaries
     }
     static let unread = StatusMetric(
-        "compression.unread", .counter, "compressed messages and sessions that were malformed, or whose dictionary was not here"
+        "compression.unread", .counter, "compressed messages and sessions that were malformed or needed a missing dictionary"
     ) { $0.compression.unread }
 
     /// The table of `docs/reference/http-api.md`.
@@ -140,6 +142,6 @@ extension StatusMetric {
             let told = places.map(\.0).joined(separator: ", ")
             return "| `\(measure.name)` | \(measure.kind) | \(measure.unit.rawValue) | \(told) | \(measure.meaning) |\n"
         }
-        return "| name | kind | unit | told by | meaning |\n|---|---|---|---|---|\n" + rows.joined()
+        return "| name | kind | unit | reported by | meaning |\n|---|---|---|---|---|\n" + rows.joined()
     }
 }

@@ -1,42 +1,42 @@
 import PatinaProtocol
 
-/// A node at one moment, as doors tell of it. `StatusMetric` has the names of its numbers.
+/// The state of a node at one moment. Health checks, `patina status`, the cluster page and the metrics are all derived from it.
+/// `StatusMetric` defines the public names of its values.
 public struct TelemetrySnapshot: Hashable, Sendable {
     public var actor: ActorID
     /// Members that are alive or suspected, this node included.
     public var aliveMembers: Int
-    /// Versions that are known to exist and are not here.
+    /// Versions that are known to exist but have not been received.
     public var gaps: UInt64
-    /// Chunks of other nodes that wait for the store.
+    /// Remote chunks queued for the store.
     public var queueLength: Int
-    /// Versions that wait for a table or column that is not in the schema here yet.
+    /// Deferred versions: they need a table or column that the local schema lacks.
     public var waitingVersions: Int
-    /// Values and rows of other nodes that no table here takes as they are.
+    /// Remote values and rows that the local schema rejects.
     public var heldValues: Int
-    /// How long the versions of other nodes took to be applied here: what 99 of 100 of the last two minutes did not
-    /// exceed. Nil when there were none.
+    /// The 99th percentile of replication lag over the last two minutes; nil if no remote versions arrived.
     public var lag99: Duration?
-    /// What is known of every actor's versions, in ascending order of actor.
+    /// The replication state of every actor, in ascending order of actor.
     public var progress: [Progress]
-    /// The node has what its peers knew when it started.
+    /// The node has received everything that its peers had when it started.
     public var hasCaughtUp = true
-    /// Bytes that the database's disk has left; nil when nobody knows.
+    /// Free space on the database's disk; nil if unknown.
     public var freeBytes: UInt64?
-    /// What an operator should look at, a sentence each. Empty when all is well.
+    /// What is wrong right now, one sentence each. Empty when the node is healthy.
     public var problems: [String] = []
-    /// What the comparison with other replicas has found since the node started.
+    /// What audits have found since the node started.
     public var audit = AuditStatus()
     /// Local transactions that wait for the writer.
     public var waitingTransactions = 0
-    /// Of everything that is known: equal on nodes that have the same.
+    /// A digest of the version vector. It is equal on nodes that have the same versions.
     public var digest: Fingerprint?
-    /// What the node and its transport have done since the start.
+    /// Protocol and transport counters since the node started.
     public var counters = NodeCounters()
     public var transport = QUICCounters()
     package var compression = CompressionCounters()
     /// Versions, rows and templates that are skipped because they crashed the agent.
     package var quarantined = 0
-    /// Nil unless the node takes one.
+    /// Nil unless the node is receiving a snapshot transfer.
     package var copy: IncomingSnapshot?
     /// The current health problems of this host, with their kind and age. Unlike `problems`, they are debounced.
     package var healthProblems: [HealthProblem] = []
@@ -50,17 +50,17 @@ public struct TelemetrySnapshot: Hashable, Sendable {
     /// Every known member with its health report, this node and dead members included.
     package var hosts: [HostReport] = []
 
-    /// `lag99`; 0 without one.
+    /// `lag99` in seconds, or 0.
     public var lagSeconds: Double { lag99.map { Double($0.nanoseconds) / 1e9 } ?? 0 }
 
-    /// What is known of one actor's versions.
+    /// Which of one actor's versions this node has.
     public struct Progress: Hashable, Sendable {
         public var actor: ActorID
-        /// The highest version of which anything is known.
+        /// The highest version known to exist.
         public var head: UInt64
-        /// Versions of which nothing is here.
+        /// Versions that are missing entirely.
         public var needs: IntervalSet
-        /// Versions that are here in part, in ascending order.
+        /// Partly received versions, in ascending order.
         public var partials: [UInt64]
 
         public init(actor: ActorID, head: UInt64, needs: IntervalSet, partials: [UInt64]) {

@@ -1,13 +1,13 @@
 import PatinaJSON
 import PatinaProtocol
 
-/// The arguments of a command, spelled as serde takes them: by name, beside others that mean nothing, or as a list in their order.
+/// The arguments of an admin command, in either form that serde accepts: an object, whose unknown keys are ignored, or a positional array.
 struct AdminArguments {
     private let names: [String]
     private let values: [JSONValue?]
     private let command: String
 
-    /// - Parameter command: as an error calls it.
+    /// - Parameter command: the command's name for error messages.
     init(_ names: [String], in content: JSONValue, of command: String) throws(AdminCommand.Malformed) {
         self.names = names
         self.command = command
@@ -27,7 +27,7 @@ struct AdminArguments {
         switch value(name) {
         case .unsigned(let number)?: return number
         case .integer(let number)? where number >= 0: return UInt64(number)
-        default: throw needs(name, "a whole number from 0")
+        default: throw needs(name, "a non-negative integer")
         }
     }
 
@@ -35,11 +35,11 @@ struct AdminArguments {
 
     func optionalText(_ name: String) throws(AdminCommand.Malformed) -> String? {
         guard let value = value(name) else { return nil }
-        guard let text = value.string else { throw needs(name, "a text") }
+        guard let text = value.string else { throw needs(name, "a string") }
         return text
     }
 
-    /// Also between braces, and as a URN.
+    /// Parses a UUID, also in braces or as a URN.
     static func uuid(_ text: String) -> ActorID? {
         if text.utf8.count == 38, text.hasPrefix("{"), text.hasSuffix("}") { return ActorID(String(text.dropFirst().dropLast())) }
         if text.utf8.count == 45, text.hasPrefix("urn:uuid:") { return ActorID(String(text.dropFirst(9))) }

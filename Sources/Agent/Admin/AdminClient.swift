@@ -3,30 +3,30 @@ import PatinaIO
 import PatinaJSON
 import PatinaProtocol
 
-/// Asks an agent over its admin socket.
+/// A client for an agent's admin socket, used by the command line.
 public struct AdminClient: Sendable {
     public let path: String
     /// How long one command may take.
     public var timeout: Duration = .seconds(60)
-    /// The dialect in which the answers are wanted; nil: the agent's own. An agent that cannot be asked for one answers as it does.
+    /// The dialect of the responses; nil for the agent's own. An agent that does not support switching ignores it.
     public var dialect: Dialect?
 
     public init(path: String) { self.path = path }
 
-    /// Why there is no answer.
+    /// Why a command failed.
     public enum Failure: Error, Hashable, Sendable, CustomStringConvertible {
-        /// Nobody listens there, or may not be asked.
+        /// Nothing listens on the socket, or permission was denied.
         case unreachable(path: String, reason: String)
-        /// The agent refused the command, or could not carry it out.
+        /// The agent rejected the command, or failed to carry it out.
         case refused(String)
-        /// The agent closed the connection, said something that is no answer, or took too long.
+        /// The agent closed the connection, sent an invalid response, or timed out.
         case broken(String)
 
         public var description: String {
             switch self {
-            case .unreachable(let path, let reason): "no agent answers on the admin socket \(path): \(reason)"
+            case .unreachable(let path, let reason): "cannot connect to the agent's admin socket \(path): \(reason)"
             case .refused(let message): message
-            case .broken(let reason): "the admin socket gave no answer: \(reason)"
+            case .broken(let reason): "no valid response from the admin socket: \(reason)"
             }
         }
     }
@@ -64,7 +64,7 @@ public struct AdminClient: Sendable {
                 }
                 if let frames { return frames }
             }
-            // On a new connection: Corrosion closes one on which it was asked what it does not know.
+            // Use a new connection, because Corrosion closes the old one after an unknown command.
             return try await converse { try exchange(command, over: $0, log: log) }
         } catch {
             throw error as? Failure ?? .broken("\(error)")
@@ -86,13 +86,13 @@ public struct AdminClient: Sendable {
             case .json: continue
             }
         }
-        throw Failure.broken("the connection was closed before the answer was complete")
+        throw Failure.broken("the connection was closed before the response was complete")
     }
 
-    /// True when somebody accepts connections on the socket, whatever they would answer.
+    /// Whether any process accepts connections on the socket.
     public func isAnswered() async -> Bool { (try? await converse { _ in true }) ?? false }
 
-    /// True when nobody listens, unlike where somebody does who may not be asked or takes no connections. Never waits.
+    /// True only if nothing listens, as opposed to a denied permission or a full backlog. Never blocks.
     package var hasNoListener: Bool {
         do throws(SystemError) { close(try Sockets.connectAtOnce(toUnix: path)) } catch {
             return error.code == ENOENT || error.code == ECONNREFUSED
@@ -100,9 +100,9 @@ public struct AdminClient: Sendable {
         return false
     }
 
-    /// Connects, and does all that may wait on a thread. Cancelling the task ends the connection.
+    /// Connects and runs `body` on a thread of its own. Cancelling the task closes the connection.
     ///
-    /// - Throws: `Failure.unreachable`, and what `body` throws.
+    /// - Throws: `Failure.unreachable`, or what `body` throws.
     func converse<Result: Sendable>(_ body: @escaping @Sendable (AdminConnection) throws -> Result) async throws -> Result {
         let connection: AdminConnection
         do throws(SystemError) {

@@ -1,48 +1,48 @@
 import PatinaJSON
 import PatinaProtocol
 
-/// What may be asked over the admin socket, in the external tagging of serde that Corrosion's command line speaks.
+/// A command of the admin socket. Its JSON form is serde's externally tagged enum, which Corrosion's command line also uses.
 public enum AdminCommand: Hashable, Sendable {
     case ping
-    /// Answer in this dialect from here on, on this connection.
+    /// Switches this connection to a dialect.
     case speak(Dialect)
-    /// Read the schema files again and apply them; also what loses data, if that is allowed here or by the configuration.
+    /// Reloads and applies the schema files. Destructive changes must be allowed here or in the configuration.
     case reload(allowDestructive: Bool)
     case members
     case membershipStates
-    /// Every member that the node remembers, itself and those that are gone included, one document each: `id`, `name` and `region` (null
-    /// where unknown), `address`, `state` (`alive`, `suspect`, `down`, `left`), `since` (milliseconds since 1970: when this node saw it
-    /// come into that state; null where unknown), `rtt_ms` (null before it is measured) and `self`. One that the last run knew and this
-    /// one has not heard of is `down`, without name and time. Behind these stands what it says of itself: see `OverviewHost`.
+    /// Lists every known member, including this node and dead members, as one document each: `id`, `name` and `region` (null if unknown),
+    /// `address`, `state` (`alive`, `suspect`, `down`, `left`), `since` (when this node saw it enter that state, in milliseconds since
+    /// 1970; null if unknown), `rtt_ms` (null until measured) and `self`. A member known only from before the restart is `down`, without
+    /// name or time. The member's health report follows: see `OverviewHost`.
     case allMembers
     /// One document: `ClusterOverview`.
     case overview
-    /// Belong to this cluster from now on, also after a restart.
+    /// Moves the node to this cluster. The choice survives restarts.
     case setClusterID(UInt16)
     case rejoin
     /// Close the connections to all other nodes.
     case reconnect
-    /// How the rows here compare with those of other members. With `begin` all of them are compared anew.
+    /// Reports the audit's findings. With `begin`, starts a new pass over all rows.
     case audit(begin: Bool)
-    /// What this node has and lacks of every actor's versions.
+    /// Reports which versions of each actor this node has and lacks.
     case syncState
-    /// Whether the node and its database agree about the versions that are here.
+    /// Checks that the in-memory version vector matches the stored one.
     case checkBookkeeping
-    /// Have the node take over what its database says of the versions that are here.
+    /// Replaces the in-memory version vector with the stored one.
     case reconcileGaps
-    /// Apply a version of which all chunks are here. It is applied as a whole, whatever `chunkSize` says.
+    /// Merges a fully buffered version. It is always merged whole, so `chunkSize` is ignored.
     case processBufferedChanges(actor: ActorID, version: UInt64, chunkSize: UInt64)
-    /// What is here of one version.
+    /// Reports the local state of one version.
     case actorVersion(actor: ActorID, version: UInt64)
-    /// The queries that are followed.
+    /// Lists the subscriptions.
     case subscriptions
-    /// One of them, by its hash or else by its id, which is a UUID as an actor's is.
+    /// Describes one subscription, found by its hash or else by its UUID.
     case subscription(hash: String?, id: ActorID?)
-    /// The peers of this node in the trees of broadcast.
+    /// Lists this node's peers in the broadcast trees.
     case treeStatistics
     /// Read `gossip.compression.dict_dir` again.
     case reloadDictionaries
-    /// The whole database, without its identity; the answer is described at `AdminSnapshots`.
+    /// Streams a snapshot of the database, without its identity. `AdminSnapshots` describes the format.
     case snapshot
     case service(ServiceOrder)
     case table(TableOrder)
@@ -119,7 +119,7 @@ public enum AdminCommand: Hashable, Sendable {
         case ("Snapshot", .null): self = .snapshot
         case (let name, let content) where name.hasPrefix("Service."):
             guard let order = ServiceOrder(tag: String(name.dropFirst(8)), content) else {
-                throw Malformed(description: "\(name.replacing(".", with: " ")) is no known command, or lacks something")
+                throw Malformed(description: "\(name.replacing(".", with: " ")) is not a known command, or an argument is missing")
             }
             self = .service(order)
         case (let name, let content) where name.hasPrefix("Table."):
@@ -140,7 +140,7 @@ public enum AdminCommand: Hashable, Sendable {
             self = .setLogFilter(filter)
         case (let name, _):
             let shown = name.isEmpty ? "the frame" : "\"\(name.replacing(".", with: " ").prefix(100))\""
-            throw Malformed(description: "\(shown) is no known command")
+            throw Malformed(description: "\(shown) is not a known command")
         }
     }
 
@@ -190,7 +190,7 @@ public enum AdminCommand: Hashable, Sendable {
     }
 }
 
-/// One frame of an answer. A command is over at the first `success` or `failure`.
+/// One frame of the response to an admin command. The response ends with the first `success` or `failure`.
 public enum AdminResponse: Hashable, Sendable {
     case log(level: String, message: String)
     case failure(String)
@@ -210,7 +210,7 @@ public enum AdminResponse: Hashable, Sendable {
         } else if let log = value["Log"] {
             self = .log(level: log["level"]?.string ?? "info", message: log["msg"]?.string ?? "")
         } else {
-            throw reader.shape("an answer is \"Success\", Json, Error or Log")
+            throw reader.shape("a response must be \"Success\", Json, Error or Log")
         }
     }
 

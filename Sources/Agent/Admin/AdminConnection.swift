@@ -3,10 +3,10 @@ import PatinaIO
 import PatinaProtocol
 import Synchronization
 
-/// Frames to and from the other end of the admin socket. Calls block: each connection has a thread of its own, so that nothing that
-/// happens elsewhere in an agent holds up an operator's command.
+/// Sends and receives frames on one admin socket connection. Calls block: each connection has its own thread, so that load elsewhere in the
+/// agent cannot delay an operator's command.
 final class AdminConnection: Sendable {
-    /// The connection failed, or time is up.
+    /// The connection failed or timed out.
     struct Broken: Error, Hashable, Sendable, CustomStringConvertible {
         let description: String
     }
@@ -15,14 +15,15 @@ final class AdminConnection: Sendable {
     private let isOpen = Atomic(true)
     private let decoder = Mutex(AdminFrame.Decoder())
 
-    /// - Parameter descriptor: of a connected socket that blocks; closed with this object.
+    /// - Parameter descriptor: a connected, blocking socket, which this object closes.
     init(_ descriptor: CInt) { self.descriptor = descriptor }
 
     deinit {
         if isOpen.load(ordering: .relaxed) { close(descriptor) }
     }
 
-    /// Ends the connection, whose descriptor becomes the caller's: it leads to what `other` leads to. So nobody else gets it meanwhile.
+    /// Closes the connection by turning its descriptor into a duplicate of `other`, and hands that descriptor to the caller. No other
+    /// thread can take the slot in between.
     func exchange(for other: CInt) -> CInt {
         precondition(isOpen.exchange(false, ordering: .relaxed), "a connection ends once")
         dup2(other, descriptor)
@@ -30,13 +31,13 @@ final class AdminConnection: Sendable {
         return descriptor
     }
 
-    /// Ends the connection from any thread: whoever waits for the other end is woken.
+    /// Shuts the connection down from any thread, which wakes a blocked reader or writer.
     func interrupt() { shutdown(descriptor, CInt(SHUT_RDWR)) }
 
     /// Sends `content` as one frame, and waits until the system has taken all of it.
     func send(_ content: [UInt8]) throws { try write(AdminFrame.encode(content)) }
 
-    /// Sends a command. Who is turned away at the door finds the connection closed, and the reason in front of its end.
+    /// Sends a command. If the agent has rejected and closed the connection, this throws the reason that it sent first.
     func ask(_ command: AdminCommand) throws {
         let frame = try AdminFrame.encode(command.json)
         do throws(Broken) {
@@ -56,7 +57,7 @@ final class AdminConnection: Sendable {
         }
     }
 
-    /// The beginning of a frame has come, and not its end.
+    /// Whether part of a frame has been received.
     var isWithinFrame: Bool { decoder.withLock { $0.pending > 0 } }
 
     /// Waits for the next frame's content; nil when the other end has closed the connection.
@@ -69,7 +70,7 @@ final class AdminConnection: Sendable {
             if let frame = try decoder.withLock({ (decoder) throws(AdminFrame.TooLong) in try decoder.next() }) { return frame }
             if let deadline {
                 let left = deadline - .now
-                guard left > .zero else { throw Broken(description: "it took too long") }
+                guard left > .zero else { throw Broken(description: "timed out") }
                 Sockets.setTimeout(descriptor, left)
             }
             let count = recv(descriptor, &buffer, buffer.count, 0)

@@ -1,6 +1,6 @@
-/// The frames of the admin socket: a length of four bytes, big endian, and so many bytes of JSON.
+/// The framing of the admin socket: a four-byte big-endian length, followed by that many bytes of JSON.
 public enum AdminFrame {
-    /// Bytes of JSON in one frame.
+    /// The maximum payload of a frame.
     public static let byteLimit = 100 * 1_024 * 1_024
 
     /// A peer announced a frame over the limit. Nothing more can be read from its connection.
@@ -24,7 +24,7 @@ public enum AdminFrame {
         public init() {}
 
         public mutating func append(_ bytes: some Collection<UInt8>) {
-            // What was taken is let go once it is the larger part, so that no byte is moved more than once on average.
+            // Drop consumed bytes only once they are the majority, so that each byte is moved at most once on average.
             if position > buffer.count - position {
                 buffer.removeFirst(position)
                 position = 0

@@ -3,10 +3,10 @@ import PatinaJSON
 import PatinaProtocol
 import PatinaStore
 
-/// The commands about members.
+/// The admin commands for cluster membership.
 extension AdminService {
-    /// Those that take part. Patina tells the node itself too, and a generation where Corrosion has the time of an identity: of two, the
-    /// larger is the newer.
+    /// Lists the live members. In Patina's dialect this includes the local node, and `ts` is a generation instead of Corrosion's identity
+    /// timestamp. In both, larger means newer.
     func members(in dialect: Dialect) async -> [AdminResponse] {
         await reports(in: dialect).filter { $0.member.state.isPresent }.map { report in
             let record = report.member.record
@@ -52,7 +52,7 @@ extension AdminService {
         await ClusterStatusCollector(backend: backend).hosts().map { .json($0.json) } + [.success]
     }
 
-    /// Other members are not asked how long writes take to get to them: monitors send this all the time.
+    /// Does not ask other members for their replication lag, because monitoring sends this command frequently.
     func overview() async -> [AdminResponse] {
         let statusCollector = ClusterStatusCollector(backend: backend, certificates: { [certificates] in certificates?.inUse ?? [] })
         return await statusCollector.overview(withLags: false).map { [.json($0.json), .success] } ?? [.shuttingDown]
@@ -84,11 +84,11 @@ extension AdminService {
             try await node.setCluster(cluster)
             guard dialect == .patina else { return [.success] }
             let words = former == cluster ? "this node stays in cluster \(cluster)" : "this node left cluster \(former) for \(cluster)"
-            return [.info("\(words), also after a restart"), .success]
+            return [.info("\(words); this persists across restarts"), .success]
         }
     }
 
-    /// The trees in the words of Plumtree. No peer is locked, and the one cache both knows what was seen and has it.
+    /// Reports the broadcast trees in Plumtree's terms. Patina locks no peers, and one cache serves as both the seen and the payload cache.
     func treeStatistics(in dialect: Dialect) async -> [AdminResponse] {
         if dialect == .corrosion, !asksForPlumtree { return [.failure("plumtree broadcast method is not enabled on this node")] }
         return await administering { node throws(StoreError) in
@@ -106,6 +106,6 @@ extension AdminService {
 }
 
 extension JSONValue {
-    /// With their fraction.
+    /// Fractional milliseconds.
     static func milliseconds(_ duration: Duration) -> JSONValue { .real(Double(duration.nanoseconds) / 1e6) }
 }

@@ -4,7 +4,7 @@ import PatinaJSON
 import PatinaProtocol
 import PatinaStore
 
-/// The commands about followed queries.
+/// The admin commands for subscriptions.
 extension AdminService {
     func subscriptions() async -> [AdminResponse] {
         await administering { node throws(StoreError) in
@@ -40,7 +40,7 @@ extension SubscriptionSummary {
         return String(repeating: "0", count: 16 - digits.count) + digits
     }
 
-    /// The query on one line, without what its lines were indented by.
+    /// The query on one line, without indentation.
     fileprivate var line: String {
         sql.split(whereSeparator: \.isNewline).map { line in
             var rest = line.drop(while: \.isWhitespace)

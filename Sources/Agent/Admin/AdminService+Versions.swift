@@ -4,16 +4,16 @@ import PatinaJSON
 import PatinaProtocol
 import PatinaStore
 
-/// The commands about the versions that are here, and those that are not.
+/// The admin commands that inspect and repair the version bookkeeping.
 extension AdminService {
-    /// How long a query for one version may wait for a reader, and take.
+    /// The timeout of a query for one version, including the wait for a reader.
     private static let patience = Duration.seconds(30)
 
     // MARK: What is here
 
     func syncState(in dialect: Dialect) async -> [AdminResponse] {
         guard let status = await backend.snapshot() else { return [.shuttingDown] }
-        // Patina names the versions that are here in part, Corrosion what they lack.
+        // For partial versions, Patina's dialect lists only the version, while Corrosion's lists the missing ranges.
         let ledger = dialect == .corrosion ? try? await backend.ledger() : nil
         func ranges(_ set: IntervalSet) -> JSONValue {
             .array(set.ranges.map { .members(("start", .unsigned($0.lowerBound)), ("end", .unsigned($0.upperBound))) })
@@ -43,7 +43,7 @@ extension AdminService {
         return [.json(.object(members)), .success]
     }
 
-    /// The rows are read as queries read them, so that a large version does not keep the writer.
+    /// Uses a read connection, so that a large version does not block the writer.
     func version(_ version: UInt64, of actor: ActorID, in dialect: Dialect) async -> [AdminResponse] {
         do throws(StoreError) {
             let parts = try await rows("start_seq, end_seq, last_seq, ts FROM __corro_seq_bookkeeping", actor, version)
@@ -63,10 +63,10 @@ extension AdminService {
         guard let status = await backend.snapshot() else { return [.shuttingDown] }
         let progress = status.progress.first { $0.actor == actor }
         guard progress != nil || actor == status.actor else {
-            return [.failure(dialect == .corrosion ? "unknown actor id: \(actor.hexadecimal)" : "no version of \(actor) is known here")]
+            return [.failure(dialect == .corrosion ? "unknown actor id: \(actor.hexadecimal)" : "this node knows no version of \(actor)")]
         }
         guard version <= progress?.head ?? 0, progress?.needs.contains(version) != true else { return [.json(.null), .success] }
-        // All of it was overwritten, or its actor skipped the number. Programs know Corrosion's spelling.
+        // The version was entirely overwritten, or its number was skipped. Scripts match Corrosion's misspelling.
         return [.json(.string(dialect == .corrosion ? "cleared or unkown" : "cleared")), .success]
     }
 
@@ -105,7 +105,7 @@ extension AdminService {
                 ("only_in_memory_actors", list(unstored)), ("only_in_db_actors", list(unknown)))
             let complaint =
                 switch dialect {
-                case .patina: "the node believes in other versions than its database: reconcile its gaps, or restart it"
+                case .patina: "the in-memory version bookkeeping differs from the database: run `patina sync reconcile-gaps`, or restart the agent"
                 case .corrosion:
                     "bookie mismatch: value_mismatch=\(differing.count), only_in_memory=\(unstored.count), only_in_db=\(unknown.count)"
                 }
@@ -113,7 +113,8 @@ extension AdminService {
         }
     }
 
-    /// Gaps are not stored here, and so never in pieces. What can be mended is a node that believes in others than its database has.
+    /// Patina does not store gaps, so there are no fragments to collapse. This instead resets the in-memory version vector to the stored
+    /// one.
     func reconcileGaps(in dialect: Dialect) async -> [AdminResponse] {
         await administering { node throws(StoreError) in
             let (began, before) = (Instant.now, await node.snapshot()?.progress ?? [])
@@ -126,7 +127,7 @@ extension AdminService {
             switch dialect {
             case .patina:
                 return actors.map { .info("gaps in the versions of \($0.key): \($0.value.before) before, \($0.value.after) now") }
-                    + [.info("the node believes in the versions that its database has"), .success]
+                    + [.info("the in-memory version bookkeeping now matches the database"), .success]
             case .corrosion:
                 let lines = actors.flatMap { actor, count -> [AdminResponse] in
                     let (name, counts) = (actor.hexadecimal, "deleted: \(count.before), inserted: \(count.after)")
@@ -139,17 +140,17 @@ extension AdminService {
         }
     }
 
-    /// In one piece: no reader ever sees a part of a version.
+    /// Merges in one transaction, so that readers never see part of a version.
     func mergeBuffered(_ version: UInt64, of actor: ActorID, in dialect: Dialect) async -> [AdminResponse] {
         await administering { node throws(StoreError) in
             let began = Instant.now
             switch try await node.mergeBuffered(actor, version: version) {
             case .notBuffered:
-                let advice = dialect == .patina ? ": parts of it are missing here, or it is merged already" : ""
+                let advice = dialect == .patina ? ": some of its chunks are missing, or it is already merged" : ""
                 return [.failure("version not fully buffered" + advice)]
             case .waiting(let reason):
                 let what = reason.map { " (\($0))" } ?? ""
-                return [.failure("the version is here, and the schema does not take it\(what), or its table is paused: it goes on waiting")]
+                return [.failure("the version stays deferred: the local schema does not accept it\(what), or its table is paused")]
             case .merged(let last):
                 let took = Self.text(Instant.now - began)
                 let won = (try? await rows("count(*) FROM crsql_changes", actor, version).first?.first).flatMap { Self.number($0).integer }

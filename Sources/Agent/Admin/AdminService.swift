@@ -6,19 +6,19 @@ import PatinaServices
 import PatinaStore
 import PatinaWeb
 
-/// Carries out the commands of the admin socket. Each yields any number of frames, the last of which says how it went.
+/// Executes the commands of the admin socket. Each yields a sequence of frames, the last of which reports success or failure.
 struct AdminService: Sendable {
     let backend: any NodeAccess
-    /// What is registered at this host; nil: nothing can be.
+    /// Nil if services cannot be registered.
     var registry: ServiceRegistry?
     let log: AgentLog
     /// `db.schema_paths`
     let schemaPaths: [String]
     /// `db.allow_destructive_schema`
     let allowDestructiveSchema: Bool
-    /// `gossip.member_id`: that of every member that this agent knows.
+    /// `gossip.member_id`, which all members known to this agent share.
     var member: UInt16?
-    /// The configuration has `[gossip.broadcast.plumtree]`. Corrosion tells of trees only then.
+    /// The configuration has `[gossip.broadcast.plumtree]`. Corrosion reports tree statistics only then.
     var asksForPlumtree = false
     var certificates: CertificateKeeper?
     var configuration: ConfigurationReload?
@@ -31,7 +31,7 @@ struct AdminService: Sendable {
 
     private func carryOut(_ command: AdminCommand, in dialect: Dialect) async -> [AdminResponse] {
         switch command {
-        // The connection has taken note of the dialect.
+        // The connection has already switched its dialect.
         case .ping, .speak: return [.success]
         case .reload(let allowDestructive):
             defer { configuration?.finish() }
@@ -48,11 +48,11 @@ struct AdminService: Sendable {
         case .rejoin:
             let notes = await configuration?.apply() ?? []
             await backend.rejoin()
-            let frames = notes + [.info("joining the cluster again under a new generation"), .success]
+            let frames = notes + [.info("rejoining the cluster under a new generation"), .success]
             return conclude(frames, in: dialect, corrosion: "Rejoined cluster with a renewed identity")
         case .reconnect:
             await backend.closeConnections()
-            return [.info("all connections to other nodes are closed; new ones follow"), .success]
+            return [.info("closed all connections to other nodes; they will be reopened"), .success]
         case .audit(let begin):
             if begin { await backend.beginAudit() }
             guard let status = await backend.snapshot() else { return [.shuttingDown] }
@@ -70,11 +70,11 @@ struct AdminService: Sendable {
         case .table(let order): return await order.answer(by: backend)
         case .quarantine(let order): return await order.answer(by: backend)
         case .snapshot:
-            // The socket, which has the connection, sends it itself.
-            return [.failure("this agent sends no snapshots")]
+            // `AdminSocket` streams snapshots itself, if it has a database.
+            return [.failure("this agent cannot send snapshots")]
         case .setLogFilter(let text):
             do throws(LogFilterError) {
-                // Corrosion takes a filter that names nothing, and logs errors then.
+                // Corrosion accepts an empty filter, and then logs only errors.
                 let isBlank = dialect == .corrosion && text.allSatisfy { $0 == " " || $0 == "," }
                 log.setFilter(isBlank ? LogFilter(level: .error) : try LogFilter(text))
                 return conclude([.success], in: dialect, corrosion: "reloaded tracing handle")
@@ -87,7 +87,7 @@ struct AdminService: Sendable {
         }
     }
 
-    /// Corrosion has one line for a success and none for a failure. What else there is to say goes to the agent's log then.
+    /// In Corrosion's dialect, success is one fixed line and failure has no log lines, so other messages go to the agent's log instead.
     private func conclude(_ frames: [AdminResponse], in dialect: Dialect, corrosion line: String) -> [AdminResponse] {
         guard dialect == .corrosion else { return frames }
         let logger = log.logger(label: "patina.admin")
@@ -124,13 +124,13 @@ struct AdminService: Sendable {
                     case .file(let name, let directory):
                         "gossip.compression.dict_file `\(name)` not found in \(directory) or is not a valid zstd dictionary"
                     }
-                return [.failure(dialect == .corrosion ? words : words + "; the dictionaries stay as they were")]
+                return [.failure(dialect == .corrosion ? words : words + "; the previous dictionaries remain in use")]
             }
         }
     }
 
     private func perform(_ order: ServiceOrder) async -> [AdminResponse] {
-        guard let registry else { return [.failure("no services can be registered here")] }
+        guard let registry else { return [.failure("this agent cannot register services")] }
         do throws(RegistryFault) {
             try await order.perform(at: registry)
             return [.success]
@@ -139,7 +139,7 @@ struct AdminService: Sendable {
         }
     }
 
-    /// Reads the certificate files again too, however the schema files fared.
+    /// Also reloads the certificates, even if the schema reload failed.
     private func reloadCertificates(_ schema: [AdminResponse]) -> [AdminResponse] {
         guard let news = certificates?.reload() else { return schema }
         let notes = news.changes.map { AdminResponse.log(level: "info", message: $0) } + schema
@@ -189,7 +189,7 @@ struct AdminService: Sendable {
 }
 
 extension AdminCommand {
-    /// What Corrosion says before it does anything. Its callers cut that line off, whether it is there or not.
+    /// The line that Corrosion prints before it runs a command. Scripts strip it unconditionally, so it must be there.
     fileprivate var corrosionOpening: [AdminResponse] {
         switch self {
         case .reload: [.info("reloading schema from configured paths...")]
@@ -212,7 +212,7 @@ extension AdminResponse {
 
     static func info(_ message: String) -> AdminResponse { .log(level: "info", message: message) }
 
-    /// As Corrosion writes its documents.
+    /// Corrosion sorts the keys of its documents.
     fileprivate var withSortedKeys: AdminResponse {
         func sorted(_ value: JSONValue) -> JSONValue {
             switch value {

@@ -1,20 +1,21 @@
 import PatinaStore
 import Synchronization
 
-/// Snapshots of the database, for whoever asks over the admin socket.
+/// Streams database snapshots over the admin socket.
 ///
-/// The answer is one frame of JSON, `{"Json":{"snapshot_bytes":N}}`, then frames of at most `SnapshotSource.pieceBytes` raw bytes, N in
-/// all: a `SnapshotHeader` and the content; then `"Success"`. One at a time, because each is a copy of the database on the disk.
+/// The response is one JSON frame, `{"Json":{"snapshot_bytes":N}}`, then raw frames of at most `SnapshotSource.pieceBytes` each and N bytes
+/// in total (a `SnapshotHeader` and the content), then `"Success"`. Only one snapshot runs at a time, because each needs a copy of the
+/// database on disk.
 final class AdminSnapshots: Sendable {
     private let database: String
     private let isTaken = Mutex(false)
 
     init(database: String) { self.database = database }
 
-    /// Blocks as long as the disk and the receiver need.
+    /// Blocks for as long as the disk and the receiver take.
     ///
-    /// - Parameter send: called with one frame's content after the other.
-    /// - Returns: how the answer ends.
+    /// - Parameter send: called with the payload of each frame.
+    /// - Returns: the final frame.
     func answer(_ send: ([UInt8]) throws -> Void) throws -> AdminResponse {
         let isFree = isTaken.withLock { isTaken in
             defer { isTaken = true }
@@ -37,31 +38,30 @@ final class AdminSnapshots: Sendable {
 }
 
 extension AdminClient {
-    /// Receives a snapshot of the agent's database. It may take as long as the agent's disk and the reader need.
+    /// Receives a snapshot of the agent's database, without a timeout.
     ///
-    /// - Parameter take: called with the bytes of the stream, `SnapshotHeader` and content, in pieces of any size. What it throws ends the
-    ///   command.
-    /// - Throws: `Failure`, above all when not all bytes came, and what `take` throws.
+    /// - Parameter take: called with the stream (a `SnapshotHeader` and the content) in pieces of any size. If it throws, the command ends.
+    /// - Throws: `Failure`, in particular for an incomplete stream, or what `take` throws.
     public func receiveSnapshot(_ take: @escaping @Sendable ([UInt8]) throws -> Void) async throws {
         try await converse { connection in
             try connection.ask(.snapshot)
             var left: Int64?
             while let frame = try connection.receive() {
                 if let bytes = left, bytes > 0 {
-                    guard Int64(frame.count) <= bytes else { throw Failure.broken("more came than the agent had said") }
+                    guard Int64(frame.count) <= bytes else { throw Failure.broken("the agent sent more bytes than it announced") }
                     left = bytes - Int64(frame.count)
                     try take(frame)
                     continue
                 }
                 switch try AdminResponse(json: frame) {
                 case .success where left == 0: return
-                case .success: throw Failure.broken("the answer has no snapshot")
+                case .success: throw Failure.broken("the response contains no snapshot")
                 case .failure(let message): throw Failure.refused(message)
                 case .json(let document): left = document["snapshot_bytes"]?.integer
                 case .log: break
                 }
             }
-            throw Failure.broken("the connection was closed before all of the snapshot had come")
+            throw Failure.broken("the connection was closed before the snapshot was complete")
         }
     }
 }

@@ -7,17 +7,16 @@ import PatinaProtocol
 import PatinaServices
 import Synchronization
 
-/// Listens on a Unix socket for commands. Whoever may open the socket may give them: its mode is 0600.
+/// The Unix socket on which the agent accepts admin commands. Access is controlled only by its file mode, 0600.
 ///
-/// Everything here runs on threads of its own, and a few descriptors are kept for it, so that an operator gets an answer while the HTTP
-/// API is flooded.
+/// It uses its own threads and a reserve of file descriptors, so that an operator gets a response even while the HTTP API is overloaded.
 public final class AdminSocket: Sendable {
     enum Limits {
-        /// Connections at the same time; one more is told so and closed.
+        /// The maximum number of connections. Further ones get an error and are closed.
         static let connections = 64
-        /// Descriptors kept for operators for when the process has no others left.
+        /// Descriptors held back for when the process has run out of them.
         static let reservedDescriptors = 8
-        /// How long accepting rests when even those are used up.
+        /// How long to pause accepting when the reserve is exhausted too.
         static let rest = Duration.milliseconds(100)
     }
 
@@ -25,7 +24,7 @@ public final class AdminSocket: Sendable {
         /// Set while the socket listens.
         var listener: CInt?
         var isStopping = false
-        /// Descriptors that lead to `/dev/null`, the first of which is never given away.
+        /// Descriptors open on `/dev/null`. The first is never released.
         var reserve: [CInt] = []
         var connections: [UInt64: AdminConnection] = [:]
         var nextConnection: UInt64 = 0
@@ -40,7 +39,7 @@ public final class AdminSocket: Sendable {
     private let state = Mutex(State())
     private let ended = OneShot<Void>()
 
-    /// - Parameter databasePath: the database that snapshots are taken of; nil: none are.
+    /// - Parameter databasePath: the database to take snapshots of; nil disables snapshots.
     init(
         path: String, backend: any NodeAccess, registry: ServiceRegistry? = nil, log: AgentLog, databasePath: String? = nil,
         schemaPaths: [String],
@@ -56,12 +55,12 @@ public final class AdminSocket: Sendable {
             tokens: tokens)
     }
 
-    /// Does what a command asks for, for the agent itself.
+    /// Executes a command on behalf of the agent itself.
     func perform(_ command: AdminCommand) async -> [AdminResponse] { await service.answer(command, in: .patina) }
 
-    /// Accepts commands from here on until `stop()`. To be called once.
+    /// Starts accepting commands. Call once.
     ///
-    /// - Throws: `AgentError.cannotListen` when the socket cannot be made.
+    /// - Throws: `AgentError.cannotListen` if the socket cannot be created.
     public func start() throws(AgentError) {
         let listener = try SocketFile(key: "admin.uds_path", path: path, mode: 0o600).listen()
         state.withLock { state in
@@ -75,16 +74,15 @@ public final class AdminSocket: Sendable {
         }
     }
 
-    /// Takes the socket's file away, ends all connections and returns when nothing is done for them any more. Does nothing when it does not
-    /// listen.
+    /// Removes the socket file, closes all connections and waits for their threads. Does nothing if the socket is not listening.
     ///
-    /// - Parameter duration: how long commands under way are waited for; nil: as long as they take.
+    /// - Parameter duration: how long to wait for running commands; nil for no limit.
     public func stop(atMost duration: Duration? = nil) async {
         let wasStarted = state.withLock { state in
             guard let listener = state.listener else { return false }
             guard !state.isStopping else { return true }
             state.isStopping = true
-            // Before the listener ends, so that another agent that takes the path keeps its file.
+            // Unlink first, so that this never removes the socket of another agent that takes over the path.
             unlink(path)
             shutdown(listener, CInt(SHUT_RDWR))
             for connection in state.connections.values { connection.interrupt() }
@@ -113,7 +111,7 @@ public final class AdminSocket: Sendable {
             if descriptor >= 0 {
                 serve(AdminConnection(descriptor))
             } else if errno == EMFILE || errno == ENFILE {
-                // The next round may have it, unless another thread is faster.
+                // The next accept can use the freed descriptor, unless another thread takes it first.
                 if !giveReserve() { pause() }
             } else if errno == ENOBUFS || errno == ENOMEM {
                 pause()
@@ -152,7 +150,7 @@ public final class AdminSocket: Sendable {
             return state.nextConnection
         }
         guard let number else {
-            // It fits into the socket's buffer: this does not wait.
+            // The frame fits in the socket buffer, so this does not block.
             try? connection.send(AdminResponse.failure("more than \(Limits.connections) connections to the admin socket").json())
             return
         }
@@ -167,7 +165,7 @@ public final class AdminSocket: Sendable {
         }
     }
 
-    /// A descriptor that came from the reserve goes back there.
+    /// Closes a connection, returning its descriptor to the reserve if that is not full.
     private func end(_ number: UInt64, _ connection: AdminConnection) {
         state.withLock { state in
             state.connections[number] = nil
@@ -176,7 +174,7 @@ public final class AdminSocket: Sendable {
         }
     }
 
-    /// In the dialect of this process, until the client asks for another.
+    /// Serves one connection, in this process's dialect until the client switches.
     private func answerAll(_ connection: AdminConnection) throws {
         var dialect = Dialect.current
         func refuse(_ reason: String) throws { try connection.send(AdminResponse.failure(reason).json()) }
@@ -190,7 +188,7 @@ public final class AdminSocket: Sendable {
                 do throws(AdminCommand.Malformed) {
                     command = try AdminCommand(json: frame)
                 } catch {
-                    // Corrosion ends the connection.
+                    // Corrosion closes the connection after a malformed command.
                     guard dialect == .patina else { return try refuse(SerdeComplaint.of(frame) ?? error.description) }
                     try refuse(error.description)
                     continue

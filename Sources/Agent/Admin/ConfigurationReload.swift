@@ -2,20 +2,20 @@ import PatinaAccess
 import PatinaProtocol
 import Synchronization
 
-/// What an agent takes from its configuration file while it runs: the address that other nodes are told. Of the rest it says that it has
-/// changed.
+/// Reloads the configuration file of a running agent. Only the advertised address takes effect; other changes are reported as needing a
+/// restart.
 final class ConfigurationReload: Sendable {
     private let file: String?
     private let node: any AgentNode
-    /// What the agent was started with.
+    /// The configuration that the agent started with.
     private let running: AgentConfiguration
     private let external: Mutex<Address?>
-    /// What follows when all files have been read again.
+    /// Runs after all files have been reloaded.
     private let follower = Mutex(Follower())
 
     private struct Follower { var work: @Sendable () -> Void = {} }
 
-    /// - Parameter file: nil: the configuration came from elsewhere, and stays.
+    /// - Parameter file: nil if the configuration did not come from a file.
     init(file: String?, _ configuration: AgentConfiguration, node: any AgentNode) {
         self.file = file
         self.node = node
@@ -25,10 +25,10 @@ final class ConfigurationReload: Sendable {
 
     func afterwards(_ work: @escaping @Sendable () -> Void) { follower.withLock { $0.work = work } }
 
-    /// To be called when the other files have been read, too.
+    /// Call after the other files have been reloaded too.
     func finish() { follower.withLock { $0 }.work() }
 
-    /// Reads the file again and does what follows from it. Also a machine that has another address now is found out here.
+    /// Reloads the file and applies it. This also detects a change of the machine's own address.
     func apply() async -> [AdminResponse] {
         var notes: [AdminResponse] = []
         if let file {
@@ -40,14 +40,14 @@ final class ConfigurationReload: Sendable {
                     notes.append(
                         .log(
                             level: "warn",
-                            message: "changed in \(file), and used from the next start on: \(changed.joined(separator: ", "))"))
+                            message: "restart required to apply the changes in \(file) to: \(changed.joined(separator: ", "))"))
                 }
             } catch {
-                notes.append(.log(level: "error", message: "\(error); what it said before stays"))
+                notes.append(.log(level: "error", message: "\(error); the previous configuration remains in effect"))
             }
         }
         if let address = await node.advertise(external.withLock { $0 }) {
-            notes.append(.log(level: "info", message: "other nodes are told \(address) as the address of this one"))
+            notes.append(.log(level: "info", message: "now advertising \(address) to other nodes"))
         }
         return notes
     }

@@ -2,13 +2,13 @@ import PatinaAccess
 import PatinaJSON
 import PatinaStore
 
-/// What is asked about work that has crashed the agent (`docs/internals/quarantine.md`).
+/// An admin command for work that is quarantined because it crashed the agent (`docs/internals/quarantine.md`).
 public enum QuarantineOrder: Hashable, Sendable {
     case list
     /// Retries the entry with this id, or all entries.
     case retry(id: String?)
 
-    /// - Parameter tag: `List` or `Retry`; the result is nil for other tags, and for content that does not fit.
+    /// Returns nil unless `tag` is `List` or `Retry` with valid content.
     init?(tag: String, _ content: JSONValue) {
         switch (tag, content) {
         case ("List", .null): self = .list

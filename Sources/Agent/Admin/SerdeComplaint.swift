@@ -1,8 +1,8 @@
 import PatinaJSON
 
-/// What Corrosion says of a frame that is no command: the words of serde, with the line and column at which it gave up.
+/// Reproduces the error message that Corrosion gives for a malformed admin command: serde's text, with line and column.
 struct SerdeComplaint {
-    /// What is expected at a place.
+    /// The type that serde expects at a position.
     private enum Shape {
         case unit, text, uuid
         case number(String, limit: UInt64)
@@ -34,7 +34,7 @@ struct SerdeComplaint {
 
     private struct Found: Error { let words: String }
 
-    /// Bytes of a frame that is looked into: each value costs a copy of what follows it, and no command is nearly as long.
+    /// The largest frame that is analyzed. Parsing each value copies the rest of the frame, and real commands are far shorter.
     private static let byteLimit = 16 << 10
 
     private let bytes: [UInt8]
@@ -42,7 +42,7 @@ struct SerdeComplaint {
 
     private init(bytes: [UInt8]) { self.bytes = bytes }
 
-    /// Nil for mistakes that have no words here, as most of those in JSON itself: the agent's own say where they are.
+    /// Returns nil for errors that are not reproduced, such as most JSON syntax errors. The agent's own message is used for those.
     static func of(_ frame: [UInt8]) -> String? {
         guard frame.count <= byteLimit else { return nil }
         var reading = SerdeComplaint(bytes: frame)
@@ -118,7 +118,8 @@ struct SerdeComplaint {
         if let name = missing.first { throw found("missing field `\(name)`") }
     }
 
-    /// The next value is of another type. Of a number one byte more has been looked at, of an array or object the first alone.
+    /// The error for a value of the wrong type. Serde's position is one byte past a number, and just past the opening of an array or
+    /// object.
     private mutating func mismatch(_ expected: String) throws -> Found {
         func invalid(_ what: String, ahead: Int = 0) -> Found { found("invalid type: \(what), expected \(expected)", ahead: ahead) }
         if peek() == "{" { return invalid("map", ahead: 1) }
@@ -153,7 +154,7 @@ struct SerdeComplaint {
         return try JSONValue(&reader)
     }
 
-    /// - Parameter ahead: bytes behind `position` that were looked at.
+    /// - Parameter ahead: how many bytes past `position` serde would have read.
     private func found(_ words: String, ahead: Int = 0) -> Found {
         let lines = bytes.prefix(position + ahead).split(separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false)
         return Found(words: "\(words) at line \(lines.count) column \(lines.last?.count ?? 0)")

@@ -1,16 +1,16 @@
 import PatinaJSON
 import PatinaServices
 
-/// What is to become of a service, or of a check, of an agent's host.
+/// An admin command that changes a service or check of the agent's host.
 public enum ServiceOrder: Hashable, Sendable {
-    /// A definition as Consul's clients write it.
+    /// A service definition in Consul's format.
     case register(JSONValue)
-    /// The same for a check of the host, or of a service that is there.
+    /// A check definition in Consul's format, for the host or an existing service.
     case registerCheck(JSONValue)
     case deregister(id: String)
     case report(check: String, status: ServiceHealth, output: String)
 
-    /// - Parameter tag: `Register`, `RegisterCheck`, `Deregister` or `Report`; nil is given for others, and where something is missing.
+    /// Returns nil unless `tag` is `Register`, `RegisterCheck`, `Deregister` or `Report` with the required fields.
     init?(tag: String, _ content: JSONValue) {
         switch tag {
         case "Register": self = .register(content)

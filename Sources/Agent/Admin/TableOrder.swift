@@ -4,19 +4,19 @@ import PatinaProtocol
 import PatinaStore
 import PatinaTOML
 
-/// What is asked about the spread of tables (`docs/guides/pause-a-table.md`).
+/// An admin command that lists, pauses or resumes the replication of tables (`docs/guides/pause-a-table.md`).
 public enum TableOrder: Hashable, Sendable {
     case list
-    /// The answer waits for other members to confirm it, at most so many seconds of `waitLimits`.
+    /// Waits up to `wait` seconds, within `waitLimits`, for other members to confirm.
     case pause(String, wait: Int)
     case resume(String, wait: Int)
 
-    /// Seconds. Within the minute for which a client waits for an answer.
+    /// In seconds. The maximum stays below the client's timeout of one minute.
     public static let waitLimits = 0...50
-    /// Seconds, where none are named.
+    /// The default wait in seconds.
     public static let usualWait = 5
 
-    /// - Parameter tag: `List`, `Pause` or `Resume`; nil is given for others, and where something is missing or wrong.
+    /// Returns nil unless `tag` is `List`, `Pause` or `Resume` with valid content.
     init?(tag: String, _ content: JSONValue) {
         if tag == "List", content == .null {
             self = .list
@@ -64,7 +64,7 @@ public enum TableOrder: Hashable, Sendable {
         let host = members.first { $0.record.actor == node.actor }.map { $0.attributes.host ?? "\($0.record.address)" }
         let version = try await node.setPaused(isPaused, table: table, host: host ?? "\(node.actor)")
         let others = version == nil ? [] : members.filter { $0.record.actor != node.actor && $0.state != .left }
-        // Of a member that has just come nothing is known yet.
+        // The features of a member that has just joined are not known yet.
         func isUnable(_ member: Member) -> Bool { !member.attributes.isEmpty && !member.attributes.features.contains(.pauses) }
         let wanted = others.count { $0.state.isPresent && !isUnable($0) }
         var holders = Set<ActorID>()

@@ -4,19 +4,19 @@ import PatinaJSON
 import PatinaLogging
 import PatinaProtocol
 
-/// `"ReloadTokens"` on the admin socket: the file of tokens is read again, and nothing else. Schema files may be half done meanwhile.
+/// The admin command `"ReloadTokens"`, which reloads only the token file. A full reload could pick up half-edited schema files.
 ///
-/// It is no `AdminCommand`, because programs switch over all of those.
+/// It is not a case of `AdminCommand`, because existing code switches exhaustively over that enum.
 package enum TokenReload {
     static let frame = JSONValue.string("ReloadTokens")
 
-    /// What has come of it, for whoever has changed the file.
+    /// The result, for the command that changed the file.
     package enum Outcome: Hashable, Sendable {
-        /// The agent has these tokens now, from this file.
+        /// The agent has loaded these tokens from this file.
         case taken(names: [String], file: String)
         /// No agent runs.
         case absent
-        /// One does, or may, and has the tokens that it had.
+        /// An agent may be running, and still has its previous tokens.
         case failed(String)
     }
 
@@ -28,12 +28,12 @@ package enum TokenReload {
         do {
             return try await client.converse { connection in
                 try connection.send(frame.json())
-                guard let bytes = try connection.receive(until: .now + client.timeout) else { return .failed("the agent gave no answer") }
+                guard let bytes = try connection.receive(until: .now + client.timeout) else { return .failed("the agent did not respond") }
                 switch try AdminResponse(json: bytes) {
                 case .json(let answer):
                     return .taken(names: answer["tokens"]?.array?.compactMap(\.string) ?? [], file: answer["file"]?.string ?? "")
                 case .failure(let reason): return .failed(reason)
-                case .log, .success: return .failed("the agent knows no named tokens")
+                case .log, .success: return .failed("the agent does not support named tokens")
                 }
             }
         } catch AdminClient.Failure.unreachable(_, let reason) where nobodyListens.contains(reason) {
@@ -47,7 +47,7 @@ package enum TokenReload {
 }
 
 extension AdminService {
-    /// The answer to `TokenReload`.
+    /// Handles `TokenReload`.
     func reloadTokensAlone() -> [AdminResponse] {
         guard let tokens else { return [.failure("the agent was started without api.tokens_file: restart it")] }
         let logger = log.logger(label: "patina.admin")
@@ -57,23 +57,23 @@ extension AdminService {
             let names = JSONValue.array(tokens.names.map { .string($0) })
             return [.json(.members(("file", .string(tokens.file.path)), ("tokens", names))), .success]
         } catch {
-            logger.error("the tokens stay as they were", metadata: ["reason": "\(error)"])
+            logger.error("failed to reload the tokens; the previous tokens remain valid", metadata: ["reason": "\(error)"])
             return [.failure(error.description)]
         }
     }
 
-    /// Reads the tokens again before all other files, and however those fare: a revocation waits for nothing.
+    /// Reloads the tokens first, whatever happens to the other files, so that a revocation is never delayed.
     func reloadTokens(before others: () async -> [AdminResponse]) async -> [AdminResponse] {
         guard let tokens else { return await others() }
         do throws(TokenFault) {
             let sentence = try tokens.reload()
             let frames = await others()
             guard frames.last == .success else { return [.info(sentence)] + frames }
-            // Now that the schema files have made their tables.
+            // Check only now, after the schema files have created their tables.
             let warnings = await UnknownTables.warnings(of: tokens, at: backend).map { AdminResponse.log(level: "warn", message: $0) }
             return [.info(sentence)] + warnings + frames
         } catch {
-            let (frames, message) = (await others(), "\(error); the tokens stay as they were")
+            let (frames, message) = (await others(), "\(error); the previous tokens remain valid")
             return frames.last == .success ? frames.dropLast() + [.failure(message)] : [.log(level: "error", message: message)] + frames
         }
     }

@@ -1,22 +1,22 @@
 import PatinaStore
 
-/// Why an agent did not start, or had to end. Each description is one line that names the key, the place and the cause; that of refused
-/// schema files has a line for each fault, and the statements that are accepted instead.
+/// Why an agent failed to start or had to exit. Each description is one line with the configuration key, the location and the cause. For
+/// rejected schema files there is a line per error, with the statements to use instead.
 public enum AgentError: Error, Hashable, Sendable, CustomStringConvertible {
     /// An address or socket path cannot be listened on.
     case cannotListen(key: String, address: String, reason: String)
-    /// The database cannot be opened, or is none.
+    /// The database cannot be opened, or the file is not a database.
     case database(path: String, reason: String)
     /// A schema file cannot be read or applied.
     case schema(reason: String)
-    /// What the configuration says does not work, although each value is of the right form.
+    /// A setting is well-formed but does not work.
     case configuration(key: String, reason: String)
-    /// The storage broke while the agent ran (disk full, I/O error, corruption).
+    /// The storage failed at run time, for example with an I/O error or corruption.
     case storageFailed(path: String, reason: String)
-    /// The agent did not end in time and was cut short.
+    /// The shutdown exceeded its time limit.
     case shutdownTimedOut
 
-    /// True when another process has the database's identity, and keeps it. Started again, the agent has a new one.
+    /// True if another process keeps this database's identity. The agent gets a new one when it restarts.
     public var asksForRestart: Bool {
         if case .storageFailed(_, let reason) = self { reason == StoreError.identityTaken.description } else { false }
     }
@@ -28,7 +28,7 @@ public enum AgentError: Error, Hashable, Sendable, CustomStringConvertible {
         case .schema(let reason): "db.schema_paths: \(reason)"
         case .configuration(let key, let reason): "\(key): \(reason)"
         case .storageFailed(let path, let reason): "the database \(path) failed: \(reason)"
-        case .shutdownTimedOut: "the agent did not end within 5 seconds and was cut short"
+        case .shutdownTimedOut: "the shutdown did not finish within 5 seconds and was aborted"
         }
     }
 }

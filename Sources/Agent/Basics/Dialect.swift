@@ -1,14 +1,14 @@
-/// Whose words the program speaks where Patina and Corrosion differ: what commands print, and what the admin socket answers.
+/// Selects Patina's or Corrosion's output where the two differ, in commands and on the admin socket.
 public enum Dialect: String, Hashable, Sendable {
     case patina
-    /// For programs that were written for Corrosion, and find this one in its place.
+    /// For drop-in use with tools that were written for Corrosion.
     case corrosion
 
-    /// The dialect of a program that was started by this path: Corrosion's where the name of the file begins with `corrosion`.
+    /// Selects Corrosion's dialect if the executable's file name starts with `corrosion`.
     public init(programPath path: String) {
         self = path.split(separator: "/").last?.hasPrefix("corrosion") == true ? .corrosion : .patina
     }
 
-    /// That of this process.
+    /// The dialect of this process.
     public static let current = Dialect(programPath: CommandLine.arguments.first ?? "")
 }

@@ -1,24 +1,25 @@
 import PatinaAccess
 import PatinaStore
 
-/// What is kept of a named token. The token itself is its name, a dot, and a secret of 192 random bits in hexadecimal.
+/// The stored form of a named token: its rights and a SCRAM verifier. The token itself is its name, a dot, and 192 random bits in
+/// hexadecimal.
 ///
-/// The salt of its verifier is no number of its own, but a hash of the token. So one hash tells a wrong token from the right one, and
-/// nobody who lacks the token can make the agent run the thousands that a verifier takes. SCRAM shows the salt to everybody, which is safe
-/// only because the secret cannot be guessed: that is why nobody may choose one.
+/// The verifier's salt is a hash of the token rather than a random number. One hash therefore rejects a wrong token, and a client without
+/// the token cannot make the agent run thousands of PBKDF2 iterations. SCRAM reveals the salt, which is safe only because the secret cannot
+/// be guessed; that is why users cannot choose it.
 struct NamedToken: Hashable, Sendable {
     enum Limits {
-        /// As for PostgreSQL's users.
+        /// The same limit as for PostgreSQL's user names.
         static let nameBytes = 63
-        /// Of one right.
+        /// Per right.
         static let tables = 1_000
         static let tableBytes = 255
     }
 
     private static let secretBytes = 24
-    /// Of the hash in the salt.
+    /// The length of the hash in the salt.
     private static let printBytes = 18
-    /// Before the hash: by this a verifier is known whose salt is such a one.
+    /// The prefix that marks a salt as derived from its token.
     private static let saltMark = Array("patina".utf8)
 
     let rights: Rights
@@ -26,7 +27,7 @@ struct NamedToken: Hashable, Sendable {
 
     var name: String { rights.name }
 
-    /// Nil for a verifier that was made otherwise than here.
+    /// Returns nil for a verifier that Patina did not create.
     init?(_ rights: Rights, verifier: ScramVerifier) {
         guard verifier.iterations == ScramVerifier.usualIterations, verifier.salt.starts(with: Self.saltMark),
             verifier.salt.count == Self.saltMark.count + Self.printBytes
@@ -40,7 +41,7 @@ struct NamedToken: Hashable, Sendable {
         verifier = ScramVerifier(password: token, salt: Self.salt(of: token))
     }
 
-    /// A new token, and what is kept of it.
+    /// Creates a token and its stored form.
     static func make(_ rights: Rights) -> (token: String, kept: NamedToken) {
         let token = "\(rights.name).\(makeSecret())"
         return (token, NamedToken(rights, token: Array(token.utf8)))
@@ -56,7 +57,7 @@ struct NamedToken: Hashable, Sendable {
 
     // MARK: What people write
 
-    /// What is wrong with the name of a token; nil when nothing is.
+    /// Why a token name is invalid, or nil if it is valid.
     static func mistake(inName name: String) -> String? {
         func isLetter(_ byte: UInt8) -> Bool { 0x61...0x7A ~= byte }
         let isGood =
@@ -64,27 +65,28 @@ struct NamedToken: Hashable, Sendable {
             && name.utf8.allSatisfy { isLetter($0) || 0x30...0x39 ~= $0 || "_-".utf8.contains($0) }
         guard !isGood else { return nil }
         return withoutSecrets(
-            "'\(name.prefix(200))' is no name of a token: write up to \(Limits.nameBytes) of a to z, digits, _ and -, a letter first")
+            "'\(name.prefix(200))' is not a valid token name: use up to \(Limits.nameBytes) characters of a-z, 0-9, _ and -, "
+                + "starting with a letter")
     }
 
-    /// What is wrong with the tables of a right; nil when nothing is.
+    /// Why a right's list of tables is invalid, or nil if it is valid.
     static func mistake(inTables names: [String]) -> String? {
-        guard names.count <= Limits.tables else { return "more than \(Limits.tables) tables are named: \"*\" stands for all" }
+        guard names.count <= Limits.tables else { return "more than \(Limits.tables) tables are listed: use \"*\" for all tables" }
         for name in names where name != "*" {
             let isPlain = name.unicodeScalars.allSatisfy { $0.properties.generalCategory != .control }
             guard !name.isEmpty, name.utf8.count <= Limits.tableBytes, isPlain else {
-                return "the name of a table must have 1 to \(Limits.tableBytes) bytes, and no control characters"
+                return "a table name must have 1 to \(Limits.tableBytes) bytes and no control characters"
             }
-            if name.contains("*") { return "'\(name)' is a pattern: name each table, or all by \"*\"" }
-            if name.contains(",") { return "'\(name)' is several names in one: give each by itself" }
+            if name.contains("*") { return "'\(name)' is a pattern: list each table, or use \"*\" for all" }
+            if name.contains(",") { return "'\(name)' contains several names: list each one separately" }
             if name.lowercased().hasPrefix("__patina") {
-                return "\(name) is one of the node's own tables, which come with the right administer"
+                return "\(name) is an internal table, which requires the right administer"
             }
         }
         return nil
     }
 
-    /// People paste tokens where names and verifiers belong, and errors go into logs.
+    /// Masks anything that looks like a secret. Users paste tokens in the wrong places, and errors end up in logs.
     static func withoutSecrets(_ text: String) -> String {
         var (result, run) = ("", "")
         for character in text + " " {
@@ -100,7 +102,7 @@ struct NamedToken: Hashable, Sendable {
 }
 
 extension Rights {
-    /// As the file of tokens and the command line have them.
+    /// The rights as the token file and the command line spell them.
     var tableRights: [(right: String, tables: [String])] {
         [("read", read.listing), ("write", write.listing), ("follow", follow.listing)]
     }

@@ -6,12 +6,12 @@ import PatinaProtocol
 import PatinaRuntime
 import PatinaWeb
 
-/// Looks after the certificates of an agent while it runs: takes those that have changed, and warns of all that end soon.
+/// Monitors the certificate files of a running agent: it reloads those that change, and warns about those that expire soon.
 final class CertificateKeeper: Sendable {
     enum Limits {
-        /// Between two looks at the files.
+        /// The polling interval.
         static let period = Duration.seconds(30)
-        /// …and again after so many seconds.
+        /// Warnings are repeated after this many seconds.
         static let repetition = 86_400
     }
 
@@ -21,20 +21,20 @@ final class CertificateKeeper: Sendable {
         let pem: [UInt8]
     }
 
-    /// What came of reading the files again, a sentence each.
+    /// The outcome of a reload, as messages.
     struct News: Hashable {
         var changes: [String] = []
-        /// Files that cannot be used: those from before stay in use.
+        /// Files that failed to load. The previous ones stay in use.
         var faults: [String] = []
     }
 
-    /// The files that connections between nodes need.
+    /// The TLS files for gossip.
     private struct GossipFiles {
         let certificates: [(key: String, path: String)]
-        /// Keys and the authority.
+        /// The keys and the CA file.
         let others: [String]
         var authority: String?
-        /// Others verify them, and want to know that they are a member's.
+        /// Peers verify the certificates, so they must identify a member.
         var areVerified = true
 
         init(_ security: AgentConfiguration.Security) {
@@ -54,7 +54,7 @@ final class CertificateKeeper: Sendable {
             }
         }
 
-        /// Nil: cannot be read.
+        /// The value is nil for an unreadable file.
         func read() -> [String: [UInt8]?] {
             var content: [String: [UInt8]?] = [:]
             for path in certificates.map(\.path) + others { content.updateValue(try? Files.read(path), forKey: path) }
@@ -64,11 +64,11 @@ final class CertificateKeeper: Sendable {
 
     private struct State {
         var isStopping = false
-        /// What was last told of the files, so that it is not told at every look.
+        /// The errors last logged, so that they are not repeated on every poll.
         var faults: [String] = []
-        /// The files as connections between nodes use them.
+        /// The file contents that gossip currently uses.
         var gossip: [String: [UInt8]?]
-        /// When each certificate was last warned of, because it ends, and because it does not say that it is a member's.
+        /// When each certificate was last warned about, for its expiry and for lacking the member name.
         var warnings: [Certificate: time_t] = [:]
         var doubts: [Certificate: time_t] = [:]
         var symptoms: [Symptom] = []
@@ -81,11 +81,11 @@ final class CertificateKeeper: Sendable {
     private let logger: Logger
     private let state: Monitor<State>
 
-    /// Reads the certificates of `security`; blocks.
+    /// Reads the certificates of `security`, and blocks while it does.
     ///
     /// - Parameters:
-    ///   - identity: of the HTTP API; nil: it has no TLS.
-    ///   - renewGossip: has new connections to other nodes use the files of `security` as they are now; throws when it cannot. May block.
+    ///   - identity: the HTTP API's certificate; nil without TLS.
+    ///   - renewGossip: makes new gossip connections use the current files, or throws. It may block.
     init(
         _ identity: ServerIdentity?, _ security: AgentConfiguration.Security, noticeDays: Int = AgentConfiguration.defaultCertificateDays,
         logger: Logger,
@@ -100,7 +100,7 @@ final class CertificateKeeper: Sendable {
         judge()
     }
 
-    /// Looks at the files until `stop`, on a thread of its own.
+    /// Polls the files on a thread of its own until `stop`.
     func start() {
         guard identity != nil || !gossip.certificates.isEmpty else { return }
         startThread(named: "patina-certs") { [self] in
@@ -114,7 +114,7 @@ final class CertificateKeeper: Sendable {
 
     func stop() { state.withLockSignalling { $0.isStopping = true } }
 
-    /// All, whenever they end.
+    /// All certificates, regardless of when they expire.
     var inUse: [CertificateExpiry] {
         ending(at: .max / 2).map { CertificateExpiry(key: $0.0.key, path: $0.0.path, end: Int64($0.end)) }
     }
@@ -124,16 +124,16 @@ final class CertificateKeeper: Sendable {
         warn(at: now)
     }
 
-    /// Takes files that have changed for new connections. Those that cannot be used leave everything as it was, which the log says.
+    /// Loads changed files for new connections. If they are invalid, the error is logged and nothing changes.
     ///
-    /// - Parameter isAsked: somebody wants to know: what the log has already is told again.
+    /// - Parameter isAsked: the operator requested this reload, so known errors are logged again.
     func reload(isAsked: Bool = true) -> News {
         var news = News()
         if let identity {
             do throws(TLSFault) {
-                if try identity.reload() { news.changes.append("new connections to the HTTP API get the changed certificate") }
+                if try identity.reload() { news.changes.append("reloaded the certificate of the HTTP API for new connections") }
             } catch {
-                news.faults.append("the certificate files of [api.tls] cannot be used; the old ones stay: \(error)")
+                news.faults.append("the certificate files of [api.tls] cannot be used; the previous ones remain in use: \(error)")
             }
         }
         let files = gossip.read()
@@ -141,9 +141,9 @@ final class CertificateKeeper: Sendable {
             do {
                 try renewGossip()
                 state.withLock { $0.gossip = files }
-                news.changes.append("new connections to other nodes use the changed certificate files")
+                news.changes.append("reloaded the gossip certificates for new connections")
             } catch {
-                news.faults.append("the certificate files of [gossip.tls] cannot be used; the old ones stay: \(error)")
+                news.faults.append("the certificate files of [gossip.tls] cannot be used; the previous ones remain in use: \(error)")
             }
         }
         let known = state.withLock { state in
@@ -156,7 +156,7 @@ final class CertificateKeeper: Sendable {
         return news
     }
 
-    /// Those of the last look: it is asked far more often than certificates change, or are worth reading.
+    /// Cached from the last poll, because this is read far more often than certificates change.
     var symptoms: [Symptom] { state.withLock { $0.symptoms } }
 
     private func judge() {
@@ -164,20 +164,20 @@ final class CertificateKeeper: Sendable {
         state.withLock { $0.symptoms = found }
     }
 
-    /// Files that cannot be used, and certificates that end soon, or have ended, a sentence each.
+    /// Messages about invalid files and about certificates that have expired or will soon.
     func problems(at now: time_t) -> [String] { symptoms(at: now).map(\.text) }
 
     private func symptoms(at now: time_t) -> [Symptom] {
         let ends = ending(at: now).map { certificate, end in
-            let matter = "the certificate \(certificate.path) (\(certificate.key)) \(end <= now ? "ended" : "ends") at \(text(of: end))"
-            let advice = "put a new one and its key in its place (`patina tls` makes them), which needs no restart"
+            let matter = "the certificate \(certificate.path) (\(certificate.key)) \(end <= now ? "expired" : "expires") at \(text(of: end))"
+            let advice = "replace it and its key (see `patina tls`); no restart is needed"
             return Symptom(.certificate, "\(matter): \(advice)", about: certificate.key)
         }
         return state.withLock { $0.faults }.map { Symptom(.certificate, $0) } + ends + endingAuthority(at: now)
             + nameless.map { Symptom(.certificate, Self.advice($0)) }
     }
 
-    /// While an authority is changed its file has the old one and the new one: the one that ends last counts.
+    /// During a CA rotation the file holds both certificates, so the later expiry counts.
     private func endingAuthority(at now: time_t) -> [Symptom] {
         guard let path = gossip.authority, let pem = state.withLock({ $0.gossip[path] }) ?? nil else { return [] }
         let mark = "-----BEGIN CERTIFICATE-----"
@@ -185,14 +185,14 @@ final class CertificateKeeper: Sendable {
             (try? X509Certificate(pem: Array((mark + part).utf8)))?.expiration
         }
         guard let end = ends.max(), end - now < noticeDays * 86_400 else { return [] }
-        let matter = "the authority \(path) (gossip.tls.ca_file) \(end <= now ? "ended" : "ends") at \(text(of: end))"
-        let advice = "add a new one to that file on every host, and then give each host a certificate of it"
+        let matter = "the CA certificate \(path) (gossip.tls.ca_file) \(end <= now ? "expired" : "expires") at \(text(of: end))"
+        let advice = "add a new CA to that file on every host, then issue each host a certificate from it"
         return [Symptom(.certificate, "\(matter): \(advice)", about: "gossip.tls.ca_file")]
     }
 
-    /// Certificates between nodes that do not say that they are a member's: those of earlier releases and of other tools.
+    /// Gossip certificates without the member name, as created by older releases and other tools.
     private var nameless: [Certificate] {
-        // Where the program stands in for Corrosion it makes such certificates itself, and they work.
+        // In Corrosion's dialect the program creates such certificates itself, and they work.
         guard gossip.areVerified, Dialect.current == .patina else { return [] }
         let files = state.withLock { $0.gossip }
         return gossip.certificates.compactMap { key, path in
@@ -205,8 +205,8 @@ final class CertificateKeeper: Sendable {
     private static func advice(_ certificate: Certificate) -> String {
         let command = certificate.key.contains("client") ? "patina tls client generate" : "patina tls server generate IP"
         return
-            "the certificate \(certificate.path) (\(certificate.key)) does not say that it is a member's, as those of earlier releases do "
-            + "not: make a new one with `\(command)`, or have your authority put the DNS name \(MemberCertificate.name) into it"
+            "the certificate \(certificate.path) (\(certificate.key)) lacks the member name, like those of older releases: "
+                + "create a new one with `\(command)`, or have your CA add the DNS name \(MemberCertificate.name)"
     }
 
     private func ending(at now: time_t) -> [(Certificate, end: time_t)] {
@@ -241,7 +241,7 @@ final class CertificateKeeper: Sendable {
             }
             guard isDue else { continue }
             logger.warning(
-                end <= now ? "a certificate has ended" : "a certificate ends soon",
+                end <= now ? "a certificate has expired" : "a certificate expires soon",
                 metadata: ["file": certificate.path, "key": certificate.key, "end": text(of: end)])
         }
     }

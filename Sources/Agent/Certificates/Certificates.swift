@@ -4,10 +4,10 @@ import PatinaIO
 import PatinaProtocol
 import PatinaRuntime
 
-/// Makes the certificates of a cluster: one authority, and with it a server and a client certificate for each node, which say that they are
-/// members', and others for programs that call the HTTP API.
+/// Creates a cluster's certificates: a CA, server and client certificates that identify nodes as members, and client certificates for
+/// applications that use the HTTP API.
 ///
-/// ECDSA on P-384, PEM, keys as PKCS #8 with mode 0600. Names, validity and files are Corrosion's.
+/// Keys are ECDSA P-384, stored as PKCS #8 in PEM with mode 0600. Subject names, validity periods and file names follow Corrosion.
 public enum Certificates {
     public static let authorityCertificateFile = "ca_cert.pem"
     public static let authorityKeyFile = "ca_key.pem"
@@ -18,28 +18,27 @@ public enum Certificates {
     public static let programCertificateFile = "api_client_cert.pem"
     public static let programKeyFile = "api_client_key.pem"
 
-    /// How long an authority, and what it signs, is valid.
+    /// The validity periods of a CA and of the certificates that it issues.
     private static let authorityValidity = Duration.seconds(5 * 365 * 86_400)
     private static let leafValidity = Duration.seconds(365 * 86_400)
-    /// Certificates are valid from a little before they were made: clocks differ.
+    /// Certificates are backdated by this many seconds to allow for clock skew.
     private static let clockTolerance = 3_600
 
-    /// Makes an authority.
+    /// Creates a CA.
     ///
-    /// - Parameters:
-    ///   - force: replace files that are there; otherwise they are left alone and `CertificateError.exists` is thrown.
+    /// - Parameter force: overwrite existing files instead of throwing `CertificateError.exists`.
     public static func generateAuthority(
         certificate: String = authorityCertificateFile, key: String = authorityKeyFile, force: Bool = false
     ) throws(CertificateError) {
         try generate(.authority, as: .init(certificate: certificate, key: key), force: force)
     }
 
-    /// Makes a certificate for a node in the server's role.
+    /// Creates a node's server certificate.
     ///
     /// - Parameters:
-    ///   - hosts: IP addresses, which peers check against the address that they dialled, or DNS names; at least one.
-    ///   - authority: where `generateAuthority` wrote to.
-    ///   - validity: how long it is valid from now on; a year when nil. One that is negative makes a certificate that has expired.
+    ///   - hosts: at least one DNS name or IP address. Peers check it against the address that they connect to.
+    ///   - authority: the files that `generateAuthority` wrote.
+    ///   - validity: counted from now; one year if nil. A negative value creates an expired certificate.
     public static func generateServer(
         hosts: [String], authority: AgentConfiguration.KeyPair = .init(certificate: authorityCertificateFile, key: authorityKeyFile),
         certificate: String = serverCertificateFile, key: String = serverKeyFile, validity: Duration? = nil, force: Bool = false
@@ -47,9 +46,9 @@ public enum Certificates {
         try generate(.server(hosts: hosts, by: authority), as: .init(certificate: certificate, key: key), validity: validity, force: force)
     }
 
-    /// Makes a certificate for a node in the client's role.
+    /// Creates a node's client certificate.
     ///
-    /// - Parameter validity: how long it is valid from now on; a year when nil. One that is negative makes a certificate that has expired.
+    /// - Parameter validity: counted from now; one year if nil. A negative value creates an expired certificate.
     public static func generateClient(
         authority: AgentConfiguration.KeyPair = .init(certificate: authorityCertificateFile, key: authorityKeyFile),
         certificate: String = clientCertificateFile, key: String = clientKeyFile, validity: Duration? = nil, force: Bool = false
@@ -57,7 +56,7 @@ public enum Certificates {
         try generate(.client(by: authority), as: .init(certificate: certificate, key: key), validity: validity, force: force)
     }
 
-    /// Makes a certificate for a program that calls the HTTP API. It does not make a member.
+    /// Creates a client certificate for the HTTP API. It does not grant cluster membership.
     public static func generateProgram(
         authority: AgentConfiguration.KeyPair = .init(certificate: authorityCertificateFile, key: authorityKeyFile),
         certificate: String = programCertificateFile, key: String = programKeyFile, force: Bool = false
@@ -65,7 +64,7 @@ public enum Certificates {
         try generate(.program(by: authority), as: .init(certificate: certificate, key: key), force: force)
     }
 
-    /// Whom a certificate is for, and where the authority is that signs it.
+    /// The certificate's subject, and the files of the CA that signs it.
     package enum Holder {
         case authority
         case server(hosts: [String], by: AgentConfiguration.KeyPair)
@@ -73,10 +72,10 @@ public enum Certificates {
         case program(by: AgentConfiguration.KeyPair)
     }
 
-    /// Makes a key and a certificate, and writes both. Their folder is made when it is missing.
+    /// Creates a key and a certificate and writes both, creating their directory if needed.
     ///
-    /// - Parameter dialect: Corrosion's certificates say less (not that they are a member's), and its files are written as any others:
-    ///   over what is there, which keeps its rights, or for all to read.
+    /// - Parameter dialect: in Corrosion's dialect, certificates lack the member name and some extensions. Existing files are overwritten
+    ///   and keep their mode, and new ones are world-readable.
     package static func generate(
         _ holder: Holder, as paths: AgentConfiguration.KeyPair, validity: Duration? = nil, force: Bool, dialect: Dialect = .patina
     ) throws(CertificateError) {
@@ -92,7 +91,7 @@ public enum Certificates {
             do throws(SystemError) { try Files.makeDirectory(folder) } catch { throw .unwritable(path: folder, reason: error.reason) }
         }
         try KeyPairReplacement.exclusively(key: paths.key) { () throws(CertificateError) in
-            // Another command may have had the lock first.
+            // Another command may have created the files while this one waited for the lock.
             try demandAbsence()
             try KeyPairReplacement(made, for: [paths], trustFile: trustFile)
                 .write(keyMode: dialect == .patina ? 0o600 : 0o644, protectsKeys: dialect == .patina)
@@ -119,7 +118,7 @@ public enum Certificates {
         var key: [UInt8]
     }
 
-    /// What a certificate is for, as peers compare it.
+    /// A subject alternative name.
     fileprivate enum Name {
         /// 4 or 16 bytes.
         case address([UInt8])
@@ -143,7 +142,7 @@ public enum Certificates {
         }
     }
 
-    /// What a member at this address shows in both roles.
+    /// Creates a certificate that a member at this address can use as both server and client.
     static func makeMember(at address: Address, by signer: Signer) throws(CertificateError) -> Issued {
         try makeLeaf(.server(names(of: [address.host])), by: signer, validity: nil, dialect: .patina)
     }
@@ -179,9 +178,9 @@ public enum Certificates {
         }
     }
 
-    /// Makes a key, and what `make` makes of it.
+    /// Generates a key and passes it to `make`.
     ///
-    /// - Parameter file: what a message calls the certificate.
+    /// - Parameter file: the certificate's name in error messages.
     private static func issue(_ file: String, _ make: (X509Key) throws(X509Error) -> X509Certificate) throws(CertificateError) -> Issued {
         do throws(X509Error) {
             let key = try X509Key.makeP384()
@@ -191,17 +190,17 @@ public enum Certificates {
         }
     }
 
-    /// How long a new certificate is valid from now on. Corrosion's span whole years, the time before now included.
+    /// The validity from now on. Corrosion's certificates span whole years including the backdated part.
     private static func remaining(of validity: Duration, _ dialect: Dialect) -> Duration {
         dialect == .corrosion ? validity - .seconds(clockTolerance) : validity
     }
 
-    /// A certificate that lacks its extensions and its signature.
+    /// A certificate without extensions or signature.
     private static func make(commonName: String?, _ key: X509Key, validity: Duration) throws(X509Error) -> X509Certificate {
         let made = try X509Certificate()
         let now = time(nil)
         let end = now + Int(validity.components.seconds)
-        // Positive, and never shorter.
+        // Keep the serial number positive and of full length.
         var serial = (0..<20).map { _ in UInt8.random(in: 0...255) }
         serial[0] = serial[0] & 0x7F | 0x40
         try made.set("version", gnutls_x509_crt_set_version(made.handle, 3))
@@ -254,7 +253,7 @@ extension X509Certificate {
         try set("key_usage", gnutls_x509_crt_set_key_usage(handle, UInt32(usage)))
     }
 
-    /// The first method of RFC 7093: 160 bits of the SHA-256 of the key.
+    /// Method 1 of RFC 7093: the first 160 bits of the key's SHA-256.
     fileprivate func setSubjectKeyIdentifier(of key: X509Key) throws(X509Error) {
         let point = try key.numbers().point
         var digest = [UInt8](repeating: 0, count: 32)
@@ -273,7 +272,7 @@ extension X509Certificate {
     }
 
     fileprivate func sign(by issuer: X509Certificate, _ key: X509Key) throws(X509Error) {
-        // The library knows which digest goes with the authority's key.
+        // GnuTLS picks the digest that suits the CA's key.
         try X509Error.check("gnutls_x509_crt_sign2", gnutls_x509_crt_sign2(handle, issuer.handle, key.handle, GNUTLS_DIG_UNKNOWN, 0))
     }
 }

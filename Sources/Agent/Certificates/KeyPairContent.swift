@@ -1,6 +1,6 @@
 import PatinaIO
 
-/// What a file holds after a new certificate and key have replaced the old ones. Everything else in a PEM file is kept.
+/// Computes a file's content after its certificate or key is replaced. Everything else in a PEM file is preserved.
 struct KeyPairContent {
     /// What a file is used for. One file can have several roles.
     struct Roles: OptionSet {

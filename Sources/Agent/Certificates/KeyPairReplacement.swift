@@ -47,7 +47,7 @@ struct KeyPairReplacement {
         }
         let trust = trustFile.map { FileIdentity($0) }
         let trusted = try trustFile.map { (path) throws(CertificateError) in try CertificateFiles.certificates(in: path) } ?? []
-        // A DER file has room for one certificate, and an issuer that is added to the trust file would become trusted.
+        // A DER file holds only one certificate, and an issuer that is added to the trust file would become trusted.
         if entries.contains(where: { $0.roles.contains(.certificate) && ($0.isDER || $0.file == trust) }) { issuers = [] }
         do throws(X509Error) {
             content = try KeyPairContent(issued, issuers: issuers, authorities: trusted.compactMap { try? X509Certificate(pem: $0) })

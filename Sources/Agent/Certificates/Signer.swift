@@ -4,21 +4,21 @@ extension Certificates {
     /// The reason in `CertificateError.malformed` when a file has no key.
     package static let noKeyReason = "it is not a private key in PEM form"
 
-    /// An authority that can sign.
+    /// A CA certificate with its private key.
     struct Signer {
         let certificate: X509Certificate
         let key: X509Key
 
-        /// - Parameter dialect: which file is named when both are wrong; Corrosion looks at the key first.
+        /// - Parameter dialect: decides which file is reported if both are invalid. Corrosion checks the key first.
         init(_ files: AgentConfiguration.KeyPair, dialect: Dialect = .patina) throws(CertificateError) {
             let certificates = try CertificateFiles.certificates(in: files.certificate).flatMap { $0 }
             let texts = Issued(certificate: certificates, key: try CertificateFiles.read(files.key))
             try self.init(texts, of: files, dialect: dialect)
         }
 
-        /// Of several certificates, as a file has them while one authority takes the place of another, that of the key is taken.
+        /// If the file has several certificates, as during a CA rotation, the one that matches the key is used.
         ///
-        /// - Parameter files: what messages call the texts.
+        /// - Parameter files: the paths for error messages.
         init(_ texts: Issued, of files: AgentConfiguration.KeyPair, dialect: Dialect = .patina) throws(CertificateError) {
             let blocks = [texts.certificate] + pemBlocks("CERTIFICATE", in: String(decoding: texts.certificate, as: UTF8.self))
             let certificates = blocks.compactMap { try? X509Certificate(pem: $0) }
@@ -34,7 +34,7 @@ extension Certificates {
             guard let certificate = certificates.first(where: key.belongs(to:)) else {
                 throw .mismatch(certificate: files.certificate, key: files.key)
             }
-            guard certificate.isAuthority else { throw .malformed(path: files.certificate, reason: "it is no authority's certificate") }
+            guard certificate.isAuthority else { throw .malformed(path: files.certificate, reason: "it is not a CA certificate") }
             (self.certificate, self.key) = (certificate, key)
         }
     }

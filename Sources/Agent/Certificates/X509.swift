@@ -1,7 +1,7 @@
 import CGnuTLS
 import Glibc
 
-/// What GnuTLS refused to do.
+/// A failed GnuTLS call while handling a certificate or key.
 struct X509Error: Error, CustomStringConvertible {
     let call: String
     let code: CInt
@@ -13,7 +13,7 @@ struct X509Error: Error, CustomStringConvertible {
     }
 }
 
-/// A private key.
+/// Owns a GnuTLS private key.
 final class X509Key {
     let handle: gnutls_x509_privkey_t
 
@@ -33,24 +33,24 @@ final class X509Key {
         return key
     }
 
-    /// PKCS #8, or what older programs write, without a passphrase.
+    /// Reads an unencrypted key in PKCS #8 or a legacy format.
     convenience init(pem: [UInt8]) throws(X509Error) {
         try self.init()
         try X509Error.check(
             "gnutls_x509_privkey_import2", withDatum(pem) { gnutls_x509_privkey_import2(handle, $0, GNUTLS_X509_FMT_PEM, nil, 0) })
     }
 
-    /// Tells keys apart; the same for a private key and the certificate of its public one.
+    /// The key ID, which is equal for a private key and its certificate.
     func identifier() throws(X509Error) -> [UInt8] {
         try buffer("gnutls_x509_privkey_get_key_id") {
             gnutls_x509_privkey_get_key_id(handle, UInt32(GNUTLS_KEYID_USE_SHA256.rawValue), $0, $1)
         }
     }
 
-    /// Whether its private part goes with its public one.
+    /// Whether the private and public parts match.
     var isSound: Bool { gnutls_x509_privkey_verify_params(handle) == 0 }
 
-    /// The numbers of a key on P-384, of 48 bytes each.
+    /// The parameters of a P-384 key, 48 bytes each.
     struct Numbers {
         static let byteCount = 48
 
@@ -58,10 +58,10 @@ final class X509Key {
         let y: [UInt8]
         let secret: [UInt8]
 
-        /// PKCS #8 (RFC 5958) around the key of RFC 5915.
+        /// The key of RFC 5915, wrapped in PKCS #8 (RFC 5958).
         ///
-        /// GnuTLS 3.7 writes private numbers of 47 or 49 bytes now and then, which strict readers refuse. The lengths being fixed, so is
-        /// everything around the numbers.
+        /// GnuTLS 3.7 occasionally writes private scalars of 47 or 49 bytes, which strict parsers reject. With fixed lengths, the
+        /// surrounding DER is constant.
         var pkcs8: [UInt8] {
             let head: [UInt8] = [
                 0x30, 0x81, 0xB6, 0x02, 0x01, 0x00,  // a sequence; version 0
@@ -83,7 +83,7 @@ final class X509Key {
         var secret = gnutls_datum_t()
         try X509Error.check(
             "gnutls_x509_privkey_export_ecc_raw", gnutls_x509_privkey_export_ecc_raw(handle, &curve, &x, &y, &secret))
-        // The library leaves zeros out in front, or adds one.
+        // GnuTLS strips leading zeros, or adds one.
         func padded(_ number: gnutls_datum_t) -> [UInt8] {
             let bytes = taken(number).suffix(Numbers.byteCount)
             return Array(repeating: 0, count: Numbers.byteCount - bytes.count) + bytes
@@ -92,11 +92,11 @@ final class X509Key {
     }
 }
 
-/// A certificate.
+/// Owns a GnuTLS X.509 certificate.
 final class X509Certificate {
     let handle: gnutls_x509_crt_t
 
-    /// One that is still empty.
+    /// Creates an empty certificate.
     init() throws(X509Error) {
         var handle: gnutls_x509_crt_t?
         try X509Error.check("gnutls_x509_crt_init", gnutls_x509_crt_init(&handle))
@@ -117,10 +117,9 @@ final class X509Certificate {
         }
     }
 
-    /// Until when it is valid.
     var expiration: time_t { gnutls_x509_crt_get_expiration_time(handle) }
 
-    /// Whether it may sign others.
+    /// Whether it is a CA certificate.
     var isAuthority: Bool {
         var critical: UInt32 = 0
         var authority: UInt32 = 0
@@ -136,7 +135,7 @@ final class X509Certificate {
     /// Whether it is for an IP address or a DNS name.
     func names(_ host: String) -> Bool { gnutls_x509_crt_check_hostname(handle, host) != 0 }
 
-    /// Whether one of the authorities has signed it, whatever the time.
+    /// Whether one of the CAs has signed it, ignoring validity periods.
     func isSigned(byOneOf authorities: [X509Certificate]) -> Bool {
         let flags = GNUTLS_VERIFY_DISABLE_TIME_CHECKS.rawValue | GNUTLS_VERIFY_DISABLE_TRUSTED_TIME_CHECKS.rawValue
         let handles: [gnutls_x509_crt_t?] = authorities.map(\.handle)
@@ -158,7 +157,7 @@ final class X509Certificate {
     }
 }
 
-/// The blocks of a text that have this label, each as a file would have it: without the blanks that mails and terminals put around lines.
+/// Extracts the PEM blocks with this label, removing the whitespace that email and terminals add around lines.
 func pemBlocks(_ label: String, in text: String) -> [[UInt8]] {
     var blocks: [[UInt8]] = []
     var block: String?
@@ -171,7 +170,7 @@ func pemBlocks(_ label: String, in text: String) -> [[UInt8]] {
     return blocks
 }
 
-/// PEM text around bytes.
+/// Encodes bytes as a PEM block.
 func pemText(_ label: String, _ bytes: [UInt8]) throws(X509Error) -> [UInt8] {
     var text = gnutls_datum_t()
     try X509Error.check("gnutls_pem_base64_encode2", withDatum(bytes) { gnutls_pem_base64_encode2(label, $0, &text) })
@@ -186,20 +185,20 @@ func derBytes(of pem: [UInt8]) throws(X509Error) -> [UInt8] {
 }
 
 private func withDatum(_ bytes: [UInt8], _ body: (UnsafePointer<gnutls_datum_t>) -> CInt) -> CInt {
-    // The library does not write to what it is given to read.
+    // GnuTLS does not modify its input.
     bytes.withUnsafeBufferPointer { buffer in
         var datum = gnutls_datum_t(data: UnsafeMutablePointer(mutating: buffer.baseAddress), size: UInt32(buffer.count))
         return body(&datum)
     }
 }
 
-/// The bytes of a datum, whose memory is let go.
+/// Copies a datum's bytes and frees it.
 private func taken(_ datum: gnutls_datum_t) -> [UInt8] {
     defer { free(datum.data) }
     return Array(UnsafeBufferPointer(start: datum.data, count: Int(datum.size)))
 }
 
-/// The bytes that a function writes into a buffer which it is told the size of.
+/// Calls a GnuTLS function that fills a caller-provided buffer, and returns the bytes.
 private func buffer(
     _ call: String, _ body: (UnsafeMutablePointer<UInt8>, UnsafeMutablePointer<Int>) -> CInt
 ) throws(X509Error) -> [UInt8] {

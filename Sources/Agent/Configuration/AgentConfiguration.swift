@@ -7,43 +7,42 @@ import PatinaRuntime
 import PatinaStore
 import PatinaTemplates
 
-/// What an agent is told: the file, the environment over it, and defaults. Read once, at start.
+/// An agent's validated settings, from its file, environment overrides and defaults. They are read once, at startup.
 public struct AgentConfiguration: Sendable {
     public var database: Database
     public var api: API
     public var gossip: Gossip
     public var admin = Admin()
     public var log = Log()
-    /// `[[template]]`: files that the agent keeps in step with its data.
+    /// `[[template]]`: files that the agent renders from its data.
     public var templates: [TemplateRule] = []
     public var consul = Consul()
     public var services = Services()
-    /// From the command line only: what is recorded holds user data, so nobody records by an oversight in a file.
+    /// Set only from the command line. Recordings contain user data, so a forgotten key in a file must not enable them.
     public var recording: Recording?
-    /// No key of the file: the version of the program, which other members are told.
+    /// The program's version, which is reported to other members. It is not a configuration key.
     package var build = ""
-    /// For experiments only, and no key of the file: eight bytes that say by how many nanoseconds the wall clock is off, little-endian.
-    /// They are read whenever the time is asked for.
+    /// For experiments; not a configuration key. The file holds the wall clock's offset in nanoseconds as eight little-endian bytes, and is
+    /// read on every clock access.
     public var clockOffsetFile: String?
-    /// For experiments only, and no key of the file: other settings of the protocol than the default ones, as `ProtocolSettings.bytes`.
+    /// For experiments; not a configuration key. The file holds protocol settings as `ProtocolSettings.bytes`.
     public var protocolSettingsFile: String?
-    /// `perf.available_mb`: the memory that the agent is to live in, in bytes; nil: what the system allows.
+    /// `perf.available_mb` in bytes: the agent's memory limit; nil for the system's limit.
     public var availableBytes: Int?
-    /// `perf.memory_mb`: what requests may take together, in bytes; nil: see `MemoryBudget`.
+    /// `perf.memory_mb` in bytes: the memory for all requests together; if nil, see `MemoryBudget`.
     public var requestBytes: Int?
-    /// `perf.temporary_mb`: what the temporary files of all statements may take together, in bytes.
+    /// `perf.temporary_mb` in bytes: the limit for the temporary files of all statements.
     public var temporaryBytes = 4 << 30
-    /// What was found and does nothing, and doors that stand open: misspelled keys, keys of Corrosion's that have no effect here, an API
-    /// that asks for no token. One sentence each.
+    /// Warnings, one sentence each: misspelled keys, Corrosion keys without effect, and listeners that require no token.
     public var warnings: [String] = []
     var metrics = MetricsConfiguration()
     /// `[troubles]`
     var healthSettings = HealthSettings()
     var certificateDays = defaultCertificateDays
     static let defaultCertificateDays = 14
-    /// The file has a token in it. One from the environment is none.
+    /// The file itself contains a token. Tokens from the environment do not count.
     var hasSecretsInFile = false
-    /// The keys as the file and the environment gave them, by their proper names.
+    /// The values from the file and the environment, under their canonical key names.
     var given = ConfigurationTable()
 
     public init(database: Database, api: API, gossip: Gossip) {
@@ -55,24 +54,24 @@ public struct AgentConfiguration: Sendable {
     /// `[db]`
     public struct Database: Sendable {
         public var path: String
-        /// Schema files, or directories of which every `.sql` file is taken.
+        /// Schema files, or directories whose `.sql` files are read.
         public var schemaPaths: [String] = []
-        /// Whether schema files may drop columns and tables, and change columns, at the start and at every reload.
+        /// Whether schema files may drop tables and drop or change columns, at startup and on every reload.
         public var allowDestructiveSchema = false
-        /// Bound of the writing connection's page cache; nil: see `MemoryBudget`.
+        /// The page cache of the write connection; if nil, see `MemoryBudget`.
         public var cacheKiB: Int?
-        /// What the store is told, by keys of `[db]` and `[perf]`. The shares of `MemoryBudget` are put in at the start.
+        /// The store's options, from `[db]` and `[perf]`. `MemoryBudget` adds its limits at startup.
         public var store = StoreOptions()
-        /// The directory of the log of subscriptions; nil: it lies beside the database.
+        /// The directory of the subscription log; if nil, the log is next to the database.
         public var subscriptionsPath: String?
-        /// Has `perf.sql_tx_timeout`.
+        /// Includes `perf.sql_tx_timeout`.
         public var writer = WriterBounds()
-        /// Has `reaper.check_interval` and `perf.partial_retry_backoff`.
+        /// Includes `reaper.check_interval` and `perf.partial_retry_backoff`.
         public var maintenance = MaintenanceConfiguration()
 
         public init(path: String) {
             self.path = path
-            // Who embeds a store chooses; who runs an agent loses nothing unless they say so.
+            // An agent defaults to full durability, whatever the library's default is.
             store.synchronous = .full
         }
     }
@@ -81,26 +80,26 @@ public struct AgentConfiguration: Sendable {
     public struct API: Hashable, Sendable {
         /// May be empty when there is a `socketPath`.
         public var bind: [Address]
-        /// A Unix socket that speaks plain HTTP, with TLS or without.
+        /// A Unix socket for the API. It never uses TLS.
         public var socketPath: String?
-        /// For all addresses of `bind`; nil: they speak plain HTTP.
+        /// Applies to all addresses in `bind`; nil for plain HTTP.
         public var tls: TLS?
-        /// When a request names another endpoint than this one, it came to the wrong agent.
+        /// Requests that name a different endpoint are rejected as misdirected.
         public var endpointName: String?
-        /// Demanded of every request when set.
+        /// If set, every request must present it.
         public var bearerToken: String?
-        /// Of named tokens. With it a token is demanded of every request: one of them, or `bearerToken`.
+        /// The file of named tokens. If set, every request must present one of them or `bearerToken`.
         package var tokensFile: String?
-        /// Bytes of one request body.
+        /// The maximum size of a request body.
         public var maximumBodyBytes = usualBodyBytes
         static let usualBodyBytes = 64 * 1_024 * 1_024
-        /// Origins (`https://host`) of pages that may read everything in a browser; `*`: all.
+        /// The browser origins (`https://host`) that may read; `*` for all.
         public var allowedOrigins: [String] = []
-        /// Those of pages that may run transactions as well; nil: nobody has thought of it.
+        /// The origins that may also run transactions; nil if the key is not set.
         public var writingOrigins: [String]?
-        /// Names by which a proxy calls the agent over loopback; `*`: all.
+        /// The host names that a local proxy may use for the agent; `*` for all.
         public var allowedHosts: [String] = []
-        /// `/cluster` and `/v1/cluster` are answered.
+        /// Enables `/cluster` and `/v1/cluster`.
         public var hasClusterPage = false
 
         public init(bind: [Address]) { self.bind = bind }
@@ -109,9 +108,9 @@ public struct AgentConfiguration: Sendable {
     /// `[api.tls]`. Values are paths.
     public struct TLS: Hashable, Sendable {
         public var server: KeyPair
-        /// What clients' certificates are checked by, and the server's by the command line.
+        /// The CA that verifies client certificates. The command line also uses it to verify the server.
         public var authority: String?
-        /// Clients must show a certificate.
+        /// Clients must present a certificate.
         public var verifiesClients = false
 
         public init(server: KeyPair) { self.server = server }
@@ -120,27 +119,27 @@ public struct AgentConfiguration: Sendable {
     /// `[gossip]`
     public struct Gossip: Hashable, Sendable {
         public var bind: Address
-        /// The address that other nodes reach this one at, when it is not the bound one.
+        /// The address to advertise, if it differs from the bound one.
         public var external: Address?
-        /// Where calls of other nodes come from; see `QUICConfiguration.source`.
+        /// The source address of outgoing connections; see `QUICConfiguration.source`.
         public var source: Address?
-        /// `host:port`, `address:port` or either without the port (4001); behind an `@` the DNS server that is asked for the name.
+        /// `host:port` or `address:port`; the port defaults to 4001. An `@` suffix names the DNS server to ask.
         public var bootstrap: [String] = []
-        /// Has `perf.min_sync_backoff` and `perf.max_sync_backoff`.
+        /// Includes `perf.min_sync_backoff` and `perf.max_sync_backoff`.
         public var sync = SyncConfiguration()
         public var security: Security
         /// Agents of different clusters ignore each other.
         public var cluster: UInt16 = 0
-        /// Those of one cluster with different ones, or with one and without, ignore each other as well.
+        /// Agents of one cluster also ignore each other if their member IDs differ, or only one has an ID.
         public var member: UInt16?
-        /// The region that other nodes are told, at most `MemberAttributes.textLimit` bytes.
+        /// The advertised region, at most `MemberAttributes.textLimit` bytes.
         public var region: String?
-        /// The name that other nodes are told, at most `MemberAttributes.textLimit` bytes; nil: that of the system.
+        /// The advertised host name, at most `MemberAttributes.textLimit` bytes; nil for the system's.
         public var hostName: String?
         public var idleTimeout = QUICConfiguration.usualIdleTimeout
-        /// Connections that are kept while nothing is sent; those of broadcast are kept beyond it.
+        /// The number of idle connections to keep, in addition to those of broadcast.
         public var idleConnections = QUICConfiguration.usualIdleConnections
-        /// Bytes of a UDP payload, fixed; nil: found out.
+        /// A fixed UDP payload size; nil for path MTU discovery.
         public var maximumMTU: Int?
         public var disableSegmentationOffload = false
         package var compression = CompressionSettings()
@@ -152,22 +151,22 @@ public struct AgentConfiguration: Sendable {
             self.security = security
         }
 
-        /// The name by which rows, and other nodes, speak of this host.
+        /// This host's name in rows and towards other nodes.
         var knownName: String { hostName ?? Environment.hostName ?? "localhost" }
-        /// All names that this host gives itself: the system's with its domain and without, and those of loopback.
+        /// All names of this host: the system's with and without its domain, and the loopback names.
         var ownNames: [String] {
             let system = Environment.hostName ?? "localhost"
             return [knownName, system, String(system.prefix { $0 != "." })] + Environment.loopbackNames
         }
     }
 
-    /// Who may join, by the rules of `[gossip.tls]`. Values are paths.
+    /// How gossip peers are authenticated, from `[gossip.tls]`. Values are paths.
     public enum Security: Hashable, Sendable {
-        /// Encrypted, and nobody is verified.
+        /// Encrypted, but no peer is verified.
         case plaintext
-        /// Both sides prove that they are members. `client` may replace the certificate in the client's role.
+        /// Mutual TLS. `client` is the certificate for outgoing connections.
         case mutual(server: KeyPair, authority: String, client: KeyPair)
-        /// Only those prove it who are called; without an authority nobody does.
+        /// Only the accepting side is verified, and without a CA not even that.
         case server(KeyPair, authority: String?)
     }
 
@@ -192,44 +191,44 @@ public struct AgentConfiguration: Sendable {
 
     /// `[consul]`
     public struct Consul: Hashable, Sendable {
-        /// The agent itself copies the services of the Consul agent on its host.
+        /// The agent syncs the services of the local Consul agent.
         public var isCopied = false
-        /// Where that one listens: an address or a name, and a port.
+        /// Consul's address or host name, and port.
         public var address = "127.0.0.1:8501"
         public var token: String?
-        /// Nil: it speaks plain HTTP.
+        /// Nil for plain HTTP.
         public var tls: TLSOptions?
 
         public init() {}
     }
 
-    /// `[api.consul]` and `[api.dns]`: how programs find services that know Consul.
+    /// `[api.consul]` and `[api.dns]`: service discovery for Consul's clients.
     public struct Services: Hashable, Sendable {
-        /// Where Consul's HTTP API is offered; nil: nowhere.
+        /// The address of the Consul API; nil if it is disabled.
         public var consul: Address?
-        /// Demanded of every request there; nil: that of the HTTP API is.
+        /// The Consul API's token; if nil, the HTTP API's token applies.
         public var consulToken: String?
-        /// Nobody needs a token there, although the HTTP API demands one.
+        /// The Consul API requires no token, even if the HTTP API does.
         public var isConsulAnonymous = false
-        /// Where DNS is answered; nil: nowhere.
+        /// The address of the DNS server; nil if it is disabled.
         public var dns: Address?
-        /// The datacenter in it counts for both.
+        /// Its datacenter also applies to the Consul API.
         public var dnsSettings = DNSSettings()
 
-        /// Some door answers from the catalogue of services.
+        /// Whether any listener needs the service catalog.
         var areOffered: Bool { consul != nil || dns != nil }
 
         public init() {}
     }
 
-    /// `--record`: everything that the node handles and wants; see docs/reference/event-log.md.
+    /// `--record`: records the node's events and effects; see docs/reference/event-log.md.
     public struct Recording: Hashable, Sendable {
         public var directory: String
-        /// The program and its version, for people who read the log.
+        /// The program and its version, for readers of the event log.
         public var build: String
-        /// Bytes that the log of one start may have; nil: the runtime's default.
+        /// The size limit of one run's event log; nil for the runtime's default.
         public var limitBytes: Int?
-        /// Only digests of the effects, which takes fewer bytes.
+        /// Record only digests of the effects, to save space.
         public var keepsDigestsOnly = false
 
         public init(directory: String, build: String) {

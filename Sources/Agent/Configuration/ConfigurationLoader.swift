@@ -7,21 +7,21 @@ import PatinaTOML
 import PatinaTemplates
 
 extension AgentConfiguration {
-    /// Where the configuration is when no other file is named.
+    /// Corrosion's default configuration file. `HostSetup.usualConfiguration` chooses between it and Patina's.
     public static let defaultFile = "/etc/corrosion/config.toml"
-    /// Bytes of a configuration file; a larger one is surely something else.
+    /// The maximum size of a configuration file.
     public static let maximumFileBytes = 4 * 1_024 * 1_024
 
-    /// Who reads a configuration.
+    /// What a configuration is loaded for.
     public enum Purpose: Hashable, Sendable {
         case agent
-        /// A command that talks to the agent, or works on its database. It does not gossip, and need not be told how.
+        /// A command that talks to the agent or opens its database. It needs no gossip security settings.
         case command
     }
 
-    /// Reads the file, lets the environment override it, and checks everything.
+    /// Reads the file, applies environment overrides, and validates the result.
     ///
-    /// - Throws: `ConfigurationError`, whose description is one line for people.
+    /// - Throws: `ConfigurationError`, whose description is a one-line message for users.
     public static func load(
         file: String = defaultFile, environment: [String: String] = Environment.variables, for purpose: Purpose = .agent
     ) throws(ConfigurationError) -> AgentConfiguration {
@@ -34,10 +34,10 @@ extension AgentConfiguration {
         return configuration
     }
 
-    /// The admin socket that a file names, whatever else is wrong in it: a mistake must not send a command to another agent. The usual one
-    /// when the file cannot be read, or names none.
+    /// The admin socket that a file names, even if the rest is invalid: an error must not send a command to the wrong agent. Returns the
+    /// default if the file is unreadable or names none.
     ///
-    /// - Throws: when the file may name one and is not understood that far.
+    /// - Throws: if the file may name a socket but cannot be parsed that far.
     public static func adminSocket(file: String, environment: [String: String] = Environment.variables) throws(ConfigurationError) -> String
     {
         guard let text = try? text(of: file) else { return Admin.defaultSocketPath }
@@ -99,7 +99,7 @@ extension AgentConfiguration {
             security = try Self.security(reader, &warnings)
         } catch {
             guard purpose == .command else { throw error }
-            // No agent starts with this.
+            // A placeholder; no agent starts with it.
             security = .server(KeyPair(certificate: "", key: ""), authority: "")
         }
         var configuration = AgentConfiguration(
@@ -136,15 +136,15 @@ extension AgentConfiguration {
         guard reader.has("gossip.tls") else {
             guard isPlaintext else {
                 throw .conflict(
-                    reason: "gossip has neither TLS nor plaintext: add [gossip.tls] with cert_file, key_file and ca_file, "
-                        + "or, on a trusted network, plaintext = true under [gossip]", file: reader.file)
+                    reason: "gossip has neither TLS nor plaintext: add [gossip.tls] with cert_file, key_file and ca_file, or, on a "
+                        + "trusted network, set plaintext = true under [gossip]", file: reader.file)
             }
             return .plaintext
         }
         guard !isPlaintext else {
             let reason = "gossip.plaintext = true contradicts [gossip.tls]; remove one of them"
             guard reader.dialect == .corrosion else { throw .conflict(reason: reason, file: reader.file) }
-            warnings.append("\(reason). As with Corrosion, the certificates are not used, and nobody is verified")
+            warnings.append("\(reason). As in Corrosion, the certificates are ignored and peers are not verified")
             return .plaintext
         }
         let server = try keyPair("gossip.tls", "server", reader)
@@ -161,7 +161,7 @@ extension AgentConfiguration {
         guard let authority else {
             guard isInsecure else {
                 throw .conflict(
-                    reason: "[gossip.tls] has no ca_file to verify peers by: add it, or, to verify nobody, insecure = true",
+                    reason: "[gossip.tls] has no ca_file to verify peers with: add it, or set insecure = true to skip verification",
                     file: reader.file)
             }
             guard verifiesClients != true else {
@@ -169,7 +169,7 @@ extension AgentConfiguration {
             }
             return .server(server, authority: nil)
         }
-        // One certificate is good for both roles, unless there is another.
+        // The server certificate serves both roles unless a client certificate is configured.
         return verifiesClients ?? true
             ? .mutual(server: server, authority: authority, client: client ?? server) : .server(server, authority: authority)
     }
@@ -186,7 +186,7 @@ extension AgentConfiguration {
 
     // MARK: Tree
 
-    /// The tree with aliases replaced by the names that are read.
+    /// Replaces aliases with canonical key names.
     private static func canonical(
         _ table: ConfigurationTable, under parent: [String], file: String
     ) throws(ConfigurationError) -> ConfigurationTable {
@@ -195,7 +195,7 @@ extension AgentConfiguration {
             let path = KnownKeys.canonical(parent + [entry.key])
             let name = path.last ?? entry.key
             guard result[name] == nil else {
-                throw .conflict(reason: "\(path.joined(separator: ".")) is given twice, by different names of the same key", file: file)
+                throw .conflict(reason: "\(path.joined(separator: ".")) is set twice, under different aliases", file: file)
             }
             result[name] = try canonical(entry.value, under: path, file: file)
         }
@@ -215,7 +215,7 @@ extension AgentConfiguration {
         }
     }
 
-    /// Section and key joined by two underscores, in any case: `DB__PATH`, `api__authz__bearer`.
+    /// Applies environment variables: section and key joined by two underscores, in any case, such as `DB__PATH` or `api__authz__bearer`.
     private static func override(_ tree: inout ConfigurationTable, with environment: [String: String], warnings: inout [String]) {
         for variable in environment.keys.sorted() {
             guard let text = environment[variable], variable.contains("__") else { continue }
@@ -223,14 +223,14 @@ extension AgentConfiguration {
             guard let section = parts.first, KnownKeys.sections.contains(section), !parts.contains("") else { continue }
             let path = KnownKeys.canonical(parts)
             if !tree.set(.text(text, variable: variable), at: path[...]) {
-                warnings.append("environment variable \(variable) has no effect: \(path.dropLast().joined(separator: ".")) is no section")
+                warnings.append("environment variable \(variable) has no effect: \(path.dropLast().joined(separator: ".")) is not a section")
             }
         }
     }
 
-    /// Warns of keys that do nothing: once for a whole table when all of it does nothing.
+    /// Warns about keys that have no effect, once per table if that applies to all of it.
     ///
-    /// - Throws: for one that was probably meant to keep somebody out.
+    /// - Throws: for an unknown key that looks like a security setting.
     private static func report(
         _ table: ConfigurationTable, under parent: [String], file: String, into warnings: inout [String]
     ) throws(ConfigurationError) {

@@ -2,7 +2,7 @@ import PatinaClient
 import PatinaDNS
 import PatinaProtocol
 
-/// Takes typed values out of a configuration tree and says, in one form, what is wrong with one that does not fit.
+/// Reads typed values from the configuration tree, and produces uniform errors for invalid ones.
 struct ConfigurationReader {
     let tree: ConfigurationTable
     /// Path of the file, for messages.
@@ -13,41 +13,42 @@ struct ConfigurationReader {
 
     func string(_ key: String) throws(ConfigurationError) -> String? {
         guard let value = value(key) else { return nil }
-        // A token has to be what was written, and 1_000 or 1.50 would not be. Corrosion's clients have been given what comes of it.
+        // A token must be used exactly as written, which a number such as 1_000 or 1.50 would not be. Corrosion converts numbers, and its
+        // clients rely on that.
         let isExact = GuardKeys.isSecret(key) && (dialect == .patina || key == "api.consul.token")
-        guard let text = isExact ? value.writtenText : value.asText else { throw invalid(key, value, "a text in quotes") }
-        guard !text.isEmpty else { throw invalid(key, value, "a text that is not empty") }
+        guard let text = isExact ? value.writtenText : value.asText else { throw invalid(key, value, "a quoted string") }
+        guard !text.isEmpty else { throw invalid(key, value, "a non-empty string") }
         return text
     }
 
-    /// A text for people, of one line.
+    /// A single-line string for display.
     func name(_ key: String, atMost bytes: Int) throws(ConfigurationError) -> String? {
         guard let text = try string(key) else { return nil }
         guard text.utf8.count <= bytes, text.unicodeScalars.allSatisfy({ $0.properties.generalCategory != .control }) else {
-            throw invalid(key, .string(text), "a text of at most \(bytes) bytes without line breaks and other control characters")
+            throw invalid(key, .string(text), "a string of at most \(bytes) bytes without line breaks or other control characters")
         }
         return text
     }
 
-    /// One text, or an array of them.
+    /// Reads a string or an array of strings.
     ///
-    /// - Parameter skippingEmpty: empty ones are left out, and no mistake.
+    /// - Parameter skippingEmpty: drop empty strings instead of rejecting them.
     func strings(_ key: String, skippingEmpty: Bool = false) throws(ConfigurationError) -> [String]? {
         guard let value = value(key) else { return nil }
         let elements: [ConfigurationValue]
         switch value {
         case .array(let array): elements = array
         case .string, .text: elements = [value]
-        case .integer, .real, .boolean, .table, .other: throw invalid(key, value, "an array of texts")
+        case .integer, .real, .boolean, .table, .other: throw invalid(key, value, "an array of strings")
         }
         var result: [String] = []
         for element in elements {
             switch element {
             case .string(let text), .text(let text, _):
                 if text.isEmpty, skippingEmpty { continue }
-                guard !text.isEmpty else { throw invalid(key, value, "an array of texts that are not empty") }
+                guard !text.isEmpty else { throw invalid(key, value, "an array of non-empty strings") }
                 result.append(text)
-            case .integer, .real, .boolean, .array, .table, .other: throw invalid(key, value, "an array of texts")
+            case .integer, .real, .boolean, .array, .table, .other: throw invalid(key, value, "an array of strings")
             }
         }
         return result
@@ -63,21 +64,21 @@ struct ConfigurationReader {
         try integer(key, in: range, told: range)
     }
 
-    /// For a key of which Corrosion takes more numbers than make sense here: from `least` on each is taken as the nearest that does.
+    /// For keys where Corrosion accepts a wider range: any value from `least` upward is clamped to `range`, with a warning.
     func integer(
         _ key: String, nearestIn range: ClosedRange<Int64>, least: Int64 = 0, _ warnings: inout [String]
     ) throws(ConfigurationError) -> Int64? {
         guard let number = try integer(key, in: least...Int64.max, told: range) else { return nil }
         let nearest = min(max(number, range.lowerBound), range.upperBound)
-        if nearest != number { warnings.append("\(key) is \(number), and works as \(nearest)") }
+        if nearest != number { warnings.append("\(key) is \(number), and is treated as \(nearest)") }
         return nearest
     }
 
-    /// - Parameter told: what an error says is allowed.
+    /// - Parameter told: the range that an error message states.
     func integer(_ key: String, in range: ClosedRange<Int64>, told: ClosedRange<Int64>) throws(ConfigurationError) -> Int64? {
         guard let value = value(key) else { return nil }
         guard let number = value.asInteger, range.contains(number) else {
-            throw invalid(key, value, "an integer from \(told.lowerBound) \(told.upperBound == .max ? "on" : "to \(told.upperBound)")")
+            throw invalid(key, value, "an integer from \(told.lowerBound) \(told.upperBound == .max ? "upward" : "to \(told.upperBound)")")
         }
         return number
     }
@@ -96,7 +97,7 @@ struct ConfigurationReader {
         return result
     }
 
-    /// Origins, in the form in which browsers write them.
+    /// Reads origins and normalizes them as browsers send them.
     func origins(_ key: String) throws(ConfigurationError) -> [String]? {
         try strings(key)?.map { String($0.hasSuffix("/") ? $0.dropLast() : $0[...]).lowercased() }
     }
@@ -110,17 +111,17 @@ struct ConfigurationReader {
         return texts
     }
 
-    /// A domain of which this host is to know all names.
+    /// Reads the domain of a DNS zone.
     func domain(_ key: String) throws(ConfigurationError) -> String? {
         guard let text = try string(key) else { return nil }
         guard let name = DNSName(text), name != .root else { throw invalid(key, .string(text), "a domain such as \"consul\"") }
         return text
     }
 
-    /// A part of a domain name.
+    /// Reads a single DNS label.
     func label(_ key: String) throws(ConfigurationError) -> String? {
         guard let text = try string(key) else { return nil }
-        guard !text.contains("."), DNSName(text) != nil else { throw invalid(key, .string(text), "at most 63 letters without a dot") }
+        guard !text.contains("."), DNSName(text) != nil else { throw invalid(key, .string(text), "at most 63 characters without a dot") }
         return text
     }
 
@@ -136,14 +137,14 @@ struct ConfigurationReader {
         return try address(text, of: key)
     }
 
-    /// An address, or a name that is looked up when it is needed, and a port.
+    /// Reads an IP address or host name with a port. The name is resolved later.
     func place(_ key: String) throws(ConfigurationError) -> String? {
         guard let text = try string(key) else { return nil }
         if Address(text) != nil { return text }
         let parts = text.split(separator: ":", omittingEmptySubsequences: false)
         guard parts.count == 2, parts[0].contains(where: \.isLetter), !text.contains("/"), UInt16(parts[1]) != nil,
             (try? AgentURL("http://\(text)")) != nil
-        else { throw invalid(key, .string(text), "an address or a name, and a port, such as \"127.0.0.1:8500\" or \"localhost:8500\"") }
+        else { throw invalid(key, .string(text), "an address or host name with a port, such as \"127.0.0.1:8500\" or \"localhost:8500\"") }
         return text
     }
 
@@ -160,10 +161,10 @@ struct ConfigurationReader {
     }
 
     func invalid(_ key: String, _ value: ConfigurationValue, _ allowed: String) -> ConfigurationError {
-        .invalid(key: key, value: GuardKeys.isSecret(key) ? "something else" : value.display, allowed: allowed, origin: origin(of: key))
+        .invalid(key: key, value: GuardKeys.isSecret(key) ? "invalid (value hidden)" : value.display, allowed: allowed, origin: origin(of: key))
     }
 
-    /// - Parameter reason: of whoever would have to use the value.
+    /// - Parameter reason: the error from the component that would use the value.
     func unusable(_ key: String, _ reason: String) -> ConfigurationError { .unusable(key: key, reason: reason, origin: origin(of: key)) }
 
     private func origin(of key: String) -> String {

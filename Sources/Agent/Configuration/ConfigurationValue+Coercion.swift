@@ -1,6 +1,6 @@
-/// What a value means where another type is wanted. As with Corrosion, file and environment are alike in that.
+/// Type coercions. As in Corrosion, they apply to the file and the environment alike.
 extension ConfigurationValue {
-    /// Nil unless it is a text already.
+    /// The value if it is a string, without coercion.
     var writtenText: String? {
         switch self {
         case .string(let text), .text(let text, _): text

@@ -8,12 +8,12 @@ enum ConfigurationValue: Hashable, Sendable {
     case boolean(Bool)
     case array([ConfigurationValue])
     case table(ConfigurationTable)
-    /// Dates and times: nothing here takes one.
+    /// Dates and times, which no key accepts.
     case other(String)
-    /// The text of an environment variable. What it means depends on the key that it is for.
+    /// The value of an environment variable. Its type depends on the key.
     case text(String, variable: String)
 
-    /// The environment variable that it, or the first thing in it, came from; nil: it came from the file.
+    /// The environment variable that it, or its first entry, came from; nil for the file.
     var variable: String? {
         switch self {
         case .text(_, let variable): variable
@@ -22,7 +22,7 @@ enum ConfigurationValue: Hashable, Sendable {
         }
     }
 
-    /// For messages, as it would stand in the file.
+    /// The value in TOML syntax, for messages.
     var display: String {
         switch self {
         case .string(let value): "\"\(value)\""
@@ -37,7 +37,7 @@ enum ConfigurationValue: Hashable, Sendable {
     }
 }
 
-/// A table of the configuration tree. Keeps the order in which it was filled, so that messages come in one order.
+/// A table of the configuration tree. It preserves insertion order, so that warnings appear in a stable order.
 struct ConfigurationTable: Hashable, Sendable {
     struct Entry: Hashable, Sendable {
         var key: String
@@ -67,7 +67,7 @@ struct ConfigurationTable: Hashable, Sendable {
         return table[Array(path.dropFirst())]
     }
 
-    /// Puts a value at the end of a path, making tables on the way. False when something on the way is no table.
+    /// Sets the value at a path, creating tables as needed. Returns false if the path runs through a value that is not a table.
     mutating func set(_ value: ConfigurationValue, at path: ArraySlice<String>) -> Bool {
         guard let first = path.first else { return false }
         guard path.count > 1 else {
@@ -92,7 +92,7 @@ extension ConfigurationTable {
         do throws(TOMLError) {
             self.init(try TOMLParser.parse(toml))
         } catch {
-            // It may be a token without its quotes, and errors go into logs. The place is enough to find it.
+            // The value may be an unquoted token, and errors end up in logs. The position is enough to find it.
             let reason = error.value.map { error.reason.replacing($0, with: "…") } ?? error.reason
             throw .syntax(file: file, line: error.line, column: error.column, reason: reason)
         }

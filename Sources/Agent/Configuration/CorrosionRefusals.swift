@@ -1,5 +1,5 @@
-/// Mistakes that end Corrosion, in keys that do no harm here. Called as `corrosion`, this program ends as well: whoever tries a file with
-/// it is told what Corrosion would tell.
+/// Configuration errors that are fatal in Corrosion but harmless in Patina. When called as `corrosion`, the program rejects them too, so
+/// that testing a file gives the same verdict.
 enum CorrosionRefusals {
     static func check(_ reader: ConfigurationReader) throws(ConfigurationError) {
         if let method = reader.tree[["gossip", "broadcast"]], let name = method.asText, name != "gossip" {
@@ -10,7 +10,7 @@ enum CorrosionRefusals {
             try reader.integer("\(ratios).\(name)", in: 0...100)
         }.compactMap(\.self)
         if shares.count == 3, shares.reduce(0, +) != 100 {
-            throw reader.unusable(ratios, "the three must sum to 100, not to \(shares.reduce(0, +))")
+            throw reader.unusable(ratios, "the three values must sum to 100, not \(shares.reduce(0, +))")
         }
         if let source = reader.tree[["telemetry", "open-telemetry"]], let name = source.asText, name != "from-env" {
             throw reader.invalid("telemetry.open-telemetry", source, "\"from-env\", or a table with an exporter")

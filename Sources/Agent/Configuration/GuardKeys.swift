@@ -1,19 +1,19 @@
 import PatinaTOML
 
-/// Keys that decide who gets in. A misspelled one would open a door without a word, so it ends the start.
+/// Recognizes misspelled security settings. Ignoring one would silently leave the agent unprotected, so it is a fatal error.
 enum GuardKeys {
-    /// Keys whose values no error, log line or status shows.
+    /// Keys whose values never appear in errors, logs or status output.
     static let secrets = ["api.authorization", "api.consul.token", "consul.client.token", "telemetry.prometheus.token"]
 
-    /// Whether the value of a key is not to be shown.
+    /// Whether a key's value must be hidden.
     static func isSecret(_ key: String) -> Bool { secrets.contains { key == $0 || key.hasPrefix($0 + ".") } }
 
-    /// Tables of which every unknown key counts.
+    /// Tables in which every unknown key is an error.
     private static let tables = ["api.authorization", "api.tls", "api.consul", "gossip.tls"]
     private static let keys = tables + ["gossip.plaintext", "gossip.bind_addr", "api.bind_addr", "api.tokens_file", "template.token_name"]
-    /// Sections in which a key with one of the words below is taken for a guard.
+    /// Sections in which a key that contains one of `words` counts as a security setting.
     private static let sections = ["api", "gossip"]
-    /// What names of guards have in them, whoever thought them up, and what is meant where nothing is nearer.
+    /// Words that typically occur in the names of security settings, with the key to suggest if none is closer.
     private static let words: [(word: String, meant: String)] = [
         ("bearer", "authorization"), ("token", "authorization"), ("auth", "authorization"), ("password", "authorization"),
         ("secret", "authorization"), ("acl", "authorization"), ("api_key", "authorization"), ("apikey", "authorization"),
@@ -24,7 +24,7 @@ enum GuardKeys {
         ("plain", "plaintext"),
     ]
 
-    /// For an unknown key that was meant to keep somebody out: what should probably stand there, in words. Nil for all others.
+    /// If an unknown key looks like a security setting, returns a suggestion for the intended key.
     static func meant(by path: [String], _ value: ConfigurationValue) -> String? {
         let parent = path.dropLast().joined(separator: ".")
         let name = (path.last ?? "").lowercased()
@@ -38,23 +38,23 @@ enum GuardKeys {
         }
         if let near, keys.contains(near) { return "did you mean \(near)?" }
         if parent == "template", name.contains("token") { return "did you mean template.token_name?" }
-        // Wherever it stands: a line that is appended to a file is in whatever section comes last.
+        // Match in any section, because a line appended to a file lands in whichever section is last.
         let isOfTokens = name.hasPrefix("token") && (name.hasSuffix("file") || name.hasSuffix("path"))
         if ["api", ""].contains(parent) && (isOfTokens || name == "tokens") || name == "tokens_file" {
             return "did you mean api.tokens_file?"
         }
         guard path.count > 1 else { return section(meantBy: name, value) }
-        // Such a name says enough here, and nothing in a table of its own: `[api.limits] key = "ip"`.
+        // A name that ends in "key" is suspicious directly in a section, but not in a nested table such as `[api.limits] key = "ip"`.
         let isKey = name.hasSuffix("key")
         guard near == nil, let root = path.first, sections.contains(root),
             let word = word(in: name) ?? (isKey && path.count == 2 ? "authorization" : word(in: value))
         else { return nil }
-        // Spelled right, but not where it belongs.
+        // The key is spelled correctly but is in the wrong table.
         let known = word == "tls" ? elsewhere(name, below: root + ".tls") : nil
         return "did you mean \(known ?? key(for: word, in: root))?"
     }
 
-    /// The same for a section: one whose name says everything, or that is nearly one of those that have guards, with one in it.
+    /// The same for an unknown section: its name is a security word, or it is a misspelled `api` or `gossip` that contains one.
     private static func section(meantBy name: String, _ value: ConfigurationValue) -> String? {
         if let word = words.first(where: { $0.word == name || $0.meant == name })?.meant {
             return "did you mean \(key(for: word, in: "api"))?"
@@ -75,7 +75,7 @@ enum GuardKeys {
 
     private static func word(in name: String) -> String? { words.first { name.contains($0.word) }?.meant }
 
-    /// What a table of an unknown name has in it.
+    /// Searches the keys of an unknown table.
     private static func word(in value: ConfigurationValue) -> String? {
         guard case .table(let table) = value else { return nil }
         for entry in table.entries {
@@ -84,7 +84,7 @@ enum GuardKeys {
         return nil
     }
 
-    /// The known key beside an unknown one that is nearest to it, by any of its spellings.
+    /// The closest known key in the same table, by any of its aliases.
     private static func sibling(of name: String, under parent: String) -> String? {
         let siblings = KnownKeys.all.filter { $0.path.dropLast().joined(separator: ".") == parent && $0.path.last != "*" }
         var spellings: [String: String] = [:]
@@ -98,7 +98,7 @@ enum GuardKeys {
         return Spelling.nearest(to: name, among: names, slips: 1).flatMap { spellings[$0] }
     }
 
-    /// A key of that very name deeper in a table, or above.
+    /// A known key with exactly this name elsewhere under a table.
     private static func elsewhere(_ name: String, below table: String) -> String? {
         KnownKeys.all.first { $0.use == .used && $0.path.last == name && $0.path.joined(separator: ".").hasPrefix(table) }?.path
             .joined(separator: ".")

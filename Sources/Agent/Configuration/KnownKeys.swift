@@ -1,18 +1,18 @@
 import PatinaTOML
 
-/// Every key that a configuration may have: those of `Settings`, and those of Corrosion's that have no effect here.
+/// All recognized configuration keys: those in `Settings`, and Corrosion's keys that Patina ignores.
 enum KnownKeys {
-    /// What becomes of a key.
+    /// Whether a key has an effect.
     enum Use: Hashable, Sendable {
         case used
-        /// Corrosion has it; here it is accepted and has no effect.
+        /// A Corrosion key that is accepted and ignored.
         case accepted
     }
 
     struct Key: Hashable, Sendable {
-        /// From the section down; `*` stands for any name.
+        /// Starts with the section; `*` matches any name.
         let path: [String]
-        /// Other spellings of the last part.
+        /// Alternative names for the last component.
         let aliases: [String]
         let use: Use
     }
@@ -43,7 +43,7 @@ enum KnownKeys {
 
     static let sections = ["db", "api", "gossip", "admin", "log", "perf", "template", "telemetry", "consul", "reaper", "troubles"]
 
-    /// The key that a path means, its aliases and wildcards resolved.
+    /// Looks up a path, resolving aliases and wildcards.
     static func find(_ path: [String]) -> Key? {
         all.first { key in
             key.path.count == path.count
@@ -54,7 +54,7 @@ enum KnownKeys {
         }
     }
 
-    /// The spelling that the configuration is read by: `api.addr` is `api.bind_addr`.
+    /// The canonical spelling of a path: `api.addr` becomes `api.bind_addr`.
     static func canonical(_ path: [String]) -> [String] {
         var result: [String] = []
         for part in path {
@@ -64,7 +64,7 @@ enum KnownKeys {
         return result
     }
 
-    /// The known key that an unknown one was probably meant to be.
+    /// The known key that was most likely intended.
     static func nearest(to path: [String]) -> String? {
         guard let last = path.last else { return nil }
         if path.count == 1 { return Spelling.nearest(to: last, among: sections, slips: 1) }
@@ -74,7 +74,7 @@ enum KnownKeys {
         if let near = Spelling.nearest(to: last, among: siblings.compactMap(\.path.last), slips: 1) {
             return (parent + [near]).joined(separator: ".")
         }
-        // Spelled right, but in the wrong section.
+        // The key is spelled correctly but is in the wrong section.
         let elsewhere = all.first { $0.path.last == last && $0.use == .used }
         return elsewhere?.path.joined(separator: ".")
     }

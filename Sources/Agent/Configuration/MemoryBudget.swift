@@ -3,28 +3,28 @@ import PatinaIO
 import PatinaProtocol
 import PatinaRuntime
 
-/// What an agent takes of the memory that it may use: as configured, and for the rest as much as fits beside each other.
+/// Divides the agent's memory among its caches and queues. Configured values win; the rest are fractions of the available memory.
 struct MemoryBudget: Hashable, Sendable {
     let available: AvailableMemory
     /// `db.cache_size_kib`.
     let cacheKiB: Int
     /// `perf.memory_mb`, in bytes.
     let requestBytes: Int
-    /// What SQLite may take of it for all statements together.
+    /// SQLite's share, for all statements together.
     var queryBytes: Int { requestBytes / 2 }
-    /// What one transaction may change of it, in keys and values.
+    /// The limit for the keys and values that one transaction changes.
     var changeBytes: Int { requestBytes }
-    /// Bytes of request bodies that may be there at once. Whoever raises `api.max_body_bytes` means it.
+    /// The limit for all request bodies in memory. An explicitly raised `api.max_body_bytes` raises it too.
     let bodiesBytes: Int
-    /// Pages that one reading connection keeps.
+    /// The page cache of each read connection.
     let readerCacheKiB: Int
-    /// Results of followed queries.
+    /// The limit for subscription results.
     let resultBytes: Int
-    /// Changes that wait for followed queries, and those of other nodes that wait for the store.
+    /// The limit for changes queued for subscriptions, and for remote changes queued for the store.
     let waitingBytes: Int
-    /// Answers that wait for one slow client.
+    /// The limit for response bytes queued for one slow client.
     let answerBytes: Int
-    /// The configured values that do not fit.
+    /// Set if the configured values exceed the available memory.
     let warning: String?
 
     init(_ configuration: AgentConfiguration, _ found: AvailableMemory = .find()) {
@@ -38,7 +38,7 @@ struct MemoryBudget: Hashable, Sendable {
         requestBytes = configuration.requestBytes ?? min(256 << 20, max(16 << 20, all / 4))
         let isRaised = configuration.api.maximumBodyBytes > AgentConfiguration.API.usualBodyBytes
         bodiesBytes = max(requestBytes / 4, isRaised ? configuration.api.maximumBodyBytes : 0)
-        // 64 connections together an eighth, 1,024 slow clients as much.
+        // 64 read connections together get an eighth of the memory, and so do 1,024 slow clients.
         readerCacheKiB = min(16 << 10, max(256, (all / 512) >> 10))
         answerBytes = min(256 << 10, max(16 << 10, all / 8_192))
         resultBytes = min(1 << 30, all / 16)
@@ -46,8 +46,8 @@ struct MemoryBudget: Hashable, Sendable {
         let given = (configuration.database.cacheKiB ?? 0) << 10 + (configuration.requestBytes ?? 0)
         warning =
             given > all / 4 * 3
-            ? "db.cache_size_kib and perf.memory_mb allow \(given >> 20) MiB, of \(all >> 20) MiB that \(available.source) has: the system "
-                + "may end the agent once the database is large enough. Leave them out, or make them smaller" : nil
+            ? "db.cache_size_kib and perf.memory_mb allow \(given >> 20) MiB, but \(available.source) has only \(all >> 20) MiB: "
+                + "the agent may be killed for lack of memory once the database grows. Lower these keys, or remove them" : nil
     }
 
     func bounding(_ limits: Limits) -> Limits {
@@ -66,7 +66,7 @@ extension RuntimeConfiguration {
         subscriptions.resultBytes = memory.resultBytes
         unfollowedBytes = memory.waitingBytes
         limits = memory.bounding(limits)
-        // There is always room for the longest message that there may be.
+        // The largest valid message must always fit.
         quic.queuedBytes = min(quic.queuedBytes, max(memory.waitingBytes, limits.messageBytes + 1 << 20))
         quic.allQueuedBytes = min(quic.allQueuedBytes, max(2 * memory.waitingBytes, quic.queuedBytes))
         quic.assemblyBytes = min(quic.assemblyBytes, max(memory.waitingBytes, limits.messageBytes))

@@ -3,16 +3,16 @@ import PatinaIO
 import PatinaStore
 import PatinaTOML
 
-/// Reads what `db.schema_paths` names: files as they are, and of directories every `.sql` file, in the order of their names.
+/// Reads the files of `db.schema_paths`. For a directory, it reads every `.sql` file in order of name.
 public enum SchemaFiles {
-    /// Bytes of one schema file.
+    /// The maximum size of a schema file.
     static let fileBytes = 16 * 1_024 * 1_024
 
-    /// Of directories, names that begin with a dot are not looked at, and what is no file is passed over: editors, archives and people
-    /// leave such things beside schema files.
+    /// In directories, hidden entries and anything that is not a regular file are skipped, because editors and archives leave such entries
+    /// behind.
     ///
-    /// - Parameter note: is told what was passed over although its name is that of a schema file, or nearly.
-    /// - Throws: `AgentError.schema` that names the path and the cause.
+    /// - Parameter note: receives a warning for each skipped entry whose name looks like a schema file.
+    /// - Throws: `AgentError.schema` with the path and the cause.
     public static func load(_ paths: [String], note: (String) -> Void = { _ in }) throws(AgentError) -> [SchemaFile] {
         var files: [SchemaFile] = []
         for path in paths {
@@ -27,7 +27,7 @@ public enum SchemaFiles {
             let directory = path.hasSuffix("/") ? path : path + "/"
             for name in names where !name.hasPrefix(".") {
                 guard name.hasSuffix(".sql") else {
-                    if name.lowercased().hasSuffix(".sql") { note("\(directory)\(name) is not read: names of schema files end in .sql") }
+                    if name.lowercased().hasSuffix(".sql") { note("\(directory)\(name) is skipped: the names of schema files must end in .sql") }
                     continue
                 }
                 if try isFile(directory + name, note: note) { files.append(try read(directory + name)) }
@@ -36,17 +36,17 @@ public enum SchemaFiles {
         return files
     }
 
-    /// What of a directory is read. Whoever names something else in the configuration itself means it.
+    /// Whether a directory entry should be read. Paths that the configuration names directly are not filtered.
     private static func isFile(_ path: String, note: (String) -> Void) throws(AgentError) -> Bool {
         var status = stat()
         if stat(path, &status) != 0, errno == ENOENT || errno == ELOOP, (try? Files.linkTarget(path)) != nil {
-            note("\(path) is not read: it is a link that leads nowhere")
+            note("\(path) is skipped: it is a broken symbolic link")
             return false
         }
         switch try kind(of: path) {
         case S_IFREG: return true
-        case S_IFDIR: note("\(path) is not read: it is a directory; name it in db.schema_paths if it has schema files")
-        default: note("\(path) is not read: it is no file")
+        case S_IFDIR: note("\(path) is skipped: it is a directory; add it to db.schema_paths if it contains schema files")
+        default: note("\(path) is skipped: it is not a regular file")
         }
         return false
     }

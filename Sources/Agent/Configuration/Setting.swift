@@ -1,27 +1,27 @@
-/// A key of the configuration file, declared once: how it is read, the spellings that are understood, the tables of
-/// `docs/reference/configuration.md` and what `patina config sample` prints come from here. A new key is one entry in `Settings`.
+/// The declaration of one configuration key. Its parsing, its aliases, its row in `docs/reference/configuration.md` and its entry in
+/// `patina config sample` all come from here. To add a key, add an entry to `Settings`.
 public struct Setting: Sendable {
-    /// Takes the value of the key over, if the reader has one.
+    /// Reads the key's value, if it is set, into the configuration.
     typealias Reading = @Sendable (ConfigurationReader, String, inout AgentConfiguration) throws(ConfigurationError) -> Void
 
-    /// From the section down: `db.path`.
+    /// The full path, such as `db.path`.
     public let key: String
-    /// Other spellings of the last part.
+    /// Alternative names for the last component.
     public var aliases: [String] = []
     /// Corrosion has no such key.
     public var isOurs = false
     public var isRequired = false
-    /// The sample sets it plainly: the file would be refused without it, or something else in its place.
+    /// The sample sets the key instead of commenting it out, because the file needs it or an alternative.
     public var isInSample = false
-    /// A running agent takes it over when it reads its file again.
+    /// A reload applies it without a restart.
     public var isReloaded = false
-    /// An example as TOML: what applies when the key is missing, unless `fallback` says otherwise.
+    /// An example in TOML, which is also the default unless `fallback` is set.
     public let value: String
-    /// What applies when the key is missing, in words.
+    /// The default, in words.
     public var fallback: String?
-    /// For a table of the documentation.
+    /// The description, in Markdown.
     public let meaning: String
-    /// Nil for keys that make sense only together with others, and are read with them.
+    /// Nil for keys that are read together with others.
     var read: Reading?
 
     init(
@@ -58,9 +58,9 @@ extension Settings {
             + "\n"
     }
 
-    /// A configuration file that has every key: those that must be there, and the others as comments.
+    /// A sample file with every key: the required ones set, and the others commented out.
     public static var sample: String {
-        var text = "# Every key that a configuration may have. What is commented out is the default, or an example where there is none.\n"
+        var text = "# All configuration keys. A commented-out value is the default, or an example if the key has no default.\n"
         for section in sections {
             text += "\n\(section.isOptional ? "# " : "")\(section.heading)\n"
             for setting in section.settings {
@@ -73,7 +73,7 @@ extension Settings {
         return text
     }
 
-    /// Whoever has the sample may not have the documentation: of a link its words stay, and nothing of one that only names a page.
+    /// Replaces links with their text, because the sample is read without the manual.
     private static func withoutLinks(_ text: String) -> String {
         var text = text
         while let middle = text.firstRange(of: "]("), let open = text[..<middle.lowerBound].lastIndex(of: "["),

@@ -1,17 +1,17 @@
 import PatinaProtocol
 
-/// `[telemetry.prometheus]`
+/// The settings of the Prometheus endpoint, from `[telemetry.prometheus]`.
 struct MetricsConfiguration: Hashable, Sendable {
-    /// Nil: there are none.
+    /// Nil if metrics are disabled.
     var address: Address?
-    /// Demanded of every scrape.
+    /// If set, every scrape must present it.
     var token: String?
-    /// Nil: see `metricsTellTables`.
+    /// If nil, `metricsTellTables` decides.
     var tellsTables: Bool?
 }
 
 extension AgentConfiguration {
-    /// What the HTTP API tells only to some is not told to everybody by another door, unless the configuration says so.
+    /// If the HTTP API requires authentication, an open metrics port does not reveal table names unless that is configured.
     var metricsTellTables: Bool {
         let isGuarded = api.bearerToken != nil || api.tokensFile != nil || api.tls?.verifiesClients == true
         return metrics.tellsTables ?? (metrics.token != nil || !isGuarded)
@@ -21,8 +21,9 @@ extension AgentConfiguration {
 extension Settings {
     static let metrics: [Setting] = [
         Setting(
-            "telemetry.prometheus.bind_addr", aliases: ["addr"], sampled: true, "\"127.0.0.1:9090\"", fallback: "none: there are none",
-            "where [metrics](monitoring.md) are scraped. If it is taken, the agent runs without them, and says so"
+            "telemetry.prometheus.bind_addr", aliases: ["addr"], sampled: true, "\"127.0.0.1:9090\"", fallback: "none (disabled)",
+            "the address for Prometheus [metrics](../guides/monitoring.md). If it is in use, the agent runs without metrics "
+                + "and reports a problem"
         ) { (reader, key, new) throws(ConfigurationError) in
             new.metrics.address = try reader.address(key)
             if new.metrics.address == nil, reader.has("telemetry.prometheus") {
@@ -30,16 +31,16 @@ extension Settings {
             }
         },
         Setting(
-            "telemetry.prometheus.token", ours: true, "\"a long random text\"", fallback: "none",
-            "demanded of every scrape, as a bearer token; that of the HTTP API is not taken here"
+            "telemetry.prometheus.token", ours: true, "\"a long random string\"", fallback: "none",
+            "the bearer token that every scrape must present; the HTTP API's token is not accepted here"
         ) { (reader, key, new) throws(ConfigurationError) in
             new.metrics.token = try reader.string(key)
-            if new.metrics.token == "" { throw reader.unusable(key, "it is empty: write a long random text, or take the key out") }
+            if new.metrics.token == "" { throw reader.unusable(key, "it is empty: set a long random string, or remove the key") }
         },
         Setting(
             "telemetry.prometheus.tables", ours: true, "true",
-            fallback: "`true`, unless the HTTP API asks who is there and this port has no `token`",
-            "whether the names of tables are told, with their rows, sizes and changes"
+            fallback: "`true`, unless the HTTP API requires authentication and this port has no `token`",
+            "whether to export per-table metrics: names, rows, sizes and changes"
         ) { (reader, key, new) throws(ConfigurationError) in new.metrics.tellsTables = try reader.boolean(key) },
     ]
 }

@@ -1,9 +1,9 @@
 import PatinaTemplates
 
 extension AgentConfiguration {
-    /// The tables of `[[template]]`, or the one of `[template]`.
+    /// Reads the `[[template]]` tables, or a single `[template]`.
     ///
-    /// - Parameter memory: the bytes that the agent may use, from which the default limits follow.
+    /// - Parameter memory: the agent's available memory in bytes, which determines the default limits.
     static func templates(_ reader: ConfigurationReader, memory: @autoclosure () -> Int) throws(ConfigurationError) -> [TemplateRule] {
         let tables: [ConfigurationValue] =
             switch reader.tree["template"] {
@@ -36,7 +36,7 @@ extension AgentConfiguration {
         do throws(TemplateFault) {
             rule = try TemplateRule(source: source, destination: destination, command: command)
         } catch {
-            throw reader.invalid("template.command", .string(command ?? ""), "a command line whose quotes are closed")
+            throw reader.invalid("template.command", .string(command ?? ""), "a command line with balanced quotes")
         }
         rule.resetLimits(memory: memory)
         rule.tokenName = try reader.string("template.token_name")

@@ -1,21 +1,21 @@
 import Glibc
 import PatinaIO
 
-/// Where the admin socket is when the configuration names none. The usual place is root's, so the agent of another user listens beside its
-/// database, and commands look there first.
+/// Locates the admin socket when the configuration names none. Only root can create the default path, so other users' agents listen next to
+/// their database, and commands look there first.
 struct UsualAdminSocket {
     var usual = AgentConfiguration.Admin.defaultSocketPath
     let database: String
 
     private var beside: String { database + "-admin.sock" }
 
-    /// For commands, whoever runs them.
+    /// The path that commands connect to, for any user.
     var toAsk: String { isBesideOurs ? beside : usual }
 
-    /// For the agent. What one that was killed has left beside the database is taken over, because commands would go there.
+    /// The path that the agent listens on. A stale socket next to the database is reused, because commands would connect to it.
     var toListen: String { isBesideOurs || !Self.canMake(usual) ? beside : usual }
 
-    /// In a directory such as `/tmp` anybody can put something there, to get the commands or to keep the agent from starting.
+    /// Checks the owner: in a directory such as `/tmp`, any user could create the file to intercept commands or block startup.
     private var isBesideOurs: Bool {
         var (found, data) = (stat(), stat())
         guard lstat(beside, &found) == 0, found.st_mode & S_IFMT != S_IFLNK else { return false }

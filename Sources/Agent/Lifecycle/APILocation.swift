@@ -5,7 +5,7 @@ import PatinaProtocol
 import PatinaRuntime
 import PatinaWeb
 
-/// Where somebody on the command line says that an agent's HTTP API is.
+/// The location of an agent's HTTP API, as given on the command line.
 public enum APILocation: Hashable, Sendable {
     case address(Address)
     /// Over TLS. The host is a name or an IP address, IPv6 without brackets.
@@ -34,15 +34,15 @@ public enum APILocation: Hashable, Sendable {
         }
     }
 
-    /// A client of the agent there. Blocks while certificates are read.
+    /// Creates a client for this location. Blocks while it reads certificates.
     ///
-    /// - Parameter api: what the configuration says: the token, and whose certificates are trusted; nil: there is none.
-    /// - Throws: when a file, or the token, cannot be used.
+    /// - Parameter api: provides the token and the trusted CA; nil without a configuration.
+    /// - Throws: if a certificate file or the token is invalid.
     public func client(_ api: AgentConfiguration.API?) throws(AgentError) -> AgentClient { try client(api, token: api?.bearerToken) }
 
-    /// The same for somebody whose configuration may be that of another agent: its token goes to its own agent only.
+    /// Creates a client when the configuration may belong to a different agent. Its token is sent only to its own agent.
     ///
-    /// - Parameter environment: may have a token for any agent (`Environment.tokenVariable`).
+    /// - Parameter environment: may provide a token for any agent (`Environment.tokenVariable`).
     public func client(
         beside api: AgentConfiguration.API?, environment: [String: String] = Environment.variables
     ) throws(AgentError) -> AgentClient {
@@ -50,7 +50,7 @@ public enum APILocation: Hashable, Sendable {
         return try client(api, token: given ?? (api.map(isAgent(of:)) == true ? api?.bearerToken : nil))
     }
 
-    /// Whether the agent with this configuration listens there. Blocks while a name is looked up.
+    /// Whether the agent with this configuration listens at this location. Blocks while it resolves a name.
     private func isAgent(of api: AgentConfiguration.API) -> Bool {
         switch self {
         case .unix(let path): return api.socketPath.map { Files.isSame($0, path) } ?? false
@@ -65,7 +65,7 @@ public enum APILocation: Hashable, Sendable {
         }
     }
 
-    /// With this token, whatever the configuration and the environment have.
+    /// Uses this token, ignoring the configuration and the environment.
     package func client(_ api: AgentConfiguration.API?, token: String?) throws(AgentError) -> AgentClient {
         switch self {
         case .address(let address): return AgentClient(.plain(address), bearerToken: token)
@@ -73,28 +73,28 @@ public enum APILocation: Hashable, Sendable {
         case .secure(let host, let port):
             var options = TLSOptions(authority: api?.tls?.authority)
             if let tls = api?.tls, tls.verifiesClients {
-                // The agent's own certificate is good for both roles when `patina tls` has made it.
+                // A server certificate created by `patina tls` is valid as a client certificate too.
                 (options.certificate, options.key) = (tls.server.certificate, tls.server.key)
             }
             let place = host.contains(":") ? "[\(host)]:\(port)" : "\(host):\(port)"
             do throws(AgentClientError) {
                 return try AgentClient("https://\(place)", token: token, tls: options)
             } catch {
-                throw .configuration(key: "api.tls", reason: "\(error); api.uds_path does without certificates")
+                throw .configuration(key: "api.tls", reason: "\(error); api.uds_path needs no certificates")
             }
         }
     }
 }
 
 extension AgentConfiguration.API {
-    /// A client of the agent with this configuration, on the same host: over the Unix socket when there is one.
+    /// A client for the local agent with this configuration. It prefers the Unix socket.
     public func client() throws(AgentError) -> AgentClient {
         if let socketPath { return try APILocation.unix(path: socketPath).client(self) }
         guard let address = bind.first?.reachable else { throw .configuration(key: "api.bind_addr", reason: "there is no address") }
         return try (tls == nil ? APILocation.address(address) : .secure(host: address.host, port: address.port)).client(self)
     }
 
-    /// As above, at the ports that the system chose.
+    /// The same, using the ports that the system actually assigned.
     func client(at addresses: AgentAddresses) throws(AgentError) -> AgentClient {
         var api = self
         api.bind = addresses.api
@@ -103,14 +103,13 @@ extension AgentConfiguration.API {
 }
 
 extension Address {
-    /// Where to call an agent that is bound to this address: one that is bound to all addresses answers on loopback.
+    /// The address to connect to: loopback for an agent that is bound to a wildcard address.
     fileprivate var reachable: Address {
         if ipv4 == 0 { return Address(ipv4: 0x7F00_0001, port: port) }
         return high == 0 && low == 0 ? Address(high: 0, low: 1, port: port) : self
     }
 
-    /// Whether who calls this address gets to a socket of this host that is bound to `bind`. Port 0 there: the system chose, and may have
-    /// chosen this one.
+    /// Whether this address reaches a local socket bound to `bind`. Port 0 in `bind` matches any port.
     fileprivate func reaches(_ bind: Address) -> Bool {
         guard port == bind.port || bind.port == 0 else { return false }
         if (high, low) == (bind.high, bind.low) { return true }
@@ -120,7 +119,7 @@ extension Address {
 }
 
 extension Files {
-    /// Whether two paths lead to one file, which may be missing.
+    /// Whether two paths refer to the same file, which need not exist.
     fileprivate static func isSame(_ left: String, _ right: String) -> Bool {
         var (first, second) = (stat(), stat())
         guard stat(left, &first) == 0, stat(right, &second) == 0 else { return left == right }

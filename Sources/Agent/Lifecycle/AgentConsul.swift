@@ -7,7 +7,7 @@ import PatinaTOML
 import PatinaWeb
 
 extension AgentConfiguration {
-    /// False when neither the file nor the environment says anything of `[consul]`. What cannot be read may.
+    /// False only if neither the file nor the environment sets `[consul]`. An unreadable file might set it.
     package static func mentionsConsul(file: String, environment: [String: String] = Environment.variables) -> Bool {
         guard let bytes = try? Files.read(file, limit: maximumFileBytes), let text = try? SavedText.decode(bytes),
             let tree = try? ConfigurationTable(toml: text, file: file)
@@ -15,10 +15,10 @@ extension AgentConfiguration {
         return tree["consul"] != nil || environment.keys.contains { $0.lowercased().hasPrefix("consul__") }
     }
 
-    /// What copies the services of the Consul agent on this host.
+    /// Creates the bridge that syncs the services of the local Consul agent.
     ///
-    /// - Parameter client: of the agent on this host.
-    /// - Throws: when a file of `[consul.client.tls]` cannot be used.
+    /// - Parameter client: a client of the local Patina agent.
+    /// - Throws: if a file of `[consul.client.tls]` is invalid.
     public func consulBridge(
         _ client: AgentClient, report: @escaping @Sendable (ConsulEvent) -> Void
     ) throws(AgentError) -> ConsulBridge {
@@ -28,25 +28,25 @@ extension AgentConfiguration {
         } catch {
             throw .configuration(key: consul.tls == nil ? "consul.client.address" : "consul.client.tls", reason: "\(error)")
         }
-        // The name that other nodes know this host by, so that its rows can be joined with the members.
+        // Use the advertised host name, so that the rows can be joined with the members table.
         return ConsulBridge(ConsulAgent(place, token: consul.token), client: client, node: gossip.knownName, report: report)
     }
 
-    /// Does it beside the agent, if the configuration says so, until the task is cancelled.
+    /// Starts the sync if `consul.sync` is set. It runs until the returned task is cancelled.
     func copyConsul(_ addresses: AgentAddresses, _ logger: Logger) throws(AgentError) -> Task<Void, Never>? {
         guard consul.isCopied else { return nil }
         if consul.address.hasSuffix(":0") {
-            // Nobody answers there, which is no reason to be without an agent.
+            // Port 0 is unreachable, but that should not keep the agent from starting.
             logger.warning(
-                "services of Consul are not copied: port 0 cannot be reached", metadata: ["consul.client.address": "\(consul.address)"])
+                "Consul sync is disabled: port 0 is not reachable", metadata: ["consul.client.address": "\(consul.address)"])
             return nil
         }
         let bridge = try consulBridge(try api.client(at: addresses)) { event in
             switch event {
-            case .copied(let rows): logger.debug("services copied from Consul", metadata: ["rows": "\(rows)"])
+            case .copied(let rows): logger.debug("synced services from Consul", metadata: ["rows": "\(rows)"])
             case .failed(let reason):
-                logger.warning("services of Consul are not copied, and stay as they are", metadata: ["reason": "\(reason)"])
-            case .recovered: logger.notice("services of Consul are copied again")
+                logger.warning("Consul sync failed; the synced services stay unchanged", metadata: ["reason": "\(reason)"])
+            case .recovered: logger.notice("Consul sync recovered")
             case .leftOut(let text): logger.warning("\(text)")
             }
         }

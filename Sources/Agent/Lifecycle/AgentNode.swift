@@ -3,7 +3,7 @@ import PatinaProtocol
 import PatinaRuntime
 import PatinaStore
 
-/// A backend that is also started and ended: a `NodeRuntime`, or a stand-in for it in a test.
+/// A node together with the lifecycle operations that only the agent uses. `NodeRuntime` implements it; tests use a stand-in.
 protocol AgentNode: NodeAccess {
     var gossipAddress: Address { get }
     /// Nil when crashes are not recorded.
@@ -12,16 +12,16 @@ protocol AgentNode: NodeAccess {
     /// Returns after a round trip through the node's loop.
     func ping() async
 
-    /// Tells other nodes a new address, if there is one: `external`, or one that this machine has. Returns it; nil when it is the old one.
+    /// Advertises `external`, or else one of the machine's addresses. Returns the new address, or nil if it has not changed.
     func advertise(_ external: Address?) async -> Address?
 
-    /// Has the node tell these among its own troubles.
+    /// Adds a source of health problems to the node's own.
     func addHealthCheck(_ symptoms: @escaping @Sendable () -> [Symptom])
 
-    /// Waits until the storage breaks; nil when the node was shut down or the task cancelled first.
+    /// Waits for a fatal storage error. Returns nil if the node is shut down or the task is cancelled first.
     func untilFatal() async -> StoreError?
 
-    /// Finishes what was accepted, leaves the cluster and closes everything. A second call waits for the first.
+    /// Finishes accepted transactions, leaves the cluster and closes everything. A second call waits for the first.
     func shutdown() async
 }
 

@@ -2,7 +2,7 @@ import PatinaLogging
 import PatinaRuntime
 import PatinaTemplates
 
-/// The templates of an agent's configuration. They ask the agent as any program on the host does.
+/// Runs the templates of an agent's configuration. They query the agent over its HTTP API, like any other client.
 struct AgentTemplates: Sendable {
     private let workers: [TemplateWorker]
 
@@ -23,7 +23,7 @@ struct AgentTemplates: Sendable {
                 switch event {
                 case .written(let path, let bytes): logger.info("template rendered", metadata: ["path": "\(path)", "bytes": "\(bytes)"])
                 case .warned(let text): logger.warning("\(text)")
-                case .failed(let text): logger.error("a template failed, and its file stays as it is", metadata: ["reason": "\(text)"])
+                case .failed(let text): logger.error("failed to render a template; its file is unchanged", metadata: ["reason": "\(text)"])
                 case .printed(let text): logger.notice("\(text)", metadata: ["template": "\(rule.source)"])
                 }
             }
@@ -37,7 +37,7 @@ struct AgentTemplates: Sendable {
         return AgentTemplates(workers: workers)
     }
 
-    /// Renders all of them at once, and looks whether their files still have the text.
+    /// Renders all templates now, and restores files that were modified.
     func lookAgain() { for worker in workers { worker.lookAgain() } }
 
     /// A sentence for each template whose last attempt failed.

@@ -8,11 +8,11 @@ import PatinaStore
 /// Starts a node. Throws `StoreError`, `AgentError` or an error of the runtime.
 typealias NodeStarter = @Sendable (AgentConfiguration, Logger) async throws -> any AgentNode
 
-/// Starts the real node, and says what is wrong in terms of the configuration.
+/// Starts a `NodeRuntime`, and maps its errors to the configuration keys that caused them.
 let startRuntime: NodeStarter = { configuration, logger in
     let memory = MemoryBudget(configuration)
     logger.info(
-        "memory is divided",
+        "memory budget",
         metadata: [
             "available": "\(memory.available.bytes >> 20) MiB", "by": "\(memory.available.source)",
             "db.cache_size_kib": "-\(memory.cacheKiB)", "perf.memory_mb": "\(memory.requestBytes >> 20)",
@@ -31,7 +31,7 @@ let startRuntime: NodeStarter = { configuration, logger in
     runtime.maintenance = configuration.database.maintenance
     runtime.maintenance.logWarningBytes = 4 * runtime.store.logBytes
     runtime.apply(memory)
-    // Each takes two descriptors, and one for each sort.
+    // Each reader needs two descriptors, and one more for a sort.
     runtime.readers.connections = max(4, min(runtime.readers.connections, (OpenFiles.spared - 32) / 3))
     runtime.allowDestructiveSchema = configuration.database.allowDestructiveSchema
     let schema = StartSchema(database: configuration.database, logger: logger)
@@ -86,14 +86,14 @@ let startRuntime: NodeStarter = { configuration, logger in
 }
 
 extension AgentConfiguration.Database {
-    /// For the agent's user and group, as the files in it. It is said aloud, because a disk that is not mounted looks the same.
+    /// Creates the directory for the agent's user and group. This is logged, because an unmounted disk looks the same as a first start.
     fileprivate func makeDirectory(_ logger: Logger) throws(AgentError) {
         guard let directory = Files.parent(of: path), !Files.isDirectory(directory) else { return }
         do throws(SystemError) { try Files.makeDirectory(directory, mode: 0o750) } catch {
             throw .database(
-                path: path, reason: "the directory \(directory) cannot be made: \(error.reason); make it, and give it to the agent's user")
+                path: path, reason: "cannot create the directory \(directory): \(error.reason); create it and make the agent's user its owner")
         }
-        logger.notice("made the directory of the database", metadata: ["path": directory])
+        logger.notice("created the database directory", metadata: ["path": directory])
     }
 }
 
@@ -107,7 +107,7 @@ extension RuntimeConfiguration {
 }
 
 extension ProtocolSettings {
-    /// - Throws: `AgentError` when the file cannot be read, or holds something else.
+    /// - Throws: `AgentError` if the file is unreadable or malformed.
     fileprivate init(file: String) throws(AgentError) {
         guard let bytes = try? Files.read(file) else {
             throw .configuration(key: "--protocol-settings-file", reason: "\(file) cannot be read")

@@ -2,7 +2,7 @@ import Glibc
 import PatinaIO
 import PatinaStore
 
-/// A wall clock that is off by what a file says at the moment: for experiments with wrong clocks.
+/// A wall clock that is shifted by the current content of a file, for experiments with clock skew.
 final class OffsetClock: Sendable {
     private let descriptor: Int32
 
@@ -16,7 +16,7 @@ final class OffsetClock: Sendable {
 
     deinit { close(descriptor) }
 
-    /// Nanoseconds since 1970; right while the file has fewer than eight bytes.
+    /// Nanoseconds since 1970. There is no offset while the file is shorter than eight bytes.
     var wallClock: @Sendable () -> Int64 {
         { [self] in
             var offset: Int64 = 0

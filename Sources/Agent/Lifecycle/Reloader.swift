@@ -1,12 +1,11 @@
 import Synchronization
 
-/// What SIGHUP asks for: that files which have changed are read again. That waits until everything is open, and is not done
-/// while it closes.
+/// Runs the reloads that SIGHUP requests, one at a time. A request during startup is deferred, and one during shutdown is dropped.
 final class Reloader: Sendable {
     private struct State {
         var work: (@Sendable () async -> Void)?
         var isRunning = false
-        /// Asked for during the start or another reload, which may have read their files already.
+        /// A reload was requested during startup or another reload, which may already have read the files.
         var isWanted = false
     }
 

@@ -1,15 +1,15 @@
 import Glibc
 import PatinaIO
 
-/// The file that a Unix socket of the agent is reached by.
+/// Creates one of the agent's Unix sockets, with its directory and file mode.
 struct SocketFile {
-    /// The setting that names it, for errors.
+    /// The configuration key, for errors.
     let key: String
     let path: String
-    /// Who may open it, from its first moment on.
+    /// The socket has this mode from the moment it exists.
     let mode: mode_t
 
-    /// Listens. The directory is made when it is missing, for the same users, and what an agent left there that was killed is taken away.
+    /// Starts listening. It creates a missing directory for the same users, and removes a stale socket left by a killed agent.
     ///
     /// - Returns: a non-blocking socket.
     func listen() throws(AgentError) -> CInt {
@@ -17,9 +17,9 @@ struct SocketFile {
             throw refuse("the path is longer than the \(SocketAddress.unixPathLimit) bytes that the system allows")
         }
         if let directory = Files.parent(of: path) {
-            // Who reads a directory may search it.
+            // Grant search permission wherever there is read permission.
             let mode = mode | (mode & 0o444) >> 2
-            do { try Files.makeDirectory(directory, mode: mode) } catch { throw refuse("the directory \(directory) cannot be made") }
+            do { try Files.makeDirectory(directory, mode: mode) } catch { throw refuse("cannot create the directory \(directory)") }
         }
         try removeStale()
         do throws(SystemError) {
@@ -29,22 +29,22 @@ struct SocketFile {
         }
     }
 
-    /// A socket that nobody answers on is what an agent left that was killed. Anything else stays.
+    /// Removes a socket that nothing listens on. Any other file is left alone.
     private func removeStale() throws(AgentError) {
         var status = stat()
         guard lstat(path, &status) == 0 else { return }
         guard status.st_mode & S_IFMT == S_IFSOCK else {
-            throw refuse("there is a file that is no socket; remove it, or choose another path")
+            throw refuse("a file that is not a socket exists there; remove it, or choose another path")
         }
         do throws(SystemError) {
-            // One that stands still has a full queue, and is there all the same.
+            // A stalled agent has a full backlog but still owns the socket.
             close(try Sockets.connectAtOnce(toUnix: path))
         } catch {
-            guard error.code == ECONNREFUSED else { throw refuse("another agent answers there already") }
+            guard error.code == ECONNREFUSED else { throw refuse("another agent is already listening there") }
             guard unlink(path) == 0 else { throw refuse(SystemError("unlink").reason) }
             return
         }
-        throw refuse("another agent answers there already")
+        throw refuse("another agent is already listening there")
     }
 
     private func refuse(_ reason: String) -> AgentError { .cannotListen(key: key, address: path, reason: reason) }

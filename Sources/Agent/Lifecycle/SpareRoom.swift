@@ -3,26 +3,25 @@ import PatinaIO
 import PatinaLogging
 import PatinaStore
 
-/// A file beside the database that only takes room. To start, an agent must write a little; on a full disk this room is given up for that,
-/// so that it can serve what it has. How much it needs depends on what was left behind when the disk filled up.
+/// A ballast file next to the database. An agent must write a little in order to start, so on a full disk it frees part of this file and
+/// can still serve its data. How much it needs depends on the state in which the disk filled up.
 struct SpareRoom: Sendable {
     private let database: String
     private var path: String { database + "-spare" }
 
-    /// Bytes of the file when it is made, and what each start on a full disk takes of it.
+    /// The file's full size, and how much each attempt on a full disk frees.
     private static let size: off_t = 8 << 20
     private static let step: off_t = 2 << 20
-    /// What an agent that has started on a full disk may use besides, for what it writes by itself.
+    /// The space left free for the agent's own writes after a start on a full disk.
     private static let usableRoom: UInt64 = 256 << 10
-    /// With less than this the disk is full.
+    /// With less free space than this, the disk counts as full.
     private static let littleRoom: UInt64 = 1 << 20
-    /// Room is kept only where there is plenty.
+    /// The file is created only if this much space is free.
     private static let enoughRoom: UInt64 = 64 << 20
 
     init(database: String) { self.database = database }
 
-    /// Starts something that needs room. If the disk is full, or a quota used up, it is tried again with more and more of the room that was
-    /// kept.
+    /// Runs `body`. If it fails because the disk or quota is full, more of the ballast is freed and it is retried.
     func start<Started>(_ logger: Logger, _ body: () async throws -> Started) async throws -> Started {
         var isFull = false
         while true {
@@ -33,20 +32,20 @@ struct SpareRoom: Sendable {
             } catch {
                 guard isWantOfRoom(error), giveUp() else { throw error }
                 if !isFull {
-                    logger.warning("the disk is full; starting in the room that was kept for this", metadata: ["path": "\(path)"])
+                    logger.warning("the disk is full; freeing reserved space in order to start", metadata: ["path": "\(path)"])
                 }
                 isFull = true
             }
         }
     }
 
-    /// Some errors do not say that they are about room.
+    /// Also checks the free space, because some errors do not name it as their cause.
     private func isWantOfRoom(_ error: any Error) -> Bool {
         if let error = error as? StoreError, error.isOutOfSpace { return true }
         return Files.freeBytes(at: path).map { $0 < Self.littleRoom } ?? false
     }
 
-    /// Makes the file as large as it should be. That it cannot be is no reason to worry anybody.
+    /// Restores the file to its full size. A failure is harmless.
     private func keep() {
         guard let free = Files.freeBytes(at: database), free > Self.enoughRoom else { return }
         let file = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0o600)
@@ -55,8 +54,7 @@ struct SpareRoom: Sendable {
         close(file)
     }
 
-    /// Keeps for the next start what this one has not needed. Else clients' writes would fill it, and after some starts there would be
-    /// none.
+    /// Reclaims the space that this start did not need. Otherwise clients would fill it, and none would be left after a few restarts.
     private func takeBack() {
         var status = stat()
         guard stat(path, &status) == 0, let free = Files.freeBytes(at: path), free > Self.usableRoom else { return }
@@ -66,7 +64,7 @@ struct SpareRoom: Sendable {
         close(file)
     }
 
-    /// False when nothing is left of it.
+    /// Frees one step. Returns false if nothing is left.
     private func giveUp() -> Bool {
         var status = stat()
         guard stat(path, &status) == 0, status.st_size > 0 else { return false }

@@ -3,8 +3,8 @@ import PatinaLogging
 import PatinaRuntime
 import PatinaStore
 
-/// What becomes of a start whose schema files are missing or invalid. It ends, but in Corrosion's place: there the log says it and the
-/// agent runs with the tables that it has, and installers count on bringing the files later.
+/// Handles missing or invalid schema files at startup. They are fatal, except in Corrosion's dialect: there the agent logs the error and
+/// runs with its existing tables, because installers rely on adding the files later.
 struct StartSchema: Sendable {
     let database: AgentConfiguration.Database
     let logger: Logger
@@ -12,9 +12,9 @@ struct StartSchema: Sendable {
 
     func files() throws(AgentError) -> [SchemaFile] {
         var paths = database.schemaPaths
-        // Without a file its tables would be dropped.
+        // With destructive changes allowed, skipping a file would drop its tables.
         if dialect == .corrosion, !database.allowDestructiveSchema {
-            for path in paths where !Files.exists(path) { logger.warning("db.schema_paths: \(path) does not exist, and is passed over") }
+            for path in paths where !Files.exists(path) { logger.warning("db.schema_paths: \(path) does not exist, and is skipped") }
             paths.removeAll { !Files.exists($0) }
         }
         do throws(AgentError) {
@@ -42,6 +42,6 @@ struct StartSchema: Sendable {
     }
 
     private func tell(_ reason: String) {
-        logger.error("could not execute schema; the tables stay as they are until it is mended and reloaded", metadata: ["reason": reason])
+        logger.error("could not execute schema; the tables are unchanged until it is fixed and reloaded", metadata: ["reason": reason])
     }
 }

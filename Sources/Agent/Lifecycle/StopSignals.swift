@@ -1,13 +1,13 @@
 import Glibc
 import PatinaIO
 
-/// The wish of a user, or of a supervisor, that a program ends.
+/// Waits for the signals with which a user or supervisor stops a process.
 public enum StopSignals {
-    /// A task that ends with the first SIGINT or SIGTERM; from then on further ones are ignored. Must not be cancelled.
+    /// A task that finishes on the first SIGINT or SIGTERM; later ones are ignored. It must not be cancelled.
     public static func task() -> Task<Void, Never> {
         Task {
             let first = OneShot<Void>()
-            // Where that fails the signals do what they always do, and end the program.
+            // If this fails, the signals keep their default action and terminate the process.
             _ = try? await watch([SIGINT, SIGTERM]) { _ in first.complete(()) }
             _ = await first.wait()
         }
@@ -22,9 +22,9 @@ public enum StopSignals {
     }
 }
 
-/// A watch for signals that any task may end.
+/// A signal watch that any task can cancel.
 ///
-/// Unchecked because the watch is only touched on its loop.
+/// `Sendable` is unchecked because the watch is accessed only on its event loop.
 final class StopWatch: @unchecked Sendable {
     private let watch: SignalWatch
     private let loop: EventLoop
@@ -34,6 +34,6 @@ final class StopWatch: @unchecked Sendable {
         self.loop = loop
     }
 
-    /// The signals do again what they do by themselves.
+    /// Restores the signals' default actions.
     func cancel() async { try? await loop.submit { self.watch.cancel() } }
 }

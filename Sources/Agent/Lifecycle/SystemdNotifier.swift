@@ -1,18 +1,18 @@
 import CLinux
 import Glibc
 
-/// Tells systemd how the agent is (sd_notify(3)): by datagrams to the socket that `NOTIFY_SOCKET` names. Does nothing
-/// without it, and never fails: an agent that cannot tell still works.
+/// Reports the agent's state to systemd (sd_notify(3)) through the socket in `NOTIFY_SOCKET`. It does nothing without that variable, and
+/// ignores errors.
 struct SystemdNotifier: Sendable {
     private let path: String?
-    /// How often the watchdog wants to hear of us; nil when there is none.
+    /// The interval between watchdog pings; nil if the watchdog is off.
     let watchdogPeriod: Duration?
 
     init(environment: [String: String]) {
         let path = environment["NOTIFY_SOCKET"] ?? ""
         self.path = path.hasPrefix("/") || path.hasPrefix("@") ? path : nil
         let isForUs = environment["WATCHDOG_PID"].map { $0 == "\(getpid())" } ?? true
-        // Twice as often as the watchdog bites.
+        // Ping at half the watchdog's timeout.
         watchdogPeriod =
             isForUs
             ? environment["WATCHDOG_USEC"].flatMap(Int64.init).flatMap { $0 > 1 ? .microseconds($0 / 2) : nil } : nil

@@ -4,10 +4,10 @@ import PatinaRuntime
 import PatinaStore
 
 extension TakeOverSettings {
-    /// How long systemd is asked to wait for the next word: sorting a large table says nothing meanwhile.
+    /// The startup extension requested from systemd. Sorting a large table reports no progress for a long time.
     private static let patienceMicroseconds = 600_000_000
 
-    /// For an agent that finds a database of Corrosion: tells its log, and systemd, which would take a long start for a failed one.
+    /// Reports the progress of migrating a Corrosion database to the log and to systemd, which would otherwise time out the start.
     static func logging(to logger: Logger, for runtime: RuntimeConfiguration) -> TakeOverSettings {
         TakeOverSettings(schema: runtime.schema, allowsDestruction: runtime.allowDestructiveSchema) { sentence in
             logger.notice("\(sentence)")

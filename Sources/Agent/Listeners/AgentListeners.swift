@@ -6,22 +6,23 @@ import PatinaRuntime
 import PatinaServices
 import PatinaWeb
 
-/// Everything through which users reach a node, opened one after the other and closed together.
+/// All listeners of an agent and the services behind them. They are opened in order and closed together.
 struct AgentListeners: Sendable {
-    /// In the order in which they are opened. The admin socket is none of them: it is there before, and stays longer.
+    /// In opening order. The admin socket is separate, because it opens earlier and closes later.
     private static let kinds: [any FrontEndListener.Type] = [
         HTTPListener.self, ConsulListener.self, DNSListener.self, PrometheusListener.self,
     ]
 
-    /// How long each step of closing may take.
+    /// The timeouts of the shutdown steps.
     enum Patience {
-        /// Requests under way, before the node ends what they wait for.
+        /// For running requests, before the node cancels their work.
         static let requests = Duration.milliseconds(500)
-        /// The answers of requests that the node finished or took back, from the beginning on: longer than a node waits for its commits.
+        /// For sending the responses of committed or rolled-back requests, counted from the start of the shutdown. It exceeds the node's
+        /// commit timeout.
         static let answers = Duration.milliseconds(3_000)
-        /// Clients that take their answers slowly, once nothing more can become of their requests.
+        /// For slow clients, once their requests have finished.
         static let readers = Duration.milliseconds(300)
-        /// Commands of operators.
+        /// For admin commands.
         static let commands = Duration.milliseconds(300)
     }
 
@@ -36,9 +37,8 @@ struct AgentListeners: Sendable {
 
     var tokens: TokenKeeper? { context.tokens }
 
-    /// - Throws: `AgentError` that names what cannot be listened on, or read; nothing is left open then.
-    ///
-    /// - Parameter file: the configuration's, to be read again on demand; nil: there is none.
+    /// - Parameter file: the configuration file for reloads, if there is one.
+    /// - Throws: `AgentError` for an address that cannot be bound or a file that cannot be read. Nothing is left open then.
     static func open(
         _ node: any AgentNode, _ configuration: AgentConfiguration, file: String?, _ log: AgentLog
     ) async throws -> AgentListeners {
@@ -100,7 +100,7 @@ struct AgentListeners: Sendable {
             certificates: certificates, templates: templates)
     }
 
-    /// From now on, templates that fail are among the problems of this host. They start after the API that they query.
+    /// Adds failing templates to this host's health problems. Templates start after the API that they query.
     func report(_ started: AgentTemplates) { templates.withLock { $0 = started } }
 
     private static func identity(_ tls: AgentConfiguration.TLS?) throws(AgentError) -> ServerIdentity? {
@@ -113,14 +113,14 @@ struct AgentListeners: Sendable {
         }
     }
 
-    /// Reads the configuration, the tokens, the schema files and the certificates again, as `patina reload` does, and logs what came of it.
+    /// Reloads the configuration, tokens, schema files and certificates like `patina reload`, and logs the outcome.
     func reload(_ logger: Logger) async {
         for response in await socket.perform(.reload(allowDestructive: false)) {
             switch response {
             case .log("info", let message): logger.notice("\(message)")
             case .log(_, let message): logger.warning("\(message)")
             case .failure(let reason):
-                logger.error("the files cannot be used, and everything stays as it was", metadata: ["reason": "\(reason)"])
+                logger.error("reload failed; the files that could not be loaded have no effect", metadata: ["reason": "\(reason)"])
             case .success, .json: break
             }
         }
@@ -129,8 +129,8 @@ struct AgentListeners: Sendable {
     /// Returns after a round trip through the HTTP loop.
     func ping() async { _ = try? await context.loop.submit {} }
 
-    /// Accepts nothing more, and ends the node while requests that wait for it still get their answers: a transaction is committed and
-    /// its client told so, or it is taken back and refused.
+    /// Stops accepting requests and shuts the node down. Pending requests still get a response: each transaction is either committed and
+    /// acknowledged, or rolled back and rejected.
     func close() async {
         certificates.stop()
         await context.registry.stop()
@@ -146,7 +146,7 @@ struct AgentListeners: Sendable {
         _ = await answered.wait(atMost: Patience.requests)
         await socket.stop(atMost: Patience.commands)
         await context.node.shutdown()
-        // Connections that are still open then end with the process, or with the grace of their server.
+        // Connections that are still open end with the process, or when their server's grace period expires.
         _ = await answered.wait(atMost: Patience.readers)
     }
 }

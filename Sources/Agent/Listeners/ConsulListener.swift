@@ -6,7 +6,7 @@ import PatinaProtocol
 import PatinaServices
 import PatinaWeb
 
-/// `[api.consul]`
+/// The listener for the Consul-compatible HTTP API, configured in `[api.consul]`.
 struct ConsulListener: FrontEndListener {
     private let server: ConsulServer
     private let address: Address
@@ -20,7 +20,7 @@ struct ConsulListener: FrontEndListener {
         let server = ConsulServer(
             context.catalogue, context.registry, host: configuration.gossip.knownName,
             datacenter: configuration.services.dnsSettings.datacenter, authenticator: authenticator,
-            // No page of a stranger has the token.
+            // With a token the Host header needs no check, because a foreign web page does not know the token.
             names: configuration.consulToken == nil ? names : nil, answerBytes: MemoryBudget(configuration).bodiesBytes, loop: context.loop,
             logger: context.log.logger(label: "patina.consul"))
         do throws(SystemError) { return ConsulListener(server: server, address: try server.start(on: address)) } catch {
@@ -30,6 +30,6 @@ struct ConsulListener: FrontEndListener {
 
     func addAddresses(to addresses: inout AgentAddresses) { addresses.others["consul"] = address }
 
-    /// Its clients wait for changes for minutes, and nothing is lost with them.
+    /// Blocking queries last for minutes and are safe to drop, so the grace period is short.
     func close(grace: Duration) async { await server.shutdown(grace: min(grace, AgentListeners.Patience.readers)) }
 }

@@ -2,7 +2,7 @@ import PatinaDNS
 import PatinaIO
 import PatinaLogging
 
-/// `[api.dns]`
+/// The listener for service discovery over DNS, configured in `[api.dns]`.
 struct DNSListener: FrontEndListener {
     private let server: DNSServer
 

@@ -5,43 +5,43 @@ import PatinaServices
 import PatinaWeb
 import Synchronization
 
-/// A way in for users. A new one is a type of this kind and its name in `AgentListeners.kinds`; `DNSListener` is the shortest.
+/// A network endpoint through which clients reach the node. To add one, implement this protocol and list the type in
+/// `AgentListeners.kinds`; `DNSListener` is the shortest example.
 protocol FrontEndListener: Sendable {
-    /// Nil where the configuration keeps it shut.
+    /// Returns nil if the configuration does not enable it.
     ///
-    /// - Throws: what cannot be listened on, by its key; nothing is left open then.
+    /// - Throws: if it cannot listen, naming the configuration key. Nothing is left open then.
     static func open(_ context: ListenerContext) async throws(AgentError) -> Self?
 
-    /// Says where it listens.
+    /// Records the addresses that it listens on.
     func addAddresses(to addresses: inout AgentAddresses)
 
-    /// Accepts nothing more, and returns when all requests have their answers.
+    /// Stops accepting requests, and returns when all have been answered.
     ///
-    /// - Parameter grace: for requests under way, at most.
+    /// - Parameter grace: the time limit for running requests.
     func close(grace: Duration) async
 }
 
-/// What doors lead to, and what they have in common.
+/// The node and the shared services that every listener is opened with.
 struct ListenerContext: Sendable {
     let node: any AgentNode
     let configuration: AgentConfiguration
     let log: AgentLog
-    /// Serves connections of HTTP, and none of the node's.
+    /// The event loop for HTTP connections, which is separate from the node's.
     let loop: EventLoop
-    /// What clients are shown over TLS; nil: they speak plainly.
+    /// The API's TLS certificate; nil without TLS.
     let identity: ServerIdentity?
-    /// Makes the view of the cluster.
     let statusCollector: ClusterStatusCollector
-    /// Nil: there are no named ones.
+    /// Nil without named tokens.
     let tokens: TokenKeeper?
-    /// The services of this host, and those of all.
+    /// This host's registrations, and the catalog of all hosts.
     let registry: ServiceRegistry
     let catalogue: ServiceCatalogue
     let certificates: CertificateKeeper
     let failedListeners: FailedListeners
 }
 
-/// Doors that could not be opened, and without which the agent runs: a sentence each.
+/// Error messages of optional listeners that failed to open. The agent runs without them and reports them as health problems.
 final class FailedListeners: Sendable {
     private let sentences = Mutex<[String]>([])
 

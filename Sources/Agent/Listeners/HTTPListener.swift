@@ -5,7 +5,7 @@ import PatinaLogging
 import PatinaProtocol
 import PatinaWeb
 
-/// `[api]`: the HTTP API, at each of its addresses and at its Unix socket.
+/// The listener for the HTTP API, on every address and the Unix socket configured in `[api]`.
 struct HTTPListener: FrontEndListener {
     private var servers: [HTTPServer] = []
     private var addresses: [Address] = []
@@ -19,7 +19,8 @@ struct HTTPListener: FrontEndListener {
         }
         if !context.configuration.api.allowedOrigins.isEmpty, context.configuration.api.writingOrigins == nil {
             context.log.logger(label: "patina.http").notice(
-                "pages of api.allowed_origins may read, and write nothing: those that write belong into api.writing_origins (none: [])")
+                "the origins in api.allowed_origins can read but not write: list those that must write in api.writing_origins, "
+                    + "or set it to []")
         }
         return opened
     }
@@ -67,7 +68,7 @@ struct HTTPListener: FrontEndListener {
     func addAddresses(to addresses: inout AgentAddresses) { (addresses.api, addresses.apiSocket) = (self.addresses, socketPath) }
 
     func close(grace: Duration) async {
-        // Before its listener ends, so that another agent that takes the path keeps its file.
+        // Unlink first, so that this never removes the socket of another agent that takes over the path.
         if let socketPath { unlink(socketPath) }
         await withDiscardingTaskGroup { group in
             for server in servers { group.addTask { await server.shutdown(grace: grace) } }

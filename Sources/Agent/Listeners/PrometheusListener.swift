@@ -3,13 +3,13 @@ import PatinaLogging
 import PatinaProtocol
 import PatinaWeb
 
-/// `[telemetry.prometheus]`
+/// The listener for Prometheus scrapes, configured in `[telemetry.prometheus]`.
 struct PrometheusListener: FrontEndListener {
     private let server: WebServer
     private let address: Address
 
-    /// An address that cannot be had ends no agent: earlier versions ran with this key and did not listen, and nothing else needs the port.
-    /// Nor is it tried again. The usual one is that of Prometheus itself, which would find it taken after each of its restarts.
+    /// A bind failure is not fatal, because older releases accepted this key without listening. Nor is it retried: the usual port is
+    /// Prometheus's own, and the agent would grab it whenever Prometheus restarts.
     static func open(_ context: ListenerContext) async throws(AgentError) -> PrometheusListener? {
         let (configuration, logger) = (context.configuration, context.log.logger(label: "patina.metrics"))
         guard let address = configuration.metrics.address else { return nil }
@@ -20,7 +20,7 @@ struct PrometheusListener: FrontEndListener {
         limits.guestConnections = ScrapeHandler.Limits.connections
         limits.queuedBytes = MemoryBudget(configuration).answerBytes
         let names = ServerNames(own: configuration.gossip.ownNames, allowed: configuration.api.allowedHosts, setting: "api.allowed_hosts")
-        // No page of a stranger has the token.
+        // With a token the Host header needs no check, because a foreign web page does not know the token.
         let server = WebServer(
             limits: limits, handler: handler, names: configuration.metrics.token == nil ? names : nil, loop: context.loop, logger: logger)
         do throws(SystemError) {
@@ -28,15 +28,15 @@ struct PrometheusListener: FrontEndListener {
             if configuration.metrics.tellsTables == nil, !configuration.metricsTellTables {
                 logger.notice(
                     """
-                    metrics tell nothing of tables, because the HTTP API asks who is there and their port does not: add token = "a long \
-                    random text", or tables = true, under [telemetry.prometheus]
+                    per-table metrics are disabled, because the HTTP API requires authentication and the metrics port does not: add token \
+                    = "a long random string", or tables = true, under [telemetry.prometheus]
                     """)
             }
             return opened
         } catch {
             let problem =
-                "there are no metrics, because nothing can listen on \(address) (telemetry.prometheus.bind_addr): \(error.reason). Give it "
-                + "another port, or take the key out, and start the agent again"
+                "metrics are disabled: cannot listen on \(address) (telemetry.prometheus.bind_addr): \(error.reason). Choose "
+                    + "another port or remove the key, and restart the agent"
             logger.error("\(problem)")
             context.failedListeners.add(problem)
             return nil
@@ -45,6 +45,6 @@ struct PrometheusListener: FrontEndListener {
 
     func addAddresses(to addresses: inout AgentAddresses) { addresses.others["metrics"] = address }
 
-    /// Nothing is lost with a scrape.
+    /// A dropped scrape is harmless, so the grace period is short.
     func close(grace: Duration) async { await server.shutdown(grace: min(grace, AgentListeners.Patience.readers)) }
 }

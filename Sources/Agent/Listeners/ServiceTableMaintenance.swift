@@ -2,12 +2,12 @@ import PatinaLogging
 import PatinaServices
 import PatinaStore
 
-/// Sees to it that the tables for services are there, and keeps the catalogue that doors answer from in step with them.
+/// Creates the service tables when they are needed, and keeps the service catalog in step with them.
 enum ServiceTableMaintenance {
-    /// Returns what goes on until it is cancelled.
+    /// Returns the background task, which runs until it is cancelled.
     static func start(_ context: ListenerContext) async -> Task<Void, Never> {
         let (node, log) = (context.node, context.log)
-        // Whoever writes to them at once finds them there.
+        // The Consul sync writes to the tables right away, so create them first.
         let areWanted = context.configuration.consul.isCopied
         let areThere = areWanted ? await provideTables(node, log) : false
         guard context.configuration.services.areOffered else {
@@ -27,29 +27,29 @@ enum ServiceTableMaintenance {
         }
     }
 
-    /// Who finds services needs no schema file for their tables.
+    /// Creates the tables, so that service discovery needs no schema file.
     ///
-    /// - Returns: whether they are there.
+    /// - Returns: whether they exist.
     private static func provideTables(_ node: any AgentNode, _ log: AgentLog, isFirst: Bool = true) async -> Bool {
         let logger = log.logger(label: "patina.services")
         do throws(StoreError) {
             let names = try await ServiceTables.provide(node)
             if !names.isEmpty {
-                logger.notice("tables for services were created", metadata: ["tables": "\(names.joined(separator: ", "))"])
+                logger.notice("created the service tables", metadata: ["tables": "\(names.joined(separator: ", "))"])
             }
             return true
         } catch {
             if isFirst {
-                logger.warning("there are no tables for services: `patina consul schema` prints them", metadata: ["reason": "\(error)"])
+                logger.warning("failed to create the service tables: `patina consul schema` prints their definitions", metadata: ["reason": "\(error)"])
             }
             return false
         }
     }
 
-    /// How often it is tried again to make the tables, and how often a host without such a door looks whether rows wait for them.
+    /// The interval for retrying the creation, and for checking whether remote rows need the tables.
     private static let pause: Duration = .seconds(5)
 
-    /// What was in the way may be gone by then: a full disk, for example.
+    /// Retries, because the cause may be temporary, such as a full disk.
     private static func provideTablesLater(_ node: any AgentNode, _ log: AgentLog) async {
         while !Task.isCancelled {
             try? await Task.sleep(for: pause)
@@ -57,7 +57,8 @@ enum ServiceTableMaintenance {
         }
     }
 
-    /// Other hosts may offer services while this one does not. Their rows would wait here, and others could not get them from this host.
+    /// Other hosts may register services even if this one serves none. Without the tables their rows would be deferred here, and peers
+    /// could not sync them from this host.
     private static func provideTablesWhenWanted(_ node: any AgentNode, _ log: AgentLog) async {
         var isFirst = true
         while !Task.isCancelled {

@@ -8,28 +8,28 @@ extension PrometheusMetric {
         PrometheusMetric("patina_build_info", by: ["version"], "always 1") { facts in
             facts.condition.map { [Series($0.build, is: 1)] } ?? []
         },
-        PrometheusMetric("patina_trouble", by: ["kind"], "troubles of this host at present; every kind is always there") { facts in
+        PrometheusMetric("patina_trouble", by: ["kind"], "current health problems of this host; every kind is always exported") { facts in
             HealthProblem.Kind.allCases.map { kind in Series(kind.rawValue, is: facts.status.healthProblems.count { $0.kind == kind }) }
         },
         PrometheusMetric(
-            "patina_members", by: ["state"], "members that are remembered, this node included: `alive`, `suspect`, `down`, `left`"
+            "patina_members", by: ["state"], "known members, including this node: `alive`, `suspect`, `down`, `left`"
         ) { facts in Member.State.allCases.map { state in Series(state.label, is: facts.status.members.count { $0.state == state }) } },
         PrometheusMetric(
-            "patina_behind_seconds", .gauge, "for how long this node has lacked versions that it knows of; 0 below two seconds",
+            "patina_behind_seconds", .gauge, "how long this node has been missing versions that it knows of; 0 if less than two seconds",
             value: { $0.condition?.behind.inSeconds }),
-        PrometheusMetric("patina_missing_versions", .gauge, "versions that are known of and not here", count: { $0.missingVersions }),
+        PrometheusMetric("patina_missing_versions", .gauge, "versions that are known to exist but have not been received", count: { $0.missingVersions }),
         PrometheusMetric(
-            "patina_quarantined", .gauge, "versions, rows and templates that are [skipped](quarantine.md) because they crashed the agent",
+            "patina_quarantined", .gauge, "versions, rows and templates that are [quarantined](../internals/quarantine.md) because they crashed the agent",
             count: { UInt64($0.status.quarantined) }),
         PrometheusMetric(
             "patina_write_lag_seconds", .summary, by: ["region", "quantile"],
-            "how long the writes of a region took to get here. The quantiles 0.5 and 0.99 cover the last two minutes, and are missing "
-                + "without writes; `_sum` and `_count` cover the time since the start. `none` is for hosts that name no region",
+            "replication lag by region of origin. The quantiles 0.5 and 0.99 cover the last two minutes and are absent without "
+                + "writes; `_sum` and `_count` cover the time since startup. Hosts without a region count as `none`",
             series: writeLags),
         PrometheusMetric(
             "patina_waiting", by: ["for"],
-            "what waits, and for what: `merge` (chunks of other nodes), `writer` (transactions), `reader` (queries), `chunks` (versions "
-                + "that are here in part), `schema` (versions that need a table or column), `fit` (values and rows that no table takes)"
+            "queue lengths: `merge` (remote chunks), `writer` (transactions), `reader` (queries), `chunks` (partly received "
+                + "versions), `schema` (versions that need a table or column), `fit` (values and rows that the local schema rejects)"
         ) { facts in
             let status = facts.status
             return [
@@ -41,7 +41,7 @@ extension PrometheusMetric {
         },
     ]
 
-    /// Measures that have another name here than theirs would give; nil for those that are a series of one above.
+    /// Status metrics whose Prometheus name differs from the derived one; nil for those that a metric above already covers.
     private static let otherNames: [String: String?] = [
         "members": nil, "partial": nil, "queue_size": nil, "unapplied": nil, "waiting_for_schema": nil, "gaps": nil,
         "p99_lag": "lag_p99_seconds",
@@ -50,7 +50,7 @@ extension PrometheusMetric {
     private static let ofStatus = StatusMetric.all.compactMap { measure -> PrometheusMetric? in
         guard let name = otherNames[measure.name] ?? measure.name.replacing(".", with: "_") else { return nil }
         let isCounter = measure.kind == .counter
-        let meaning = measure.meaning.replacing("; null where", with: "; missing where")
+        let meaning = measure.meaning.replacing("; null if", with: "; absent if")
         return PrometheusMetric(
             "patina_\(name)\(isCounter ? "_total" : "")", isCounter ? .counter : .gauge,
             measure.unit == .truth ? "1 when " + meaning.replacing("; false ", with: "; 0 ") : meaning,
@@ -64,75 +64,74 @@ extension PrometheusMetric {
     }
 
     private static let ofData: [PrometheusMetric] = [
-        PrometheusMetric("patina_table_rows", by: ["table"], "rows; missing until they were [counted](#rows-and-sizes)", series: rows),
-        PrometheusMetric("patina_table_bytes", by: ["table"], "what a table takes of the database, with its indexes and clocks") { facts in
+        PrometheusMetric("patina_table_rows", by: ["table"], "rows in the table; absent until they have been counted", series: rows),
+        PrometheusMetric("patina_table_bytes", by: ["table"], "size of the table on disk, including its indexes and clocks") { facts in
             facts.tables.compactMap { table in table.bytes.map { Series(table.name, is: $0) } }
         },
         PrometheusMetric(
-            "patina_table_changes_total", .counter, by: ["table"], "rows that were inserted, changed or deleted, here or by other nodes"
+            "patina_table_changes_total", .counter, by: ["table"], "rows inserted, updated or deleted by this or other nodes"
         ) { facts in facts.tables.map { Series($0.name, is: $0.changes) } },
         PrometheusMetric(
-            "patina_conflicts_total", .counter, "rows of other nodes that met a [concurrent write](#conflicts) here, and lost or won",
+            "patina_conflicts_total", .counter, "remote rows that conflicted with a concurrent write, whichever side won",
             count: { $0.conflicts }),
         PrometheusMetric(
-            "patina_transactions_total", .counter, "transactions of this node's clients that changed something",
+            "patina_transactions_total", .counter, "local transactions that changed data",
             count: { $0.status.counters.versionsCommitted }),
         PrometheusMetric(
-            "patina_merged_versions_total", .counter, "transactions of other nodes that became complete here",
+            "patina_merged_versions_total", .counter, "remote transactions that were fully received",
             count: { $0.status.counters.versionsApplied }),
         PrometheusMetric(
             "patina_refused_writes_total", .counter, by: ["reason"],
             "transactions that were not committed: " + NodeMetrics.Refusal.allCases.map { "`\($0.rawValue)`" }.joined(separator: ", ")
-                + "; and as `peer` chunks of other nodes that were not taken"
+                + "; `peer` counts rejected remote chunks"
         ) { facts in
             NodeMetrics.Refusal.allCases.map { Series($0.rawValue, is: facts.metrics.refusedWrites[$0] ?? 0) }
                 + [Series("peer", is: facts.status.counters.chunksRefused)]
         },
         PrometheusMetric(
-            "patina_subscriptions", .gauge, "different queries that are followed, or kept for a client that may come back",
+            "patina_subscriptions", .gauge, "distinct subscribed queries, including those kept for a client that may resume",
             count: { $0.database.subscriptions.count }),
-        PrometheusMetric("patina_subscription_listeners", .gauge, "clients that listen to them", count: listeners),
+        PrometheusMetric("patina_subscription_listeners", .gauge, "clients connected to subscriptions", count: listeners),
         PrometheusMetric(
-            "patina_subscription_cost_seconds_total", .counter, "processor time that their queries have taken",
+            "patina_subscription_cost_seconds_total", .counter, "CPU time spent on subscription queries",
             value: { $0.database.subscriptionCost.inSeconds }),
         PrometheusMetric(
-            "patina_subscription_backlog", .gauge, "changes that the listener has yet to take that is furthest behind",
+            "patina_subscription_backlog", .gauge, "changes queued for the slowest subscriber",
             count: { $0.database.subscriptions.map(\.backlog).max() ?? 0 }),
         PrometheusMetric(
-            "patina_subscription_stalled_seconds", .gauge, "the longest time for which a listener has taken nothing of what waits for it",
+            "patina_subscription_stalled_seconds", .gauge, "the longest time that a subscriber with queued changes has read nothing",
             value: { ($0.database.subscriptions.map(\.stalled).max() ?? .zero).inSeconds }),
     ]
 
     private static let ofResources: [PrometheusMetric] = [
         PrometheusMetric(
-            "patina_certificate_days_left", by: ["use"], "until a certificate ends, negative afterwards: `gossip`, `gossip_client`, `api`"
+            "patina_certificate_days_left", by: ["use"], "days until a certificate expires, negative once it has: `gossip`, `gossip_client`, `api`"
         ) { facts in facts.certificates.map { Series($0.use, is: (Double($0.seconds) / 86.4).rounded() / 1_000) } },
         PrometheusMetric(
             "patina_memory_bytes", by: ["budget"],
-            "memory in use: `statements` of clients, `results` of subscriptions, changes that wait for a `merge`, changes that are kept "
-                + "for `broadcast`"
+            "memory used by clients' `statements`, subscription `results`, the `merge` queue, and the `broadcast` cache"
         ) { facts in
             [
                 Series("statements", is: facts.metrics.queryBytes), Series("results", is: facts.database.resultBytes),
                 Series("merge", is: facts.metrics.pendingBytes), Series("broadcast", is: facts.metrics.cachedBytes),
             ]
         },
-        PrometheusMetric("patina_memory_limit_bytes", by: ["budget"], "what each of those may take, and as `all` what the agent lives in") {
+        PrometheusMetric("patina_memory_limit_bytes", by: ["budget"], "the limit of each memory budget; `all` is the agent's total") {
             $0.memoryLimits.map { Series($0.budget, is: $0.bytes) }
         },
     ]
 
-    /// As all of Prometheus's client libraries call them.
+    /// The standard process metrics of Prometheus's client libraries.
     static let ofProcess: [PrometheusMetric] = [
-        PrometheusMetric("process_cpu_seconds_total", .counter, "processor time", value: { $0.process?.processorSeconds }),
+        PrometheusMetric("process_cpu_seconds_total", .counter, "CPU time", value: { $0.process?.processorSeconds }),
         PrometheusMetric(
-            "process_resident_memory_bytes", .gauge, "memory, with the pages of the database that are mapped",
+            "process_resident_memory_bytes", .gauge, "resident memory, including mapped database pages",
             value: { $0.process.map { Double($0.residentBytes) } }),
-        PrometheusMetric("process_virtual_memory_bytes", .gauge, "address space", value: { $0.process.map { Double($0.virtualBytes) } }),
+        PrometheusMetric("process_virtual_memory_bytes", .gauge, "virtual memory size", value: { $0.process.map { Double($0.virtualBytes) } }),
         PrometheusMetric("process_threads", .gauge, "threads", value: { $0.process.map { Double($0.threads) } }),
-        PrometheusMetric("process_open_fds", .gauge, "open files and connections", value: { $0.process?.descriptors.map { Double($0) } }),
-        PrometheusMetric("process_max_fds", .gauge, "how many there may be", value: { $0.process.map { Double($0.descriptorLimit) } }),
-        PrometheusMetric("process_start_time_seconds", .gauge, "when the agent was started, since 1970", value: { $0.process?.started }),
+        PrometheusMetric("process_open_fds", .gauge, "open file descriptors", value: { $0.process?.descriptors.map { Double($0) } }),
+        PrometheusMetric("process_max_fds", .gauge, "limit on open file descriptors", value: { $0.process.map { Double($0.descriptorLimit) } }),
+        PrometheusMetric("process_start_time_seconds", .gauge, "start time of the agent, in seconds since 1970", value: { $0.process?.started }),
     ]
 
     private static func writeLags(_ facts: Scrape) -> [Series] {

@@ -1,16 +1,16 @@
 import PatinaAccess
 
-/// A measurement for Prometheus, declared once: the answer to a scrape and the tables of `docs/guides/monitoring.md` follow from it. A new
-/// one is an entry of `ours`, or an `StatusMetric`, each of which becomes one.
+/// The declaration of one Prometheus metric, from which both the scrape output and the tables in `docs/guides/monitoring.md` are generated.
+/// To add one, extend `ours` or add a `StatusMetric`, which is exported automatically.
 struct PrometheusMetric: Sendable {
     enum Kind: String, Sendable { case gauge, counter, histogram, summary }
 
-    /// One line of an answer.
+    /// One sample line.
     struct Series: Sendable {
         /// The values of the metric's labels, in their order.
         var labels: [String] = []
         var value: Double
-        /// What a histogram or a summary puts behind its name.
+        /// The name suffix of a histogram or summary sample, such as `_sum`.
         var suffix = ""
 
         init(_ labels: String..., is value: Double) { (self.labels, self.value) = (labels, value) }
@@ -24,13 +24,13 @@ struct PrometheusMetric: Sendable {
     }
 
     let name: String
-    /// Other names, under which the same is told.
+    /// Other names under which the same samples are exported.
     var aliases: [String] = []
     let kind: Kind
     let labels: [String]
-    /// A sentence without its full stop, in Markdown.
+    /// The help text in Markdown, without a final period.
     let meaning: String
-    /// None where nobody knows, or it is not to be told.
+    /// Empty if the value is unknown or must not be exported.
     let series: @Sendable (Scrape) -> [Series]
 
     init(
@@ -72,7 +72,7 @@ extension PrometheusMetric {
         return text
     }
 
-    /// The meaning without its marks, and without where its links lead.
+    /// The help text without Markdown syntax and link targets.
     private var help: String {
         var (bytes, isInLink, last): ([UInt8], Bool, UInt8) = ([], false, 0)
         for byte in meaning.utf8 {
@@ -84,7 +84,8 @@ extension PrometheusMetric {
         return String(decoding: bytes, as: UTF8.self)
     }
 
-    /// Names of tables and regions may have anything in them. By scalars: a quote with a mark on it is no `Character` of its own.
+    /// Table and region names can contain anything. This works on scalars, because a quote followed by a combining mark is a different
+    /// `Character`.
     private static func escaped(_ value: String) -> String {
         var text = ""
         for scalar in value.unicodeScalars {
@@ -98,7 +99,7 @@ extension PrometheusMetric {
         return text
     }
 
-    /// Whole numbers have neither point nor exponent: scripts compare them as integers.
+    /// Whole numbers are written without a point or exponent, because scripts compare them as integers.
     static func number(_ value: Double) -> String {
         if let whole = Int64(exactly: value) { return "\(whole)" }
         return value.isNaN ? "NaN" : value.isInfinite ? (value < 0 ? "-Inf" : "+Inf") : "\(value)"

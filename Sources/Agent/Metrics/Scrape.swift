@@ -3,17 +3,17 @@ import PatinaAccess
 import PatinaIO
 import PatinaProtocol
 
-/// All that one scrape is answered from.
+/// The input of one Prometheus scrape: the node's snapshot, the agent's own values, and the series whose label values are bounded.
 struct Scrape: Sendable {
     var status: TelemetrySnapshot
-    /// Each under the name of its label; none where tables are not to be told.
+    /// Named by label value; empty if per-table metrics are disabled.
     var tables: [DatabaseStatistics.Table] = []
-    /// Of all tables since the start, those that are gone included.
+    /// The total of all tables since startup, including dropped ones.
     var conflicts: UInt64 = 0
-    /// Of the writes of each region, under the name of its label.
+    /// Replication lag by the label value of the region of origin.
     var lags: [(region: String, median: Duration, percentile99: Duration)] = []
     var lagTotals: [(name: String, item: LagTotal)] = []
-    /// Seconds until each ends, by what it is for.
+    /// Seconds until each certificate expires, by its use.
     var certificates: [(use: String, seconds: Int)] = []
     /// Bytes, by the name of the budget.
     var memoryLimits: [(budget: String, bytes: Int)] = []
@@ -25,14 +25,15 @@ struct Scrape: Sendable {
     /// The health report that this node sends to other members.
     var condition: MemberCondition? { ownHost?.condition }
 
-    /// As `patina status` has them. Gaps alone are none while sync fetches what lies above all that is here, as for a new node.
+    /// The same value as in `patina status`. Gaps alone would be 0 while sync is fetching versions beyond the local heads, as on a new
+    /// node.
     var missingVersions: UInt64 { max(UInt64(clamping: status.gaps), condition.map { $0.behind > .zero ? $0.missingVersions : 0 } ?? 0) }
 
     var others: [Member] { status.members.filter { $0.record.actor != status.actor } }
 }
 
-/// Gives names of their own to so many values of a label, and `other` to the rest. Who has one keeps it as long as it is there, so that
-/// counters do not move from one series to another.
+/// Bounds the cardinality of a label: the first `limit` values keep their names, and the rest become `other`. A value keeps its name as
+/// long as it exists, so that counters do not move between series.
 struct BoundedLabel: Sendable {
     static let other = "other"
 
@@ -41,8 +42,8 @@ struct BoundedLabel: Sendable {
 
     init(limit: Int) { self.limit = limit }
 
-    /// - Parameter join: adds an item to one with the same label.
-    /// - Returns: in ascending order of label, each label once.
+    /// - Parameter join: merges an item into another with the same label.
+    /// - Returns: one item per label, sorted by label.
     mutating func group<Item>(_ items: [(name: String, item: Item)], join: (inout Item, Item) -> Void) -> [(name: String, item: Item)] {
         named.formIntersection(items.map(\.name))
         var groups: [String: Item] = [:]
@@ -60,12 +61,12 @@ struct BoundedLabel: Sendable {
     }
 }
 
-/// The sum of counters of which some end. Prometheus would take a sum that falls for that of a new process, and all of it for new.
+/// A monotonic sum of counters that can disappear. Prometheus would treat a decrease as a restart, and count the whole sum again.
 struct LastingSum: Sendable {
     private var last: [String: UInt64] = [:]
     private var sum: UInt64 = 0
 
-    /// - Parameter counters: all that there are now. One that has fallen has begun anew.
+    /// - Parameter counters: all current counters. One that has decreased was reset.
     mutating func total(_ counters: [(name: String, value: UInt64)]) -> UInt64 {
         let present = Dictionary(counters, uniquingKeysWith: &+)
         for (name, value) in present {
@@ -77,7 +78,7 @@ struct LastingSum: Sendable {
     }
 }
 
-/// The labels whose values users choose.
+/// Bounds the labels whose values users choose: table and region names.
 struct ScrapeLabels: Sendable {
     var tables = BoundedLabel(limit: 200)
     var regions = BoundedLabel(limit: 48)
@@ -96,12 +97,12 @@ struct ScrapeLabels: Sendable {
         }
     }
 
-    /// Regions keep their labels from here for the quantiles, because every region with quantiles has a total.
+    /// This assigns the region labels for the quantiles too, because every region with quantiles has a total.
     mutating func bounded(_ totals: [String: LagTotal]) -> [(name: String, item: LagTotal)] {
         regions.group(totals.sorted { $0.key < $1.key }.map { ($0.key.isEmpty ? "none" : $0.key, $0.value) }) { $0.add($1) }
     }
 
-    /// Quantiles cannot be added up: of regions that share a label the slowest is told.
+    /// Quantiles cannot be summed, so regions that share a label report the slowest.
     func bounded(_ lags: [ArrivalLag]) -> [(region: String, median: Duration, percentile99: Duration)] {
         let named = lags.compactMap { lag -> (name: String, item: ArrivalLag)? in
             if case .region(let name) = lag.origin { (name.isEmpty ? "none" : name, lag) } else { nil }
@@ -114,19 +115,19 @@ struct ScrapeLabels: Sendable {
     }
 }
 
-/// What the system says of this process.
+/// The CPU, memory and descriptor usage of this process, read from `/proc`.
 struct ProcessFigures: Sendable {
     var processorSeconds = 0.0
     var residentBytes = 0
     var virtualBytes = 0
     var threads = 0
     var descriptorLimit = 0
-    /// Nil when none is left to look with.
+    /// Nil if no descriptor is left to list them with.
     var descriptors: Int?
     /// Seconds since 1970.
     var started = 0.0
 
-    /// Found once: it must not follow a wall clock that is set.
+    /// Computed once, so that it does not move when the wall clock is set.
     private static let start: Double? = {
         guard let ticks = field(22, of: fields) else { return nil }
         var sinceBoot = timespec()
@@ -135,7 +136,7 @@ struct ProcessFigures: Sendable {
         return (Double(unixMilliseconds()) / 1_000 - age).rounded()
     }()
 
-    /// Those of proc_pid_stat(5) behind the program's name, which may have blanks in it.
+    /// The fields of proc_pid_stat(5) after the process name, which may contain spaces.
     private static var fields: [Substring] {
         guard let text = try? Files.text("/proc/self/stat"), let name = text.lastIndex(of: ")") else { return [] }
         return text[text.index(after: name)...].split(separator: " ")
@@ -152,7 +153,7 @@ struct ProcessFigures: Sendable {
         return ProcessFigures(
             processorSeconds: Double(user + system) / Double(sysconf(Int32(_SC_CLK_TCK))),
             residentBytes: pages * sysconf(Int32(_SC_PAGESIZE)), virtualBytes: virtual, threads: threads, descriptorLimit: OpenFiles.limit,
-            // The list has the one that it is read with.
+            // The listing includes the descriptor used to read it.
             descriptors: (try? Files.list("/proc/self/fd")).map { $0.count - 1 }, started: start)
     }
 }

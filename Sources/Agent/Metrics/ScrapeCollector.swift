@@ -4,7 +4,7 @@ import PatinaProtocol
 import PatinaRuntime
 import Synchronization
 
-/// Asks a node for all that a scrape tells. Nothing of it waits for the database.
+/// Collects the data for a Prometheus scrape. It never waits for the database's writer.
 final class ScrapeCollector: Sendable {
     private let node: any Telemetry
     private let tellsTables: Bool
@@ -41,7 +41,7 @@ final class ScrapeCollector: Sendable {
         return facts
     }
 
-    /// `gossip.tls.client.cert_file` is `gossip_client`.
+    /// Turns a key such as `gossip.tls.client.cert_file` into `gossip_client`.
     private static func use(of key: String) -> String {
         key.split(separator: ".").filter { $0 != "tls" && $0 != "cert_file" }.joined(separator: "_")
     }

@@ -3,17 +3,17 @@ import PatinaIO
 import PatinaWeb
 import Synchronization
 
-/// Answers scrapes: at any path, as Corrosion does.
+/// Serves Prometheus scrapes at any path, as Corrosion does.
 ///
-/// Whoever reaches the port may ask, so what it costs does not grow with how many do: all who wait share one answer, and the next one is
-/// made after a rest. Each gets what was collected after it had asked.
+/// The port may be open to anyone, so the cost must not grow with the number of clients. All waiting requests share one response, and there
+/// is a pause between collections. Every response is collected after its request arrived.
 final class ScrapeHandler: WebHandler {
     enum Limits {
-        /// Scrapes that wait for an answer; one more gets 503.
+        /// The maximum number of waiting scrapes; further ones get status 503.
         static let waiting = 64
-        /// Between the end of one answer and the beginning of the next.
+        /// The pause between two collections.
         static let rest = Duration.milliseconds(100)
-        /// Bytes of a request's head, and requests of one HTTP/2 connection.
+        /// The maximum size of a request head, and the number of streams per HTTP/2 connection.
         static let headBytes = 8 << 10
         static let streams = 8
         /// A small share of the descriptors: 4 of 64, and 124 of 1,024.
@@ -30,8 +30,8 @@ final class ScrapeHandler: WebHandler {
     private let state = Mutex(State())
 
     /// - Parameters:
-    ///   - token: demanded of every request; nil: nothing is.
-    ///   - collect: makes an answer; nil when the node has ended. Never called concurrently.
+    ///   - token: required of every request, unless it is nil.
+    ///   - collect: builds the response, or returns nil after shutdown. It is never called concurrently.
     init(token: String?, collect: @escaping @Sendable () async -> String?) {
         authenticator = Authenticator(sharedToken: token)
         self.collect = collect
@@ -43,12 +43,12 @@ final class ScrapeHandler: WebHandler {
             return .refuse(Self.text(401, advice, [HeaderField("www-authenticate", "Bearer")]))
         }
         guard head.method == .get || head.method == .head else {
-            return .refuse(Self.text(405, "this port has metrics alone: GET /metrics", [HeaderField("allow", "GET, HEAD")]))
+            return .refuse(Self.text(405, "this port serves only metrics: use GET /metrics", [HeaderField("allow", "GET, HEAD")]))
         }
         return .read(bodyLimit: 0)
     }
 
-    func tooLarge(_ head: RequestHead, limit: Int) -> Response { Self.text(413, "a scrape has no body") }
+    func tooLarge(_ head: RequestHead, limit: Int) -> Response { Self.text(413, "a scrape must not have a body") }
 
     func answer(_ request: Request, _ exchange: Exchange) {
         if request.head.hasPath("/health") { return exchange.respond(status: 200, contentType: "text/plain", body: Array("OK".utf8)) }
@@ -58,7 +58,7 @@ final class ScrapeHandler: WebHandler {
             defer { state.isCollecting = true }
             return (true, !state.isCollecting)
         }
-        if !hasRoom { exchange.respond(Self.text(503, "\(Limits.waiting) scrapes wait already: try again later")) }
+        if !hasRoom { exchange.respond(Self.text(503, "\(Limits.waiting) scrapes are already waiting: try again later")) }
         if begins { Task { await serve() } }
     }
 
@@ -73,7 +73,7 @@ final class ScrapeHandler: WebHandler {
             let found = await collect().map {
                 Response(status: 200, contentType: "text/plain; version=0.0.4; charset=utf-8", body: Array($0.utf8))
             }
-            for exchange in waiting { exchange.respond(found ?? Self.text(503, "the node is on its way down")) }
+            for exchange in waiting { exchange.respond(found ?? Self.text(503, "the node is shutting down")) }
             try? await Task.sleep(for: Limits.rest)
         }
     }

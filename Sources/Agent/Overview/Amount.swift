@@ -1,4 +1,4 @@
-/// Numbers as people read them. They take any: what members say of themselves is not to be trusted.
+/// Formats numbers for display. It accepts any value, because other members' reports cannot be trusted.
 enum Amount {
     /// `45 s`, `3 min`, `5 h`, `12 d`
     static func span(seconds: Double) -> String {
@@ -14,7 +14,7 @@ enum Amount {
         return "\(units.first == "B" ? "\(whole(value))" : figure(value)) \(units.first ?? "")"
     }
 
-    /// With a tenth below ten.
+    /// One decimal below ten, and none above.
     static func figure(_ value: Double) -> String {
         let tenths = whole(value * 10 + 0.5)
         return tenths < 100 ? "\(tenths / 10).\(tenths % 10)" : "\(whole(value + 0.5))"

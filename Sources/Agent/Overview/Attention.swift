@@ -2,29 +2,29 @@ import PatinaAccess
 import PatinaJSON
 import PatinaProtocol
 
-/// One kind of thing that is wrong in the cluster, with the hosts that have it and what to do.
+/// One category of cluster problems for the status output, with the affected hosts and advice.
 struct Attention: Sendable {
-    /// Items of one kind that are named; the rest are counted.
+    /// The maximum number of items listed per category. The rest are only counted.
     static let itemLimit = 20
 
     struct Item: Sendable {
         let host: OverviewHost
         /// Milliseconds since 1970.
         var since: Int64?
-        /// In the host's own words, which say what to do.
+        /// The host's own message, which includes advice.
         var text: String?
     }
 
-    /// That of a `HealthProblem`, `down`, `suspect` or `unheard`.
+    /// A `HealthProblem.Kind`, or `down`, `suspect` or `unheard`.
     let kind: String
     let title: String
     var health = OverviewHost.Health.warning
-    /// For items without words of their own.
+    /// For items without a message of their own.
     var advice: String?
     /// The worst first.
     let items: [Item]
 
-    /// The most urgent first; none when all is well.
+    /// The most urgent first; empty if the cluster is healthy.
     static func all(_ hosts: [OverviewHost]) -> [Attention] {
         let present = hosts.filter(\.member.state.isPresent)
         func told(_ kind: HealthProblem.Kind) -> Attention {
@@ -40,16 +40,16 @@ struct Attention: Sendable {
         }
         let down = Attention(
             kind: "down", title: "Down", health: .critical,
-            advice: "Look whether the machine and its agent run (`systemctl status patina`), and whether UDP gets to its address. "
-                + "It catches up by itself when it is back.", items: latestFirst(hosts.filter(\.isDown)))
+            advice: "Check that the machine and the agent are running (`systemctl status patina`), and that UDP reaches its address. "
+                + "It catches up automatically when it returns.", items: latestFirst(hosts.filter(\.isDown)))
         let suspect = Attention(
-            kind: "suspect", title: "Not answering",
-            advice: "It has some seconds to object. If that happens often, look at its load and at lost packets.",
+            kind: "suspect", title: "Not responding",
+            advice: "It is declared down unless it responds within a few seconds. If this happens often, check its load and packet loss.",
             items: latestFirst(hosts.filter { $0.member.state == .suspect }))
         let unheard = Attention(
-            kind: "unheard", title: "Not heard of since this agent started",
-            advice: "Its last run knew this host. If it is meant to run, look at its agent and at UDP to its address. "
-                + "If it was taken away meanwhile, nothing is to be done: it is forgotten after two days.",
+            kind: "unheard", title: "Not seen since this agent started",
+            advice: "This host was a member before the agent restarted. If it should be running, check its agent and that UDP reaches "
+                + "its address. If it was removed, no action is needed: it is forgotten after two days.",
             items: latestFirst(hosts.filter(\.isUnheard)))
         let others = HealthProblem.Kind.allCases.filter { $0 != .cutOff && $0 != .behind }.map(told)
         return ([told(.cutOff), down, behind(present), suspect, unheard] + others).filter { !$0.items.isEmpty }
@@ -63,16 +63,16 @@ struct Attention: Sendable {
         func arrears(_ item: Item) -> Duration { item.host.report.condition?.behind ?? .zero }
         return Attention(
             kind: HealthProblem.Kind.behind.rawValue, title: title(of: .behind),
-            advice: "Its answers are old: keep readers away until it has caught up, which it does by itself. "
-                + "If what it lacks does not shrink, look at its disk, its load and its link.",
+            advice: "Its data is stale: route readers elsewhere until it has caught up, which is automatic. If its backlog does not "
+                + "shrink, check its disk, load and network.",
             items: items.sorted { arrears($0) > arrears($1) })
     }
 
     private static func title(of kind: HealthProblem.Kind) -> String {
         let titles: [HealthProblem.Kind: String] = [
-            .certificate: "Certificates", .disk: "Disks", .clock: "Clocks", .cutOff: "Cut off", .behind: "Behind",
-            .growingTable: "Growing tables", .slowSubscriber: "Slow subscribers", .unapplied: "Rows that no table takes",
-            .differingRows: "Rows that differ",
+            .certificate: "Certificates", .disk: "Disks", .clock: "Clocks", .cutOff: "Partitioned", .behind: "Behind",
+            .growingTable: "Growing tables", .slowSubscriber: "Slow subscribers", .unapplied: "Schema mismatch: unapplied changes",
+            .differingRows: "Divergent rows",
         ]
         return titles[kind] ?? "Other problems"
     }

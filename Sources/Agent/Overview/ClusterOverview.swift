@@ -3,14 +3,14 @@ import PatinaJSON
 import PatinaProtocol
 import PatinaStore
 
-/// The cluster as one node sees it at one moment: what `GET /v1/cluster`, its page and `patina status` show.
-/// `docs/guides/cluster-status.md` has its fields.
+/// One node's view of the cluster: the document behind `GET /v1/cluster`, the cluster page and `patina status`.
+/// `docs/guides/cluster-status.md` describes its fields.
 struct ClusterOverview: Sendable {
     enum Limits {
-        /// The largest tables, and the dearest subscriptions, that are named; all are counted.
+        /// How many of the largest tables and the most expensive subscriptions are listed. All are counted.
         static let tables = 500
         static let subscriptions = 100
-        /// Characters of a subscription's query, and of a row's key.
+        /// The maximum length of a subscription's query or a row's key.
         static let text = 1_000
     }
 
@@ -19,10 +19,10 @@ struct ClusterOverview: Sendable {
     let status: TelemetrySnapshot
     var unapplied: [JSONValue]?
     var certificates: [CertificateExpiry] = []
-    /// When the last comparison of rows came to its end, in milliseconds since 1970.
+    /// When the last audit pass finished, in milliseconds since 1970.
     var lastAudit: Int64?
 
-    /// With everything in it, for the admin socket and for clients that may read all tables.
+    /// The unredacted document, for the admin socket and for clients that may read all tables.
     var json: JSONValue { json(for: .everything) }
 
     /// Keys, values and queries are null unless the token may read their tables.

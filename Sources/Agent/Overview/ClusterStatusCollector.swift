@@ -4,12 +4,12 @@ import PatinaJSON
 import PatinaProtocol
 import PatinaStore
 
-/// Asks a node for all that `ClusterOverview` shows.
+/// Collects the data for a `ClusterOverview` from a node.
 struct ClusterStatusCollector: Sendable {
     enum Limits {
-        /// Tables, columns and reasons for which rows that no table takes are counted.
+        /// The maximum number of groups (table, column, reason) of unapplied rows.
         static let unappliedGroups = 50
-        /// For what needs the database: who looks at a node that is flooded gets the rest without it.
+        /// The timeout for parts that need the database. An overloaded node reports the rest without them.
         static let patience = Duration.seconds(3)
     }
 

@@ -1,7 +1,7 @@
 import PatinaIO
 import PatinaJSON
 
-/// Hosts of `ClusterOverview` as a table that fits a terminal.
+/// Renders the hosts of a `ClusterOverview` as a table that fits the terminal.
 package struct HostTable {
     private struct Column {
         let title: String
@@ -9,7 +9,7 @@ package struct HostTable {
         let cell: (ShownHost) -> String
     }
 
-    /// The columns that give way when there is no room, in this order.
+    /// The columns to drop, in this order, when the terminal is too narrow.
     private static let dispensable = ["actor", "build", "disk", "RTT ms", "region", "address", "since"]
 
     private let hosts: [ShownHost]
@@ -17,13 +17,13 @@ package struct HostTable {
 
     /// - Parameters:
     ///   - now: milliseconds since 1970.
-    ///   - width: columns of the terminal; nil: lines may have any length.
+    ///   - width: the terminal's width; nil for no limit.
     package init(_ hosts: [JSONValue], now: Int64, width: Int?) {
         self.hosts = hosts.map { ShownHost($0, now: now) }
         self.width = width
     }
 
-    /// - Parameter isComplete: below each host stand its problems, when it was last heard, and the cells for which there was no room.
+    /// - Parameter isComplete: below each host, add its problems, when it was last seen, and the dropped columns.
     package func lines(isComplete: Bool) -> [String] {
         var columns = [
             Column(title: "host") { $0.text("name") + ($0.isSelf ? " *" : "") }, Column(title: "state") { $0.text("state") },
@@ -60,7 +60,7 @@ package struct HostTable {
     }
 }
 
-/// An object of `ClusterOverview`, mostly a host, whose texts a terminal may be shown. It may be from an agent of another build.
+/// Terminal-safe access to an object of the `ClusterOverview` document, usually a host. The document may come from another release.
 struct ShownHost {
     private let json: JSONValue
     private let now: Int64
@@ -79,12 +79,12 @@ struct ShownHost {
     var isStarting: Bool { json["caught_up"] == .boolean(false) }
     var problems: [String] { (json["problems"]?.array ?? []).map { VisibleText.shown($0["text"]?.string ?? "") } }
 
-    /// Nothing for a host that is not there: what it said last is no longer so.
+    /// Empty for a host that is down, because its last report is stale.
     var behind: String {
         guard isPresent, let seconds = number("behind_seconds") else { return "" }
         return seconds < 1 && isStarting ? "start" : Amount.span(seconds: seconds)
     }
 
     var arrears: String? { number("behind_seconds").flatMap { $0 >= 1 ? "\(Amount.span(seconds: $0)) behind" : nil } }
-    var lack: String? { number("missing_versions").flatMap { $0 > 0 ? "lacks \(Amount.count($0, "version"))" : nil } }
+    var lack: String? { number("missing_versions").flatMap { $0 > 0 ? "missing \(Amount.count($0, "version"))" : nil } }
 }

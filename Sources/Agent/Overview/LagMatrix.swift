@@ -2,14 +2,14 @@ import PatinaAccess
 import PatinaJSON
 import PatinaProtocol
 
-/// How long writes take from each place to each other one: hosts while they are few, and else regions.
+/// The replication lag between every pair of hosts, or of regions in a large cluster.
 struct LagMatrix: Sendable {
-    /// Hosts up to which each has its row, and regions that have one: the largest.
+    /// The maximum number of rows. With more hosts than this, the rows are the largest regions.
     static let placeLimit = 50
 
     let isByHost: Bool
     private(set) var places: [String] = []
-    /// What the hosts of one place say of the writes of another, at `from * places.count + to`.
+    /// The lags that the hosts at `to` report for writes from `from`, at index `from * places.count + to`.
     private var cells: [[ArrivalLag]] = []
 
     init(_ all: [OverviewHost]) {
@@ -36,7 +36,7 @@ struct LagMatrix: Sendable {
         }
     }
 
-    /// Of several hosts: the median of the one in the middle, and the 99th percentile of the slowest.
+    /// For a cell with several hosts: the median of their medians, and the highest 99th percentile.
     var json: JSONValue {
         func rows(_ figure: ([ArrivalLag]) -> Duration?) -> JSONValue {
             .array(

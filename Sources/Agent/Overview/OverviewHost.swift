@@ -2,11 +2,11 @@ import PatinaAccess
 import PatinaJSON
 import PatinaProtocol
 
-/// A member with the verdict on it, which the page and the commands share.
+/// A member with its health verdict, which the cluster page and the commands share.
 struct OverviewHost: Sendable {
     /// In ascending order of urgency.
     enum Health: String, CaseIterable, Comparable {
-        /// It has said goodbye, or another member has its address now.
+        /// It left gracefully, or another member has taken over its address.
         case gone
         case ok, warning, critical
 
@@ -16,20 +16,20 @@ struct OverviewHost: Sendable {
     }
 
     let report: HostReport
-    /// What it says of itself, but for that others are down: everybody says that, and it is shown once, at those.
+    /// Its reported problems, except that other members are down. Every host reports that, so it is shown once, at the member that is down.
     let healthProblems: [HealthProblem]
     let isGone: Bool
 
     var member: Member { report.member.member }
     var isDown: Bool { member.state == .down && !isGone && !isUnheard }
-    /// The last run knew it, and nobody has told of it since: it may as well have said goodbye meanwhile, or be about to answer.
+    /// It was known before the restart and has not been heard of since. It may have left meanwhile, or be about to respond.
     var isUnheard: Bool { report.member.standing == .unheard && !isGone }
     var region: String { member.attributes.region ?? "" }
 
-    /// What people call it.
+    /// The display name.
     var label: String { member.attributes.host ?? "\(member.record.address)" }
 
-    /// How much is too much, each host judges by its own configuration.
+    /// Each host applies its own configured threshold.
     var isBehind: Bool {
         member.state.isPresent && (report.condition?.hasCaughtUp == false || healthProblems.contains { $0.kind == .behind })
     }
@@ -40,13 +40,13 @@ struct OverviewHost: Sendable {
         return member.state == .suspect || isUnheard || isBehind || !healthProblems.isEmpty ? .warning : .ok
     }
 
-    /// The members of this cluster, by region and name.
+    /// The members of this cluster, sorted by region and name.
     ///
-    /// - Parameter ownTroubles: whole, where what a host tells others may be cut short.
+    /// - Parameter ownProblems: this host's complete problems, because the gossiped report may be truncated.
     static func all(_ reports: [HostReport], ownProblems: [HealthProblem]?) -> [OverviewHost] {
         let reports = reports.filter { $0.member.standing == .remembered || $0.member.standing == .unheard }
         let taken = Set(reports.lazy.map(\.member.member).filter(\.state.isPresent).map(\.record.address))
-        // Who was replaced stays so when its successor says goodbye, as at each restart.
+        // A replaced member stays replaced when its successor leaves, as that does on every restart.
         let left = reports.map(\.member).filter { $0.member.state == .left }
         let goodbyes = Dictionary(left.map { ($0.member.record.address, $0.since ?? 0) }, uniquingKeysWith: max)
         let succeeded = Set(
@@ -59,22 +59,23 @@ struct OverviewHost: Sendable {
         let hosts = reports.map { report in
             let all = (report.isSelf ? ownProblems : nil) ?? report.condition?.healthProblems ?? []
             var healthProblems = all.filter { $0.kind != .cutOff || !report.isSelf && !isAnyDown }
-            // Who has just started has obstacles that are no trouble yet.
+            // A node that has just started has obstacles that do not count as a health problem yet.
             if all.contains(where: { $0.kind == .cutOff }) {
                 healthProblems += report.obstacles.map { text in all.first { $0.text == text } ?? HealthProblem(.cutOff, text) }
             }
             return OverviewHost(report: report, healthProblems: healthProblems, isGone: isGone(report.member.member))
         }
-        // Shorter names first, so that host-9 stands before host-10.
+        // Shorter names first, so that host-9 sorts before host-10.
         return hosts.map { (key: ($0.region, $0.label.utf8.count, $0.label, $0.member.record.actor), host: $0) }
             .sorted { $0.key < $1.key }.map(\.host)
     }
 
-    /// One of `hosts` in `docs/guides/cluster-status.md`. Programs read the first eight fields by their place, in CSV.
+    /// An element of `hosts` in `docs/guides/cluster-status.md`. The order of the first eight fields is fixed, because scripts read them as
+    /// CSV.
     var json: JSONValue {
         let condition = report.condition
         let build = condition?.build ?? ""
-        // Lags by origin are asked for, and may be newer than what it last had reason to tell.
+        // Lags by origin are fetched on request, and may be available when the health report has none.
         let lag = condition?.lag99 ?? report.lags.map(\.percentile99).max()
         return .members(
             ("id", .string(member.record.actor.description)), ("name", .maybe(member.attributes.host)),
@@ -97,7 +98,7 @@ struct OverviewHost: Sendable {
     }
 }
 
-/// Null where nobody knows.
+/// Constructors that map nil to null.
 extension JSONValue {
     static func maybe(_ text: String?) -> JSONValue { text.map(JSONValue.string) ?? .null }
     static func maybe(_ number: Int64?) -> JSONValue { number.map(JSONValue.integer) ?? .null }

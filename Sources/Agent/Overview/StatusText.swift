@@ -1,10 +1,10 @@
 import PatinaJSON
 import PatinaStore
 
-/// What `patina status` makes of a `ClusterOverview` for people: the verdict, what is wrong and what to do, and then the hosts.
+/// Renders a `ClusterOverview` as the text of `patina status`: the verdict, then problems with advice, then the hosts.
 package struct StatusText {
     private enum Limits {
-        /// Unless all are asked for: hosts that get a line each, where more are summed up by region, and items of one kind of trouble.
+        /// Without `--all`: the number of hosts above which they are summarized by region, and the number of items listed per category.
         static let hosts = 30
         static let items = 5
     }
@@ -16,7 +16,7 @@ package struct StatusText {
     private let width: Int?
     private let showsAll: Bool
 
-    /// - Parameter width: columns of the terminal; nil: no line is broken.
+    /// - Parameter width: the terminal's width; nil disables wrapping.
     package init(_ overview: JSONValue, width: Int?, showsAll: Bool) {
         let now = overview["time"]?.integer ?? 0
         self.overview = overview
@@ -51,8 +51,8 @@ package struct StatusText {
         let (come, whole) = (Amount.size(bytes: copy["bytes"]?.number ?? 0), Amount.size(bytes: copy["database_bytes"]?.number ?? 0))
         return wrap(
             copy["installing"] == .boolean(true)
-                ? "This host installs a copy of the database from \(giver) (\(come)). Its own transactions wait for that."
-                : "This host takes a copy of the database from \(giver): \(come) so far, of a database of \(whole).")
+                ? "This host is installing a snapshot from \(giver) (\(come)). Local transactions wait until that is done."
+                : "This host is receiving a snapshot from \(giver): \(come) so far, of a database of \(whole).")
     }
 
     private func lines(of attention: JSONValue, _ byID: [String: ShownHost]) -> [String] {
@@ -81,17 +81,17 @@ package struct StatusText {
             switch kind {
             case "down", "suspect":
                 [
-                    since ?? "not heard since this agent started", host.age("last_heard").map { "last heard \($0) ago" },
+                    since ?? "not seen since this agent started", host.age("last_heard").map { "last heard \($0) ago" },
                     host.text("address"),
                 ]
-            case "behind": [host.arrears, host.lack, host.isStarting ? "catching up after its start" : nil, since]
+            case "behind": [host.arrears, host.lack, host.isStarting ? "catching up after startup" : nil, since]
             default: [since]
             }
         return facts.compactMap(\.self)
     }
 
     private var regions: [String] {
-        let titles = ["hosts", "alive", "down", "troubled", "most behind", "least disk"]
+        let titles = ["hosts", "alive", "down", "troubled", "max lag", "min free disk"]
         var table = TextTable(columns: [("region", TextTable.Alignment.left)] + titles.map { ($0, TextTable.Alignment.right) })
         let regions = Dictionary(grouping: hosts.filter { $0.text("health") != "gone" }) { $0.text("region") }
         for (region, hosts) in regions.sorted(by: { $0.key < $1.key }) {
@@ -109,7 +109,7 @@ package struct StatusText {
         let builds = Dictionary(hosts.filter(\.isPresent).map { ($0.text("build"), 1) }, uniquingKeysWith: +)
         if builds.keys.contains(where: { !$0.isEmpty }) {
             let named = builds.sorted { ($1.value, $0.key) < ($0.value, $1.key) }.prefix(Limits.items)
-                .map { "\($0.key.isEmpty ? "not told" : $0.key) (\(Amount.count(Double($0.value), "host")))" }
+                .map { "\($0.key.isEmpty ? "unknown" : $0.key) (\(Amount.count(Double($0.value), "host")))" }
             lines += wrap(named.joined(separator: ", ") + (builds.count > named.count ? ", and others" : ""), after: "Builds: ")
         }
         var here: [String] = []
@@ -120,17 +120,17 @@ package struct StatusText {
                 Amount.count(database["subscription_count"]?.number ?? 0, "subscription"),
             ]
         }
-        if let age = ShownHost(overview["audit"] ?? .null, now: now).age("last_pass") { here.append("rows compared \(age) ago") }
+        if let age = ShownHost(overview["audit"] ?? .null, now: now).age("last_pass") { here.append("last audit \(age) ago") }
         if let end = overview["certificates"]?.array?.compactMap({ $0["ends"]?.number }).min() {
             let left = (end - Double(now)) / 1_000
-            here.append(left > 0 ? "certificates good for \(Amount.span(seconds: left))" : "a certificate has ended")
+            here.append(left > 0 ? "certificates valid for \(Amount.span(seconds: left))" : "a certificate has expired")
         }
         return lines + (here.isEmpty ? [] : wrap(here.joined(separator: ", "), after: "Here: "))
     }
 
     private func wrap(_ text: String, after lead: String = "") -> [String] { Self.wrap(text, after: lead, width: width) }
 
-    /// Broken between words, the later lines as far in as the first. A long word stays whole, to be copied.
+    /// Wraps at spaces with a hanging indent. Long words stay whole, so that they can be copied.
     static func wrap(_ text: String, after lead: String, width: Int?) -> [String] {
         guard let width else { return [lead + text] }
         var (lines, line, length) = ([String](), "", 0)

@@ -1,7 +1,7 @@
 import Glibc
 import PatinaIO
 
-/// A user of this host.
+/// A Unix user account on this host, for file ownership and the service unit.
 struct Account: Hashable {
     let name: String
     let user: uid_t
@@ -10,7 +10,7 @@ struct Account: Hashable {
     /// How long `useradd` may take.
     private static let patience = Duration.seconds(60)
 
-    /// Who runs this program; containers have users without a name.
+    /// The current user, who may have no name in a container.
     static var current: Account { Account(getpwuid(geteuid())) ?? Account(name: "\(geteuid())", user: geteuid(), group: getegid()) }
 
     static func named(_ name: String) -> Account? { Account(getpwnam(name)) }
@@ -21,21 +21,21 @@ struct Account: Hashable {
         return Account(getpwuid(status.st_uid)) ?? Account(name: "\(status.st_uid)", user: status.st_uid, group: status.st_gid)
     }
 
-    /// Has the system make a user for a daemon, with a group of the same name.
+    /// Creates a system user with a group of the same name.
     static func make(_ name: String, home: String) throws(SetupError) -> Account {
         let arguments = ["--system", "--user-group", "--no-create-home", "--home-dir", home, "--shell", "/usr/sbin/nologin", "--", name]
-        // `su` leaves the folders of root's programs out.
+        // After `su`, the sbin directories may not be in PATH.
         let program = ["/usr/sbin/useradd", "/sbin/useradd"].first(where: Files.exists) ?? "useradd"
         if let process = try? spawnProcess(program, arguments, environment: Environment.variables, output: STDERR_FILENO) {
             _ = waitForProcess(process, atMost: patience)
         }
         guard let made = named(name) else {
-            throw SetupError("useradd has not made the user \(name): make it as this system does, or name another one with --user")
+            throw SetupError("useradd failed to create the user \(name): create it manually, or choose another with --user")
         }
         return made
     }
 
-    /// The first folder on the way to an absolute path, or the path itself, whose mode does not let this user pass, or run it.
+    /// The first component of an absolute path for which this user lacks execute permission.
     func obstacle(to path: String) -> String? {
         guard user != 0 else { return nil }
         if let parent = Files.parent(of: path), let above = obstacle(to: parent) { return above }

@@ -10,7 +10,7 @@ extension HostSetup {
         switch configuration.gossip.security {
         case .mutual(let pair, let file, let caller): (member, client, trustFile) = (pair, caller, file)
         case .server(let pair, let file?): (member, client, trustFile) = (pair, nil, file)
-        case .plaintext, .server(_, nil): throw SetupError("this host has no certificate of an authority: `patina init join` gives it one")
+        case .plaintext, .server(_, nil): throw SetupError("this host has no CA-issued certificate: run `patina init join` to get one")
         }
         let own = configuration.gossip.external ?? configuration.gossip.bind
         guard own.isUnspecified ? invitation.address.isOfThisMachine : own.host == invitation.address.host else {
@@ -34,7 +34,7 @@ extension HostSetup {
             let replacement = try KeyPairReplacement(invitation.member, for: pairs, issuers: intermediates, trustFile: trustFile)
             let trusted = try CertificateFiles.certificates(in: trustFile).compactMap { try? X509Certificate(pem: $0) }
             guard try replacement.chain.contains(where: { try X509Certificate(pem: $0).isSigned(byOneOf: trusted) }) else {
-                throw SetupError("the invitation is of another cluster: its authority is not in \(trustFile)")
+                throw SetupError("the invitation is for another cluster: its CA is not in \(trustFile)")
             }
             try replacement.check(QUICSecurity(configuration.gossip.security), naming: member.certificate)
             if let api {

@@ -4,11 +4,12 @@ import PatinaProtocol
 import PatinaRuntime
 import PatinaTOML
 
-/// Makes this host a member of a cluster: its configuration, certificates, folders, user and unit. It starts nothing.
+/// Implements `patina init`: it creates the configuration, certificates, directories, user and systemd unit of a cluster member. It starts
+/// nothing.
 ///
-/// Nothing that is there is lost, and a failure takes back the files that were made.
+/// Existing data is never lost, and on failure the new files are removed again.
 package struct HostSetup {
-    /// Where the package has the configuration, and where one is written unless another place is named.
+    /// The package's configuration file, and the default location for a new one.
     package static let systemConfiguration = "/etc/patina/config.toml"
     package static let usualPort: UInt16 = 4_001
     private static let systemDatabase = "/var/lib/patina/state.db"
@@ -22,20 +23,20 @@ package struct HostSetup {
         return systemConfiguration
     }
 
-    /// An absolute path. The certificates and the folder for schema files are put beside it.
+    /// An absolute path. The certificates and the schema directory go next to it.
     package let configurationFile: String
-    /// For a configuration that is not there yet; nil: the usual ones.
+    /// Overrides for a new configuration; nil for the defaults.
     package var database: String?
     package var api: Address?
     package var adminSocket: String?
-    /// Who runs the agent; nil: see `account`.
+    /// The user that runs the agent; if nil, see `account`.
     package var user: String?
-    /// Where the agent listens, when others reach it at an address that the host does not have.
+    /// The bind address, if the advertised address is not one of the host's own.
     package var listen: Address?
 
     package init(configurationFile: String) { self.configurationFile = Self.absolute(configurationFile) }
 
-    /// What was done, and what is left to do.
+    /// What was done, and the next step.
     package struct Outcome {
         /// A sentence each.
         package var notes: [String] = []
@@ -47,7 +48,7 @@ package struct HostSetup {
     private var isSystemWide: Bool { configurationFile == Self.systemConfiguration }
     package var authorityKeyFile: String { "\(folder)/\(Certificates.authorityKeyFile)" }
 
-    /// Makes an authority, and this host its first member.
+    /// Creates a CA and makes this host the first member.
     package func found(at address: Address) throws -> Outcome {
         let authority = try Certificates.makeAuthority()
         let signer = try Certificates.Signer(
@@ -60,24 +61,25 @@ package struct HostSetup {
     package func join(by invitation: Invitation) throws -> Outcome {
         var outcome = try setUp(invitation, key: nil)
         if invitation.bootstrap.isEmpty {
-            outcome.notes.append("warning: the invitation names no other host: write one into gossip.bootstrap")
+            outcome.notes.append("warning: the invitation names no other host: add one to gossip.bootstrap")
         }
         return outcome
     }
 
     // MARK: Looking
 
-    /// The configuration that is there, of an agent that is alone, as the package installs one. That of any other is refused.
+    /// The existing configuration, if it is that of a standalone agent as the package installs it. Throws for any other.
     private func formerConfiguration() throws -> (bytes: [UInt8], text: String)? {
         guard Files.exists(configurationFile) else { return nil }
         let gossip = try AgentConfiguration.load(file: configurationFile, environment: [:]).gossip
         guard gossip.security == .plaintext, gossip.bind.isLoopback, gossip.external == nil, gossip.bootstrap.isEmpty else {
             throw SetupError(
-                "this host is set up already: \(configurationFile) makes it \(gossip.external ?? gossip.bind) in a cluster. `patina init "
-                    + "renew` gives it a new certificate; --config with a file in another folder sets up another agent")
+                "this host is already set up: \(configurationFile) makes it the cluster member "
+                    + "\(gossip.external ?? gossip.bind). Use `patina init renew` for a new certificate, or --config with a file in "
+                    + "another directory for a second agent")
         }
         guard database == nil, api == nil, adminSocket == nil else {
-            throw SetupError("\(configurationFile) exists: say there what --db-path, --api-addr and --admin-path say")
+            throw SetupError("\(configurationFile) already exists: edit it instead of passing --db-path, --api-addr or --admin-path")
         }
         let bytes = try Files.read(configurationFile, limit: AgentConfiguration.maximumFileBytes)
         return (bytes, try SavedText.decode(bytes))
@@ -88,19 +90,20 @@ package struct HostSetup {
             let database = database.map(Self.absolute) ?? (isSystemWide ? Self.systemDatabase : "\(folder)/data/state.db")
             let socket = adminSocket.map(Self.absolute) ?? "\(Files.parent(of: database) ?? "")/admin.sock"
             guard socket.utf8.count <= SocketAddress.unixPathLimit else {
-                throw SetupError("\(socket) is too long for a socket (\(SocketAddress.unixPathLimit) bytes): name one with --admin-path")
+                throw SetupError("\(socket) is too long for a socket (\(SocketAddress.unixPathLimit) bytes): choose another path with --admin-path")
             }
             let text = member.text(database: database, schema: "\(folder)/schema", api: api ?? Self.usualAPI, adminSocket: socket)
             return (text, try AgentConfiguration.parse(text, file: configurationFile))
         }
         guard let text = member.text(changing: former), let changed = try? AgentConfiguration.parse(text, file: configurationFile) else {
             throw SetupError(
-                "\(configurationFile) cannot be changed safely: write [gossip] as a table with one key a line, or move it away")
+                "\(configurationFile) cannot be edited safely: write [gossip] as a table with one key per line, or move the file away")
         }
         return (text, changed)
     }
 
-    /// Who runs the agent: the user that was named; else who has data already; else `patina` for the host's own agent; else the caller.
+    /// Chooses the agent's user: the one named, or else the owner of existing data, or else `patina` for the system-wide agent, or else the
+    /// caller.
     private func account(data: String, hasDatabase: Bool) throws(SetupError) -> (name: String, existing: Account?) {
         let caller = Account.current
         guard caller.user == 0 else {
@@ -108,20 +111,20 @@ package struct HostSetup {
             return (caller.name, caller)
         }
         if let user { return (user, Account.named(user)) }
-        // Most folders are root's: that is no reason to run as root.
+        // A directory that root owns is no reason to run as root.
         if let owner = Account.owner(of: data), owner.user != 0 || hasDatabase { return (owner.name, owner) }
         return isSystemWide ? (Self.systemUser, Account.named(Self.systemUser)) : (caller.name, caller)
     }
 
-    /// Throws unless the agent of this user will get at its files, and at the program where a unit names it.
+    /// Throws unless this user can access the agent's files, and the executable if a unit refers to it.
     private func demandAccess(for account: Account, data: String, program: String?) throws(SetupError) {
         if let program, let obstacle = account.obstacle(to: program) {
             throw SetupError(
-                "the user \(account.name) could not run \(program), because of the rights of \(obstacle): put it where all may, with "
-                    + "`install \(program) /usr/local/bin/patina`, and call that")
+                "the user \(account.name) cannot run \(program) because of the permissions of \(obstacle): install it with "
+                    + "`install \(program) /usr/local/bin/patina`, and run that copy")
         }
         if let obstacle = account.obstacle(to: folder) ?? account.obstacle(to: Files.parent(of: data) ?? "/") {
-            throw SetupError("the user \(account.name) may not enter \(obstacle): allow it, or name another user with --user")
+            throw SetupError("the user \(account.name) cannot access \(obstacle): change its permissions, or choose another user with --user")
         }
         if account.user != 0, let owner = Account.owner(of: data), owner.user != account.user, geteuid() != 0 || !Self.isEmpty(data) {
             throw SetupError("\(data) belongs to \(owner.name), and the agent runs as \(account.name): see --user and --db-path")
@@ -130,14 +133,14 @@ package struct HostSetup {
 
     // MARK: Writing
 
-    /// - Parameter key: the authority's, for the host that keeps it.
+    /// - Parameter key: the CA's private key, on the host that keeps it.
     private func setUp(_ invitation: Invitation, key: [UInt8]?) throws -> Outcome {
         let former = try formerConfiguration()
         let bind = listen ?? invitation.address
         guard bind.isUnspecified || bind.isLoopback || bind.isOfThisMachine else {
             throw SetupError(
-                "this host does not have the address \(bind.host). Is it the right terminal? Where others reach the host by an address "
-                    + "that is translated, --listen says which it has")
+                "this host does not have the address \(bind.host). Check that this is the right host. Behind NAT, pass the "
+                    + "host's own address with --listen")
         }
         let member = MemberConfiguration(bind: bind, address: invitation.address, bootstrap: invitation.bootstrap, folder: folder)
         let (text, configuration) = try newConfiguration(member, former: former?.text)
@@ -148,19 +151,19 @@ package struct HostSetup {
         ]
         if let taken = wanted.compactMap({ $0 }).first(where: Files.exists) {
             throw SetupError(
-                "\(taken) exists already, and is not overwritten: move it away, or give --config with a file in another folder")
+                "\(taken) already exists and is not overwritten: move it away, or use --config with a file in another directory")
         }
 
         let data = Files.parent(of: Self.absolute(configuration.database.path)) ?? "/"
         let (name, existing) = try account(data: data, hasDatabase: Files.exists(configuration.database.path))
         let hasUnit = isSystemWide && ServiceUnit.isUsed
         let writesUnit = hasUnit && !ServiceUnit.exists
-        // A user that is yet to be made owns nothing, and is in no group.
+        // A user that does not exist yet owns nothing and is in no group.
         try demandAccess(
             for: existing ?? Account(name: name, user: .max, group: .max), data: data, program: isSystemWide ? Environment.executable : nil)
         let account = try existing ?? Account.make(name, home: data)
 
-        // An empty folder that somebody has made for the database, or a disk that is mounted there.
+        // An empty directory that was prepared for the database, or a mount point.
         let takesData = account.user != 0 && Account.owner(of: data).map { $0.user != account.user } == true
         var files = NewFiles()
         do throws(SystemError) {
@@ -169,16 +172,16 @@ package struct HostSetup {
             if let key { try files.file(authorityKeyFile, key, mode: 0o600) }
             try files.file(member.authority, invitation.authorities)
             try files.file(member.member.certificate, invitation.member.certificate)
-            // Not for the agent's group: programs that read the database are in it.
+            // Not readable by the agent's group, which includes applications that read the database.
             try files.file(member.member.key, invitation.member.key, mode: 0o600, owner: account)
             if writesUnit {
                 let unit = ServiceUnit.text(program: Environment.executable, configuration: configurationFile, user: account.name)
                 try files.file(ServiceUnit.path, Array(unit.utf8))
             }
             if takesData, chown(data, account.user, account.group) != 0 {
-                throw SystemError("cannot give \(data) to \(account.name)")
+                throw SystemError("cannot change the owner of \(data) to \(account.name)")
             }
-            // The configuration comes last: with it the host counts as set up.
+            // Write the configuration last, because it marks the host as set up.
             if let former {
                 try files.file(formerFile, former.bytes, mode: 0o600)
                 try Files.renewSecret(configurationFile, with: Array(text.utf8))
@@ -189,17 +192,17 @@ package struct HostSetup {
         } catch {
             files.takeBack()
             let advice =
-                error.code == EACCES && geteuid() != 0 ? "; run this as root, or give --config with a file in a folder of yours" : ""
+                error.code == EACCES && geteuid() != 0 ? "; run this as root, or use --config with a file in a directory that you own" : ""
             throw SetupError("\(error)\(advice)")
         }
 
         var outcome = Outcome()
-        if existing == nil { outcome.notes.append("made the user \(account.name)") }
-        outcome.notes += files.paths.map { "made \($0)" }
-        if takesData { outcome.notes.append("gave \(data) to \(account.name)") }
-        if former != nil { outcome.notes.append("changed [gossip] in \(configurationFile); what it said before is in \(formerFile)") }
+        if existing == nil { outcome.notes.append("created the user \(account.name)") }
+        outcome.notes += files.paths.map { "created \($0)" }
+        if takesData { outcome.notes.append("changed the owner of \(data) to \(account.name)") }
+        if former != nil { outcome.notes.append("changed [gossip] in \(configurationFile); the previous file is \(formerFile)") }
         if Files.exists(configuration.database.path) {
-            outcome.notes.append("kept \(configuration.database.path): its rows will be the cluster's")
+            outcome.notes.append("kept \(configuration.database.path): its rows will replicate to the cluster")
         }
         let become = account.user == geteuid() ? "" : "runuser -u \(account.name) -- "
         outcome.start =
@@ -216,7 +219,7 @@ package struct HostSetup {
         return "/" + whole.split(separator: "/").filter { $0 != "." }.joined(separator: "/")
     }
 
-    /// A path as one word for a shell.
+    /// Quotes a path for the shell.
     package static func shellWord(_ path: String) -> String {
         path.allSatisfy { $0.isLetter || $0.isNumber || "/._-".contains($0) } ? path : "'\(path.replacing("'", with: "'\\''"))'"
     }

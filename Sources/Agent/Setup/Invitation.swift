@@ -3,24 +3,24 @@ import PatinaIO
 import PatinaProtocol
 import PatinaTOML
 
-/// All that one host needs to be a member, as a text that can be copied from one terminal into another. It has that host's private key,
-/// and never the authority's.
+/// Everything that one host needs to join a cluster, as text that can be pasted between terminals. It contains that host's private key, but
+/// never the CA's.
 package struct Invitation: Hashable {
-    /// Where others reach the host.
+    /// The host's advertised address.
     package let address: Address
-    /// Where it looks for them.
+    /// The peers that it joins through.
     let bootstrap: [String]
     let member: Certificates.Issued
-    /// The certificates of the authorities whose members it lets in, as PEM.
+    /// The trusted CA certificates, as PEM.
     let authorities: [UInt8]
 
-    /// An invitation has two kilobytes; more than this is something else.
+    /// The maximum input size. A real invitation has about two kilobytes.
     static let byteLimit = 256 * 1_024
     private static let title = "Patina invitation"
     private static let format = "1"
     private static let lastLine = "End of the invitation"
 
-    /// The host's certificate comes before those of the authorities.
+    /// The host's certificate comes before those of the CAs.
     package var text: String {
         let lines = ["\(Self.title) \(Self.format)", "address \(address)"] + bootstrap.map { "bootstrap \($0)" }
         let blocks = String(decoding: member.key + member.certificate + authorities, as: UTF8.self)
@@ -29,27 +29,27 @@ package struct Invitation: Hashable {
 }
 
 extension Invitation {
-    /// Invites the host at an address to the cluster of the agent that has this configuration.
+    /// Creates an invitation for a host to the cluster of the agent with this configuration.
     ///
-    /// - Parameter authorityKey: a path; nil: `ca_key.pem` beside the authority's certificate.
+    /// - Parameter authorityKey: the path of the CA's key; nil for `ca_key.pem` next to the CA certificate.
     package init(for address: Address, by configuration: AgentConfiguration, authorityKey: String?) throws {
         let authority: String
         switch configuration.gossip.security {
         case .mutual(_, let file, _), .server(_, let file?): authority = file
         case .plaintext, .server(_, nil):
-            throw SetupError("this host has no authority (gossip.tls.ca_file): `patina init cluster` begins a cluster that has one")
+            throw SetupError("this host has no CA (gossip.tls.ca_file): `patina init cluster` creates a cluster with one")
         }
         let key = authorityKey ?? "\(Files.parent(of: authority) ?? "")/\(Certificates.authorityKeyFile)"
         guard access(key, R_OK) == 0 else {
             throw SetupError(
-                "cannot read the authority's key \(key): \(SystemError("access").reason). Invitations are made where `patina init "
-                    + "cluster` ran, by the same user; --ca-key names the key if it was moved")
+                "cannot read the CA key \(key): \(SystemError("access").reason). Create invitations on the host and as the "
+                    + "user that ran `patina init cluster`, or pass --ca-key if the key was moved")
         }
         let signer = try Certificates.Signer(.init(certificate: authority, key: key))
         let own = configuration.gossip.external ?? configuration.gossip.bind
         let known = (own.isUnspecified ? [] : [own.description]) + configuration.gossip.bootstrap
         guard !known.isEmpty else {
-            throw SetupError("the configuration does not say where others reach this host: set gossip.external_addr")
+            throw SetupError("the configuration has no address at which other hosts can reach this one: set gossip.external_addr")
         }
         let text = String(decoding: try CertificateFiles.certificates(in: authority).joined(), as: UTF8.self)
         self.init(
@@ -57,7 +57,7 @@ extension Invitation {
             member: try Certificates.makeMember(at: address, by: signer), authorities: pemBlocks("CERTIFICATE", in: text).flatMap { $0 })
     }
 
-    /// Reads up to the last line of an invitation, so that whoever pastes one need not end the input.
+    /// Stops reading at the invitation's last line, so that pasting one needs no end of input.
     package init(reading descriptor: CInt) throws(SetupError) {
         var bytes: [UInt8] = []
         var piece = [UInt8](repeating: 0, count: 4_096)
@@ -66,26 +66,26 @@ extension Invitation {
             if count == 0 { break }
             guard count > 0 || errno == EINTR else { throw SetupError("cannot read the invitation: \(SystemError("read").reason)") }
             bytes += piece.prefix(max(0, count))
-            guard bytes.count <= Self.byteLimit else { throw SetupError("this is no invitation: it has more than \(Self.byteLimit) bytes") }
+            guard bytes.count <= Self.byteLimit else { throw SetupError("this is not an invitation: it has more than \(Self.byteLimit) bytes") }
         }
         let text: String
-        do throws(SavedText.Mistake) { text = try SavedText.decode(bytes) } catch { throw SetupError("this is no invitation: \(error)") }
+        do throws(SavedText.Mistake) { text = try SavedText.decode(bytes) } catch { throw SetupError("this is not an invitation: \(error)") }
         try self.init(text: text)
     }
 
-    /// Takes only what the cluster will take. What stands before and behind the invitation is passed over.
+    /// Parses and validates an invitation, ignoring any text before and after it.
     init(text: String, now: time_t = time(nil)) throws(SetupError) {
         let all = text.split(whereSeparator: \.isNewline).map { $0.split(whereSeparator: \.isWhitespace).joined(separator: " ") }
-        func damaged(_ what: String) -> SetupError { SetupError("the invitation is damaged: \(what); copy all of it once more") }
+        func damaged(_ what: String) -> SetupError { SetupError("the invitation is damaged: \(what); copy all of it again") }
         func isTitle(_ line: String) -> Bool { line.hasPrefix(Self.title + " ") && Int(line.dropFirst(Self.title.count + 1)) != nil }
         guard let first = all.firstIndex(where: isTitle) else {
             if all.contains(where: { $0.hasPrefix("\(Self.title) \(Self.format) ") }) { throw damaged("its lines have been joined") }
             throw SetupError(
-                "there is no invitation on standard input: it begins with the line \"\(Self.title) \(Self.format)\", and `patina init "
-                    + "invite` prints it at the first host")
+                "there is no invitation on standard input: it starts with the line \"\(Self.title) \(Self.format)\", and "
+                    + "`patina init invite` prints it on the first host")
         }
         guard all[first] == "\(Self.title) \(Self.format)" else {
-            throw SetupError("the invitation is of a later version of Patina: install that here as well")
+            throw SetupError("the invitation is from a newer version of Patina: upgrade this host")
         }
         guard let last = all[first...].firstIndex(of: Self.lastLine) else { throw damaged("its last line is missing") }
         let lines = all[first..<last]
@@ -98,13 +98,13 @@ extension Invitation {
         guard certificates.count == blocks.count, blocks.count >= 2 else { throw damaged("a certificate cannot be read") }
         guard let key = pemBlocks("PRIVATE KEY", in: body).first, let parsed = try? X509Key(pem: key), parsed.isSound,
             parsed.belongs(to: certificates[0])
-        else { throw damaged("its key is not that of its certificate") }
+        else { throw damaged("its key does not match its certificate") }
         guard certificates[0].isSigned(byOneOf: Array(certificates.dropFirst())) else {
-            throw damaged("its authority has not signed its certificate")
+            throw damaged("its certificate is not signed by its CA")
         }
         guard certificates[0].names(address.host) else { throw damaged("its certificate is not for \(address.host)") }
         guard certificates[0].expiration > now else {
-            throw SetupError("the certificate of the invitation has ended, by this host's clock: make another invitation")
+            throw SetupError("the invitation's certificate has expired according to this host's clock: create a new invitation")
         }
         self.init(
             address: address, bootstrap: values("bootstrap"), member: .init(certificate: blocks[0], key: key),

@@ -1,13 +1,13 @@
 import PatinaProtocol
 import PatinaTOML
 
-/// The part of a configuration file that makes a host a member: its addresses and its certificates.
+/// Generates the part of a configuration file that makes a host a cluster member: its addresses and certificates.
 struct MemberConfiguration {
     let bind: Address
-    /// Where others reach the host.
+    /// The advertised address.
     let address: Address
     let bootstrap: [String]
-    /// Of the certificates.
+    /// The directory of the certificates.
     let folder: String
 
     var authority: String { "\(folder)/\(Certificates.authorityCertificateFile)" }
@@ -15,7 +15,7 @@ struct MemberConfiguration {
         .init(certificate: "\(folder)/\(Certificates.serverCertificateFile)", key: "\(folder)/\(Certificates.serverKeyFile)")
     }
 
-    /// Keys of `[gossip]` that an agent which is alone may have, and a member has otherwise.
+    /// The `[gossip]` keys of a standalone agent that joining replaces.
     private static let replacedKeys: Set<Substring> = ["bind_addr", "addr", "bootstrap", "plaintext"]
 
     private var gossipLines: [String] {
@@ -35,7 +35,7 @@ struct MemberConfiguration {
         """
     }
 
-    /// A whole file.
+    /// A complete new file.
     func text(database: String, schema: String, api: Address, adminSocket: String) -> String {
         """
         # `patina config sample` prints every key, and `patina config check` says what is wrong here.
@@ -58,7 +58,7 @@ struct MemberConfiguration {
         """
     }
 
-    /// The file of an agent that was alone, with all that it says of other things. Nil when its `[gossip]` is not written as a table.
+    /// Converts a standalone agent's file, preserving its other settings. Returns nil unless `[gossip]` is written as a table.
     func text(changing former: String) -> String? {
         var lines: [String] = []
         var (isInGossip, hasGossip) = (false, false)

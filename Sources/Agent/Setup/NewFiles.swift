@@ -1,24 +1,24 @@
 import Glibc
 import PatinaIO
 
-/// Makes files and folders that are not there, with their owners and rights whatever the umask, and can take them all back.
+/// Creates new files and directories with exact owners and modes, regardless of the umask, and can remove them all again.
 struct NewFiles {
-    /// In the order in which they were made.
+    /// In order of creation.
     private(set) var paths: [String] = []
 
-    /// Makes a folder, and those above it for all to pass. One that is there stays as it is.
+    /// Creates a directory and any missing parents, which are world-searchable. An existing directory is left unchanged.
     mutating func folder(_ path: String, mode: mode_t = 0o755, owner: Account? = nil) throws(SystemError) {
         guard !Files.isDirectory(path) else { return }
         if let parent = Files.parent(of: path) { try folder(parent) }
-        guard mkdir(path, 0o700) == 0 else { throw SystemError("cannot make \(path)") }
+        guard mkdir(path, 0o700) == 0 else { throw SystemError("cannot create \(path)") }
         paths.append(path)
         let descriptor = open(path, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC)
-        guard descriptor >= 0 else { throw SystemError("cannot make \(path)") }
+        guard descriptor >= 0 else { throw SystemError("cannot create \(path)") }
         defer { close(descriptor) }
         try Self.hand(descriptor, of: path, to: owner, mode: mode)
     }
 
-    /// Fails when there is anything of this name.
+    /// Fails if the path exists.
     mutating func file(_ path: String, _ bytes: [UInt8], mode: mode_t = 0o644, owner: Account? = nil) throws(SystemError) {
         let descriptor = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
         guard descriptor >= 0 else { throw SystemError("cannot write \(path)") }
@@ -40,8 +40,8 @@ struct NewFiles {
 
     private static func hand(_ descriptor: CInt, of path: String, to owner: Account?, mode: mode_t) throws(SystemError) {
         if let owner, owner.user != geteuid(), fchown(descriptor, owner.user, owner.group) != 0 {
-            throw SystemError("cannot give \(path) to \(owner.name)")
+            throw SystemError("cannot change the owner of \(path) to \(owner.name)")
         }
-        guard fchmod(descriptor, mode) == 0 else { throw SystemError("cannot set the rights of \(path)") }
+        guard fchmod(descriptor, mode) == 0 else { throw SystemError("cannot set the permissions of \(path)") }
     }
 }

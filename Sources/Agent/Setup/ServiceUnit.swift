@@ -1,8 +1,8 @@
 import PatinaIO
 
-/// The unit by which systemd runs the agent of a host.
+/// The systemd unit that `patina init` writes for the agent.
 enum ServiceUnit {
-    /// Where one is written for a host that has no package.
+    /// Used on hosts without the package.
     static let path = "/etc/systemd/system/patina.service"
 
     /// Whether this host was started by systemd (sd_booted(3)).

@@ -1,4 +1,4 @@
-/// Why a host was not set up. The description says what is wrong and what to do; the host is as it was.
+/// Why `patina init` failed, and how to fix it. The host is left unchanged.
 package struct SetupError: Error, Hashable, CustomStringConvertible {
     package let description: String
 

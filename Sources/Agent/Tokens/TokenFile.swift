@@ -3,12 +3,12 @@ import Glibc
 import PatinaIO
 import PatinaTOML
 
-/// The file that `api.tokens_file` names. Every call blocks.
+/// Reads and edits the file of named tokens (`api.tokens_file`). All calls block.
 package struct TokenFile: Sendable {
     static let byteLimit = 4 << 20
 
     package let path: String
-    /// Of the agent that is to read it, by which its user is known; nil: of none.
+    /// The agent's database, whose owner should own a new file.
     private let database: String?
 
     package init(path: String, database: String? = nil) {
@@ -20,9 +20,9 @@ package struct TokenFile: Sendable {
 
     package func grants() throws(TokenFault) -> [TokenGrant] { try tokens().map { TokenGrant($0.rights) } }
 
-    /// Adds a token, and makes the file if there is none.
+    /// Adds a token, creating the file if needed.
     ///
-    /// - Returns: the token, which is kept nowhere.
+    /// - Returns: the token, which is not stored anywhere.
     package func create(_ grant: TokenGrant) throws(TokenFault) -> String {
         let (token, kept) = NamedToken.make(grant.rights)
         try change(makes: true) { (list) throws(TokenFault) in try list.adding(kept) }
@@ -33,7 +33,7 @@ package struct TokenFile: Sendable {
         try change(makes: false) { (list) throws(TokenFault) in try list.removing(name) }
     }
 
-    /// Whether everybody on this host could put a token into it.
+    /// Whether the file is world-writable.
     var isWrittenByAll: Bool {
         var status = stat()
         return stat(path, &status) == 0 && status.st_mode & S_IWOTH != 0
@@ -42,16 +42,16 @@ package struct TokenFile: Sendable {
     private func read() throws(TokenFault) -> TokenList {
         let bytes: [UInt8]
         do throws(SystemError) {
-            // A pipe would keep whoever reads it waiting.
+            // Reading from a pipe could block forever.
             guard case .file = try FileDestination(path) else { throw SystemError("read", code: ENOTSUP) }
             bytes = try Files.read(path, limit: Self.byteLimit)
         } catch {
             let reason =
                 switch error.code {
-                case ENOENT: "there is no such file; `patina token create` makes it"
-                case EACCES: "the user \(Account.current.name) may not; it should belong to the agent's user"
+                case ENOENT: "there is no such file; `patina token create` creates it"
+                case EACCES: "permission denied for the user \(Account.current.name); the file should belong to the agent's user"
                 case EFBIG: "it has more than \(Self.byteLimit) bytes"
-                case ENOTSUP: "it is no plain file"
+                case ENOTSUP: "it is not a regular file"
                 default: error.reason
                 }
             throw TokenFault("cannot read the tokens in \(path): \(reason)")
@@ -62,12 +62,12 @@ package struct TokenFile: Sendable {
     }
 
     private func change(makes: Bool, _ edit: (TokenList) throws(TokenFault) -> TokenList) throws(TokenFault) {
-        // A link stays one.
+        // Edit the target, so that a symbolic link is preserved.
         guard case .file(let real)? = try? FileDestination(path), let folder = Files.parent(of: real) else {
             _ = try read()
-            throw TokenFault("\(path) is no plain file")
+            throw TokenFault("\(path) is not a regular file")
         }
-        // Of two commands at a time neither undoes the other. The folder is locked because the file is replaced.
+        // Serialize concurrent commands. The directory is locked, because the file itself gets replaced.
         let lock = open(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
         guard lock >= 0 else { throw fault(SystemError("open \(folder)")) }
         defer { close(lock) }
@@ -80,11 +80,11 @@ package struct TokenFile: Sendable {
         } catch {
             throw fault(error)
         }
-        // A token that was revoked does not come back with a power loss.
+        // Sync the directory, so that a power loss cannot bring a revoked token back.
         fsync(lock)
     }
 
-    /// As the keys of a member: for the agent's user alone.
+    /// Like a member's private key, the file is accessible only to the agent's user.
     private func make(_ real: String, in folder: String, _ bytes: [UInt8]) throws(SystemError) {
         let temporary = "\(folder)/.\(String(UInt64.random(in: 0...UInt64.max), radix: 36)).new"
         var files = NewFiles()
@@ -96,12 +96,12 @@ package struct TokenFile: Sendable {
     private var agentsUser: Account? {
         guard let database else { return nil }
         if let owner = Account.owner(of: database) { return owner }
-        // The folder of an agent of the package is made when it first starts.
+        // A packaged agent's directory does not exist before its first start.
         return Files.parent(of: database).flatMap(Account.owner) ?? Account.named("patina")
     }
 
     private func fault(_ error: SystemError) -> TokenFault {
-        let advice = error.code == EACCES && geteuid() != 0 ? "; run this as root" : error.code == ENOENT ? "; make its folder" : ""
+        let advice = error.code == EACCES && geteuid() != 0 ? "; run this as root" : error.code == ENOENT ? "; create its directory" : ""
         return TokenFault("cannot write the tokens in \(path): \(error.reason)\(advice)")
     }
 }

@@ -4,13 +4,13 @@ import PatinaJSON
 import PatinaStore
 import PatinaTOML
 
-/// The rights of a token as the command line takes and prints them.
+/// The rights of a token, in the form that the command line accepts and prints.
 package struct TokenGrant: Sendable {
     package let name: String
     package let tables: [(right: String, names: [String])]
     package let administers: Bool
 
-    /// Each text may have several tables, with commas.
+    /// Each string may list several tables, separated by commas.
     package init(_ name: String, read: [String], write: [String], follow: [String], administers: Bool) {
         func names(_ texts: [String]) -> [String] {
             texts.flatMap { $0.split(separator: ",", omittingEmptySubsequences: false) }.map { String($0.drop { $0 == " " }) }
@@ -22,7 +22,7 @@ package struct TokenGrant: Sendable {
 
     init(_ rights: Rights) { (name, tables, administers) = (rights.name, rights.tableRights.map { ($0, $1) }, rights.administers) }
 
-    /// What is wrong with it; nil when nothing is. One without any right is good for the health of a node.
+    /// Why the grant is invalid, or nil. A token without any right is valid, and can query the node's health.
     package var mistake: String? {
         NamedToken.mistake(inName: name)
             ?? tables.compactMap { list in NamedToken.mistake(inTables: list.names).map { "--\(list.right): \($0)" } }.first
@@ -41,11 +41,11 @@ package struct TokenGrant: Sendable {
     }
 }
 
-/// A token that somebody has given to a command.
+/// Reads and validates a token that the user has passed to a command.
 package enum ShownToken {
     private static let fileBytes = 16_384
 
-    /// The one in a file, however it was saved. Blocks.
+    /// Reads a token from a file in any common text encoding. Blocks.
     package static func read(_ path: String) throws(TokenFault) -> String {
         let text: String
         do { text = try SavedText.decode(try Files.read(path, limit: fileBytes)) } catch {
@@ -55,13 +55,13 @@ package enum ShownToken {
         return try checked(text, of: path)
     }
 
-    /// Without the white space around it.
+    /// Returns the token without surrounding whitespace.
     ///
-    /// - Parameter origin: for the message.
+    /// - Parameter origin: where it came from, for the error message.
     package static func checked(_ text: String, of origin: String) throws(TokenFault) -> String {
         let words = text.split(whereSeparator: \.isWhitespace)
         guard words.count == 1, words[0].utf8.allSatisfy({ 0x21...0x7E ~= $0 }) else {
-            throw TokenFault("\(origin) must have one token and nothing else, as `patina token create` has printed it")
+            throw TokenFault("\(origin) must contain exactly one token, as printed by `patina token create`")
         }
         return String(words[0])
     }

@@ -3,16 +3,17 @@ import PatinaStore
 import PatinaWeb
 import Synchronization
 
-/// The named tokens of a running agent. Where there is a keeper a token is demanded, whatever becomes of its file.
+/// The named tokens of a running agent. It authenticates them and handles reloads and revocations. Once configured, tokens stay required
+/// even if the file becomes empty or invalid.
 final class TokenKeeper: TokenSource {
     private final class Entry: Sendable {
         let token: NamedToken
         let lease: TokenLease
         let bearer: TokenBearer
-        /// What the verifier has said to the one token that fits its salt; nil: that was not shown yet.
+        /// The cached verification result for the one token that matches the salt; nil until that token is presented.
         let verdict: Mutex<Bool?>
 
-        /// - Parameter former: of the same name. What was begun with it goes on, unless it could not be begun now.
+        /// - Parameter former: the previous entry of this name. Its open streams continue unless the secret changed or a right was removed.
         init(_ token: NamedToken, after former: Entry?) {
             let same = former?.token.verifier == token.verifier ? former : nil
             let lease = same.flatMap { token.rights.covers($0.token.rights) ? $0.lease : nil } ?? TokenLease()
@@ -24,13 +25,13 @@ final class TokenKeeper: TokenSource {
     }
 
     let file: TokenFile
-    /// How often a verifier was run through.
+    /// The number of full PBKDF2 verifications.
     let verifications = Atomic(0)
     private let entries = Mutex<[String: Entry]>([:])
-    /// Held while the file is read, so that nothing older overtakes what is newer.
+    /// Serializes reloads, so that an older read cannot overwrite a newer one.
     private let reading = Mutex(())
     private let sentences = Mutex<[String]>([])
-    /// Behind the name of a token it does for that token's secret, which the agent does not know. It never leaves this host.
+    /// A secret that is valid after any token's name, because the agent does not know the real secrets. It never leaves this host.
     private let ownSecret = NamedToken.makeSecret()
 
     /// - Throws: when the file cannot be used.
@@ -50,7 +51,7 @@ final class TokenKeeper: TokenSource {
     func bearer(of token: String) -> TokenBearer? {
         let bytes = Array(token.utf8)
         guard let dot = bytes.firstIndex(of: UInt8(ascii: ".")) else { return nil }
-        // Before the name is looked up: one that is nobody's takes as long.
+        // Hash before the name lookup, so that an unknown name takes just as long.
         let salt = NamedToken.salt(of: bytes)
         let isOwn = Crypto.constantTimeEqual(Array(bytes[(dot + 1)...]), Array(ownSecret.utf8))
         let name = String(decoding: bytes[..<dot], as: UTF8.self)
@@ -68,30 +69,30 @@ final class TokenKeeper: TokenSource {
         entries.withLock { $0[name] }.map { ($0.token.verifier, $0.bearer) }
     }
 
-    /// What parts of the agent show at its own API to have the rights of a token, as long as there is one of this name.
+    /// A token with which the agent's own components call its API with a named token's rights. It is valid while that name exists.
     func ownToken(as name: String) -> String { "\(name).\(ownSecret)" }
 
     var names: [String] { entries.withLock { $0.keys.sorted() } }
 
-    /// In the order of their names.
+    /// Sorted by name.
     var rights: [Rights] { entries.withLock { $0.values.map(\.token.rights) }.sorted { $0.name < $1.name } }
 
-    /// What an operator should look at.
+    /// Health problems to report.
     var problems: [String] { sentences.withLock { $0 } }
 
-    /// Reads the file again, and ends what was begun with rights that are gone.
+    /// Reloads the file, and ends the streams of tokens that have lost rights.
     ///
-    /// - Returns: what has changed, as a sentence.
-    /// - Throws: when it cannot be used: the tokens stay as they were.
+    /// - Returns: a summary of the changes.
+    /// - Throws: if the file is invalid. The previous tokens then remain valid.
     func reload() throws(TokenFault) -> String {
         try reading.withLock { (_) throws(TokenFault) -> String in
             var found: [String] = []
             defer { sentences.withLock { [found] in $0 = found } }
             if file.isWrittenByAll {
-                found.append("everybody on this host may write \(file.path), and so get a token: chmod 600 \(file.path)")
+                found.append("\(file.path) is world-writable, so any local user can add a token: chmod 600 \(file.path)")
             }
             do throws(TokenFault) { return take(try file.tokens()) } catch {
-                found.append("\(error); the tokens that were read before stay in force until it is mended and `patina reload` is run")
+                found.append("\(error); the previous tokens remain valid until you fix the file and run `patina reload`")
                 throw error
             }
         }
@@ -112,8 +113,8 @@ final class TokenKeeper: TokenSource {
 }
 
 extension AgentConfiguration {
-    /// Where there are named tokens and none for everything, the agent makes up one that nobody else knows: its templates and its copy of
-    /// Consul call its API as programs do. And every door that asks whether there is a token then finds one.
+    /// With named tokens but no shared token, the agent generates a private shared token. Its templates and the Consul sync use it to call
+    /// the API, and every listener then sees that a token is required.
     var withOwnToken: AgentConfiguration {
         var configuration = self
         if api.tokensFile != nil, api.bearerToken == nil { configuration.api.bearerToken = NamedToken.makeSecret() }

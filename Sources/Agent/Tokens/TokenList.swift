@@ -2,15 +2,15 @@ import PatinaAccess
 import PatinaStore
 import PatinaTOML
 
-/// Why tokens cannot be read or changed: what, where, and what to do. It never shows a secret.
+/// Why tokens cannot be read or changed, and how to fix it. It never contains a secret.
 package struct TokenFault: Error, Hashable, Sendable, CustomStringConvertible {
     package let description: String
 
     init(_ description: String) { self.description = description }
 }
 
-/// The text of a file of tokens, and what it says. Nothing in it is passed over: a key that nobody knows may be a right that somebody
-/// believes to have taken away.
+/// The parsed content of a token file. Unknown keys are errors, because one could be a restriction that the operator believes to be in
+/// effect.
 ///
 /// ```toml
 /// [token.web]
@@ -47,11 +47,11 @@ struct TokenList: Sendable {
 
     private static func tokens(in text: String) throws(Mistake) -> [NamedToken] {
         let document: TOMLTable
-        do throws(TOMLError) { document = try TOMLParser.parse(text) } catch { throw Mistake(error.line, "not TOML: \(error.reason)") }
+        do throws(TOMLError) { document = try TOMLParser.parse(text) } catch { throw Mistake(error.line, "invalid TOML: \(error.reason)") }
         var tokens: [NamedToken] = []
         for section in document.entries {
             guard section.key == "token", case .table(let table) = section.value else {
-                throw Mistake(section.line, "nobody knows \(section.key) as it stands here: each token is a table [token.NAME]")
+                throw Mistake(section.line, "unexpected key \(section.key): each token must be a table [token.NAME]")
             }
             guard table.entries.count <= tokenLimit else { throw Mistake(section.line, "there are more than \(tokenLimit) tokens") }
             for entry in table.entries { tokens.append(try token(entry)) }
@@ -61,7 +61,7 @@ struct TokenList: Sendable {
 
     private static func token(_ entry: TOMLTable.Entry) throws(Mistake) -> NamedToken {
         if let reason = NamedToken.mistake(inName: entry.key) { throw Mistake(entry.line, reason) }
-        guard case .table(let table) = entry.value else { throw Mistake(entry.line, "\(entry.key) must stand in a table [token.NAME]") }
+        guard case .table(let table) = entry.value else { throw Mistake(entry.line, "\(entry.key) must be inside a table [token.NAME]") }
         var rights = Rights(name: entry.key)
         var verifier: (value: ScramVerifier?, line: Int)?
         for field in table.entries {
@@ -75,13 +75,13 @@ struct TokenList: Sendable {
             case ("administer", _): throw Mistake(field.line, "administer must be true or false, without quotes")
             default:
                 let hint = Spelling.nearest(to: field.key, among: keys).map { "did you mean \($0)?" }
-                throw Mistake(field.line, "nobody knows the key \(field.key): \(hint ?? "a token has \(keys.joined(separator: ", "))")")
+                throw Mistake(field.line, "unknown key \(field.key): \(hint ?? "a token has \(keys.joined(separator: ", "))")")
             }
         }
-        let advice = "delete the token here, and make it with `patina token create`"
+        let advice = "remove the token from this file, and recreate it with `patina token create`"
         guard let verifier else { throw Mistake(entry.line, "the token \(entry.key) has no verifier: \(advice)") }
         guard let token = verifier.value.flatMap({ NamedToken(rights, verifier: $0) }) else {
-            let cause = verifier.value == nil ? "is damaged" : "was made by another program"
+            let cause = verifier.value == nil ? "is damaged" : "was not created by Patina"
             throw Mistake(verifier.line, "the verifier of \(entry.key) \(cause): \(advice)")
         }
         return token
@@ -92,7 +92,7 @@ struct TokenList: Sendable {
         var names: [String] = []
         for value in values {
             guard case .string(let name) = value else {
-                throw Mistake(field.line, "\(field.key) must name tables, as [\"notes\", \"users\"], or all, as [\"*\"]")
+                throw Mistake(field.line, "\(field.key) must be a list of tables such as [\"notes\", \"users\"], or [\"*\"] for all")
             }
             names.append(name)
         }
@@ -104,23 +104,23 @@ struct TokenList: Sendable {
 
     func adding(_ token: NamedToken) throws(TokenFault) -> TokenList {
         guard !tokens.contains(where: { $0.name == token.name }) else {
-            throw TokenFault("\(file) has a token \(token.name) already: take another name, or revoke that one first")
+            throw TokenFault("\(file) already has a token \(token.name): choose another name, or revoke that token first")
         }
-        guard tokens.count < Self.tokenLimit else { throw TokenFault("\(file) has \(Self.tokenLimit) tokens, and takes no more") }
+        guard tokens.count < Self.tokenLimit else { throw TokenFault("\(file) already has the maximum of \(Self.tokenLimit) tokens") }
         let before = text.isEmpty ? Self.heading : text.hasSuffix("\n") ? text : text + "\n"
         return try having(tokens + [token], preferably: before + Self.table(token))
     }
 
     func removing(_ name: String) throws(TokenFault) -> TokenList {
         guard tokens.contains(where: { $0.name == name }) else {
-            throw TokenFault("\(file) has no token \(NamedToken.withoutSecrets(name)): `patina token list` names those that it has")
+            throw TokenFault("\(file) has no token \(NamedToken.withoutSecrets(name)): `patina token list` shows its tokens")
         }
         var lines = text.split(separator: "\n", omittingEmptySubsequences: false)
         let code = lines.map { line in line.prefix { $0 != "#" }.filter { !$0.isWhitespace && $0 != "\"" } }
         if var first = code.firstIndex(of: "[token.\(name)]") {
             let next = code[(first + 1)...].firstIndex { $0.hasPrefix("[") } ?? code.count
             let last = code[..<next].lastIndex { !$0.isEmpty } ?? first
-            // Comments right above it are about it, and the empty line above those has set it off.
+            // Also remove the comments directly above it, and the blank line before those.
             while first > 1, code[first - 1].isEmpty, !lines[first - 1].isEmpty { first -= 1 }
             if first > 0, lines[first - 1].isEmpty { first -= 1 }
             lines.removeSubrange(first...last)
@@ -128,7 +128,7 @@ struct TokenList: Sendable {
         return try having(tokens.filter { $0.name != name }, preferably: lines.joined(separator: "\n"))
     }
 
-    /// The text keeps what people have written. Where that is in a form in which it then says something else, all is written anew.
+    /// Prefers the edited text, which preserves comments and layout. If that does not parse to the wanted tokens, the file is regenerated.
     private func having(_ wanted: [NamedToken], preferably text: String) throws(TokenFault) -> TokenList {
         if let list = try? TokenList(text, file: file), list.tokens == wanted { return list }
         return try TokenList(Self.heading + wanted.map(Self.table).joined(), file: file)

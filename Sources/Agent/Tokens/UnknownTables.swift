@@ -4,21 +4,22 @@ import PatinaServices
 import PatinaStore
 import PatinaTOML
 
-/// Warns of tables in tokens that are not there. It is no error, because a right may be given before its table is made; but a misspelt
-/// name would show only as a refusal.
+/// Warns about tokens that name tables which do not exist. This is not an error, because a right may be granted before its table is
+/// created, but a typo would otherwise show up only as a denied request.
 package enum UnknownTables {
-    /// Tables that are named; the rest are counted.
+    /// The maximum number of tables listed. The rest are only counted.
     static let namedLimit = 10
-    /// For the names of the database's tables. Without them nothing is said.
+    /// The timeout for listing the tables. If it expires, there are no warnings.
     private static let patience = Duration.seconds(10)
 
-    /// By the schema files, for commands: no agent need run. None where there are no files, or they cannot be read.
+    /// Checks against the schema files, for commands that run without an agent. There are no warnings if the files are missing or
+    /// unreadable.
     package static func warnings(of grants: [TokenGrant], _ configuration: AgentConfiguration) -> [String] {
         guard let files = try? SchemaFiles.load(configuration.database.schemaPaths), !files.isEmpty else { return [] }
-        return warnings(of: grants.map(\.rights), among: files.flatMap(\.tableNames), place: "no schema file has")
+        return warnings(of: grants.map(\.rights), among: files.flatMap(\.tableNames), place: "no schema file defines")
     }
 
-    /// By the database, which has the tables and views of other programs too.
+    /// Checks against the database, which also has tables and views that no schema file defines.
     static func warnings(of tokens: TokenKeeper?, at backend: any SQLProvider) async -> [String] {
         guard let rights = tokens?.rights, rights.contains(where: { !named(in: $0).isEmpty }) else { return [] }
         var names: [String] = []
@@ -33,7 +34,7 @@ package enum UnknownTables {
     }
 
     private static func warnings(of tokens: [Rights], among tables: [String], place: String) -> [String] {
-        // Those of services are made when they are first needed.
+        // The service tables are created on demand.
         let known = Set((tables + ServiceTables.files.flatMap(\.tableNames)).map(folded))
         let candidates = known.filter { !$0.contains("__patina") }.sorted()
         let unknown = tokens.flatMap { token in named(in: token).subtracting(known).sorted().map { (token: token.name, table: $0) } }

@@ -4,11 +4,11 @@ import PatinaIO
 import PatinaJSON
 import PatinaWeb
 
-/// The Consul agent of this host, as far as it is read: its HTTP API.
+/// A read-only client for the HTTP API of the Consul agent on this host.
 public struct ConsulAgent: Sendable {
-    /// How long an answer may take as a whole, unless the route blocks.
+    /// The timeout for a complete response, except for blocking queries.
     static let patience: Duration = .seconds(5)
-    /// Bytes of one answer.
+    /// The maximum size of a response.
     private static let answerLimit = 64 << 20
 
     private let place: AgentURL
@@ -16,25 +16,25 @@ public struct ConsulAgent: Sendable {
     private let connections = AsyncHTTPClient()
 
     /// - Parameters:
-    ///   - place: where it listens, with TLS or without. A name is looked up whenever something is asked.
-    ///   - token: needed where Consul controls access; nil: none is sent.
+    ///   - place: Consul's URL. A host name is resolved for each request.
+    ///   - token: the ACL token, if Consul requires one.
     package init(_ place: AgentURL, token: String? = nil) {
         self.place = place
         self.token = token
     }
 
-    /// Its services and checks, as they are in its memory.
+    /// Fetches the agent's local services and checks.
     ///
-    /// - Throws: also when nothing at all is shown for want of a right: to believe it would be to delete what is hidden.
+    /// - Throws: also if ACLs hide all services, because trusting the empty list would delete their rows.
     func services() async throws(ConsulFault) -> ConsulServices {
         let services = try await answer("/v1/agent/services")
         let members = try object(services)
         if members.isEmpty, services.head.value(of: "x-consul-default-acl-policy")?.lowercased() == "deny" {
             throw ConsulFault(
                 token == nil
-                    ? "Consul shows its services only to those who have a token: set consul.client.token"
-                    : "Consul shows no service to consul.client.token: there is none, or the right to read them is missing "
-                        + "(service_prefix \"\", policy \"read\")")
+                    ? "Consul requires an ACL token to list its services: set consul.client.token"
+                    : "Consul lists no services for consul.client.token: either none is registered, or the token lacks read "
+                        + "access (service_prefix \"\", policy \"read\")")
         }
         let checks = try await answer("/v1/agent/checks")
         var shown = ConsulServices(services: members, checks: try object(checks))
@@ -47,16 +47,16 @@ public struct ConsulAgent: Sendable {
     func nodeName() async throws(ConsulFault) -> String {
         let answer = try await answer("/v1/agent/self")
         let document = JSONValue.object(try object(answer))
-        guard let name = document["Config"]?["NodeName"]?.string, !name.isEmpty else { throw fault("has no name for its node") }
+        guard let name = document["Config"]?["NodeName"]?.string, !name.isEmpty else { throw fault("did not report a node name") }
         return name
     }
 
-    /// Waits until a list of the catalogue differs from what it was at `index`, or for a minute.
+    /// Runs a blocking query, which returns when the list changes after `index`, or after a minute.
     ///
-    /// - Returns: its index now.
+    /// - Returns: the list's current index.
     func change(of path: String, after index: UInt64) async throws(ConsulFault) -> UInt64 {
         let answer = try await answer("\(path)?index=\(index)&wait=60s", patience: .seconds(90))
-        guard let text = answer.head.value(of: "x-consul-index"), let index = UInt64(text) else { throw fault("has no index for \(path)") }
+        guard let text = answer.head.value(of: "x-consul-index"), let index = UInt64(text) else { throw fault("did not report an index for \(path)") }
         return index
     }
 
@@ -67,25 +67,25 @@ public struct ConsulAgent: Sendable {
         let head: ClientResponseHead
         let body: [UInt8]
 
-        /// Consul says that it has left something out.
+        /// Consul reports that ACLs filtered the result.
         var isFiltered: Bool { head.value(of: "x-consul-results-filtered-by-acls")?.lowercased() == "true" }
     }
 
     private func answer(_ path: String, patience: Duration = ConsulAgent.patience) async throws(ConsulFault) -> Answer {
         let outcome = OneShot<Result<Answer, HTTPClientError>>()
         let request = Task { outcome.complete(await fetch(path, patience)) }
-        // What comes byte by byte is given up too.
+        // This also times out a response that trickles in.
         let result = await outcome.wait(atMost: patience)
         request.cancel()
         let answer: Answer
         do throws(HTTPClientError) {
             answer = try (result ?? .failure(Task.isCancelled ? .cancelled : .timedOut)).get()
         } catch {
-            throw fault("does not answer: \(error)")
+            throw fault("does not respond: \(error)")
         }
         guard answer.head.status == 200 else {
             let reason = String(decoding: answer.body.prefix(200), as: UTF8.self)
-            throw fault("answers \(path) with \(answer.head.status): \(reason.split(separator: "\n").first ?? "")")
+            throw fault("responded to \(path) with status \(answer.head.status): \(reason.split(separator: "\n").first ?? "")")
         }
         return answer
     }
@@ -101,9 +101,9 @@ public struct ConsulAgent: Sendable {
                     let response = try await connections.send(request, to: endpoint, timeout: patience)
                     return .success(Answer(path: path, head: response.head, body: try await response.collect(limit: Self.answerLimit)))
                 } catch {
-                    // Nothing was sent: the name's next address may do.
+                    // Nothing was sent, so the next address can be tried.
                     guard case .unreachable = error else { throw error }
-                    // The first address is the best, and so is its reason.
+                    // Report the error of the first, preferred address.
                     failure = failure ?? error
                 }
             }
@@ -115,7 +115,7 @@ public struct ConsulAgent: Sendable {
 
     private func object(_ answer: Answer) throws(ConsulFault) -> [JSONValue.Member] {
         guard case .object(let members)? = try? JSONValue(json: answer.body) else {
-            throw fault("answers \(answer.path) with something that is no JSON object")
+            throw fault("responded to \(answer.path) with something other than a JSON object")
         }
         return members
     }
@@ -123,7 +123,7 @@ public struct ConsulAgent: Sendable {
     private func fault(_ reason: String) -> ConsulFault { ConsulFault("Consul at \(place) \(reason)") }
 }
 
-/// Why services could not be copied, as a sentence for whoever looks after the host.
+/// Why services could not be synced from Consul, as a message for the operator.
 public struct ConsulFault: Error, Hashable, Sendable, CustomStringConvertible {
     public let description: String
 

@@ -2,27 +2,27 @@ import PatinaClient
 import PatinaCore
 import PatinaIO
 
-/// What happens to the copy of Consul's services, for whoever looks after the host.
+/// An event of the sync from Consul, for the log.
 public enum ConsulEvent: Sendable, Hashable {
     /// Rows that were written or deleted.
     case copied(rows: Int)
-    /// It goes on by itself; said once for each reason.
+    /// The sync failed and will be retried. Reported once per reason.
     case failed(String)
-    /// It works again.
+    /// The sync works again.
     case recovered
-    /// Something of Consul's cannot be copied.
+    /// A service or check was skipped.
     case leftOut(String)
 }
 
-/// Copies services and checks of the Consul agent on this host to every other host, until its task is cancelled.
+/// Syncs the services and checks of the local Consul agent into the replicated tables, until its task is cancelled.
 ///
-/// It looks once a second, and at once when Consul's servers say that something changed. What cannot be read changes nothing.
+/// It polls once a second, and immediately when Consul's servers report a change. If Consul cannot be read, no rows are changed.
 public struct ConsulBridge: Sendable {
-    /// Between two looks.
+    /// The polling interval.
     static let interval: Duration = .seconds(1)
-    /// Between attempts, at most.
+    /// The maximum backoff after failures.
     static let longestPause: Duration = .seconds(5)
-    /// After servers that do not answer, or lists that do not block.
+    /// The delay after a blocking query that failed or returned early without a change.
     static let serverPause: Duration = .seconds(10)
 
     private let consul: ConsulAgent
@@ -31,7 +31,7 @@ public struct ConsulBridge: Sendable {
     private let bell = ConsulBell()
 
     /// - Parameters:
-    ///   - client: of the agent on this host.
+    ///   - client: a client of the Patina agent on this host.
     ///   - node: the name of this host in its rows.
     public init(_ consul: ConsulAgent, client: AgentClient, node: String, report: @escaping @Sendable (ConsulEvent) -> Void) {
         self.consul = consul
@@ -42,7 +42,7 @@ public struct ConsulBridge: Sendable {
     public func run() async {
         await withTaskGroup(of: Void.self) { group in
             group.addTask { await copyAgain() }
-            // Services, and checks.
+            // `catalog` lists the services, and `health` the checks.
             for list in ["catalog", "health"] { group.addTask { await watch(list) } }
         }
     }
@@ -77,11 +77,11 @@ public struct ConsulBridge: Sendable {
         } catch {
             let reason = "\(error)"
             let isSchema = reason.contains("no such table") || reason.contains("no such column") || reason.contains("no column named")
-            throw ConsulFault(isSchema ? "\(reason): `patina consul schema` prints the tables that are needed" : reason)
+            throw ConsulFault(isSchema ? "\(reason): `patina consul schema` prints the required tables" : reason)
         }
     }
 
-    /// Rings when a list of this host moves.
+    /// Wakes the sync whenever Consul's list for this host changes.
     private func watch(_ list: String) async {
         var index: UInt64 = 0
         while !Task.isCancelled {
@@ -90,7 +90,7 @@ public struct ConsulBridge: Sendable {
                 let node = try await consul.nodeName()
                 let now = try await consul.change(of: "/v1/\(list)/node/\(AgentRequest.encoded(node))", after: index)
                 if now != index {
-                    // An index that fell is that of other data.
+                    // A lower index means that Consul's state was reset, which is a change too.
                     index = now
                     bell.ring()
                     continue
@@ -104,11 +104,11 @@ public struct ConsulBridge: Sendable {
     }
 }
 
-/// Wakes the copy before its time.
+/// Wakes the sync before its next scheduled poll.
 private final class ConsulBell: Sendable {
     private let next = Monitor(OneShot<Bool>())
 
-    /// What rings from here on ends the next wait.
+    /// A signal from now on ends the next wait.
     func prepare() { next.withLock { $0 = OneShot() } }
     func ring() { next.withLock { $0 }.complete(true) }
     func wait(atMost duration: Duration) async { _ = await next.withLock { $0 }.wait(atMost: duration) }

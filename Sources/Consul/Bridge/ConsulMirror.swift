@@ -1,16 +1,16 @@
 import PatinaClient
 import PatinaCore
 
-/// The rows of one node in `consul_services` and `consul_checks`: reads what is there, and writes what differs from what Consul says.
+/// Reconciles one host's rows in `consul_services` and `consul_checks` with the state of its Consul agent.
 ///
-/// Whatever has no `source` belongs to the mirror, so it needs no memory of its own: after a restart nothing is written that is there
-/// already, and what somebody changed or added by mistake is put right at the next look.
+/// The mirror owns all rows whose `source` is NULL, so it needs no state of its own. A restart rewrites nothing, and accidental changes are
+/// corrected by the next poll.
 struct ConsulMirror: Sendable {
-    /// A failing check whose text changes all the time is written this often.
+    /// The minimum interval between writes for a failing check whose output keeps changing.
     static let textPause: Duration = .seconds(15)
 
     let client: AgentClient
-    /// This host, as its rows name it.
+    /// The name of this host in its rows.
     let node: String
 
     /// Brings the rows in line with what Consul says.
@@ -42,13 +42,13 @@ struct ConsulMirror: Sendable {
         return statements.count
     }
 
-    /// Whether a row says enough of a check. Checks that pass have texts that change each time and that nobody reads.
+    /// Whether a check's row needs no update. The output of passing checks is ignored, because it tends to change on every run.
     private static func isCurrent(_ row: [Value], _ wanted: [Value], _ check: ConsulServices.Check, _ now: Int64) -> Bool {
         guard row[2..<6].elementsEqual(wanted[..<4]) else { return false }
         if row[6] == wanted[4] { return true }
         if let countsOutput = check.countsOutput { return !countsOutput }
         guard check.status != "passing", case .integer(let written) = row[7] else { return true }
-        // Why it fails is told at once when nothing was told yet.
+        // The first output of a failing check is written immediately.
         return row[6] != Value(text: "") && now - written < textPause.nanoseconds / 1_000_000
     }
 
@@ -74,7 +74,7 @@ struct ConsulMirror: Sendable {
         var known: Set<String> = []
         for row in wanted(present) {
             known.insert(row.id)
-            // What has a source belongs to somebody else.
+            // Rows with a source belong to another writer.
             guard !row.isCurrent, present[row.id].map({ $0[1] == .integer(1) }) ?? true else { continue }
             statements.append(Statement(put, .positional([Value(text: node), Value(text: row.id)] + row.values + [.integer(now)])))
         }

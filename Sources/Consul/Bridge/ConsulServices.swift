@@ -1,6 +1,6 @@
 import PatinaJSON
 
-/// What a Consul agent says of its services and checks, as rows. What cannot be a row is left out and named, and keeps nothing else out.
+/// The services and checks of a Consul agent, converted to rows. Malformed entries are skipped and reported without affecting the rest.
 struct ConsulServices: Hashable, Sendable {
     struct Service: Hashable, Sendable {
         var id: String
@@ -10,7 +10,7 @@ struct ConsulServices: Hashable, Sendable {
         /// An object as JSON, sorted by key.
         var meta: String
         var port: Int64
-        /// Empty: that of the node.
+        /// Empty if the host's address applies.
         var address: String
     }
 
@@ -21,17 +21,17 @@ struct ConsulServices: Hashable, Sendable {
         var name: String
         var status: String
         var output: String
-        /// From the check's notes, `{"hash_include": ["status", "output"]}`: whether a new output is worth a write by itself; nil: they
-        /// do not say it.
+        /// Whether a change of output alone triggers a write, as set by `{"hash_include": ["status", "output"]}` in the check's notes; nil
+        /// if they do not specify it.
         var countsOutput: Bool?
     }
 
     private(set) var services: [Service] = []
     private(set) var checks: [Check] = []
-    /// One sentence for each that is left out.
+    /// One message for each skipped entry.
     private(set) var oddities: [String] = []
 
-    /// False when Consul has left some out: those that it does not show may be there.
+    /// False if ACLs filtered the list, so that an absent entry may still exist.
     private(set) var hasAllServices = true
     private(set) var hasAllChecks = true
 
@@ -46,8 +46,8 @@ struct ConsulServices: Hashable, Sendable {
     }
 
     private static func hidden(_ path: String) -> String {
-        "Consul leaves out of \(path) what consul.client.token may not read, so no row is deleted: give it service_prefix \"\" and "
-            + "node_prefix \"\" with policy \"read\""
+        "Consul filters \(path) because consul.client.token lacks read access, so no rows are deleted: grant it service_prefix "
+            + "\"\" and node_prefix \"\" with policy \"read\""
     }
 
     init(services: [JSONValue.Member], checks: [JSONValue.Member]) {
@@ -55,14 +55,14 @@ struct ConsulServices: Hashable, Sendable {
             if let service = Service(member) {
                 self.services.append(service)
             } else {
-                oddities.append("the service '\(member.key)' is not copied: its name, port, tags or meta are not what they have to be")
+                oddities.append("the service '\(member.key)' is not synced: its name, port, tags or meta are invalid")
             }
         }
         for member in checks {
             if let check = Check(member) {
                 self.checks.append(check)
             } else {
-                oddities.append("the check '\(member.key)' is not copied: its name, status or output is not what it has to be")
+                oddities.append("the check '\(member.key)' is not synced: its name, status or output is invalid")
             }
         }
     }
@@ -116,7 +116,7 @@ extension ConsulServices.Check {
     }
 }
 
-/// A text that may be left out; nil when it is something else.
+/// Reads an optional string. Returns nil if the value has another type.
 private func text(_ value: JSONValue?) -> String? {
     switch value {
     case nil, .null?: ""

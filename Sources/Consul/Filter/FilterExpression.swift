@@ -1,16 +1,16 @@
 import PatinaJSON
 
-/// Why a filter cannot be used.
+/// Why a `?filter=` expression is invalid or too expensive.
 struct FilterMistake: Error, Hashable, Sendable, CustomStringConvertible {
     let description: String
     init(_ description: String) { self.description = description }
 }
 
-/// A filter that was understood. Selectors are keys of the objects that an answer consists of.
+/// A parsed expression of Consul's filter language. Its selectors are key paths into the JSON objects of a response.
 indirect enum FilterExpression: Sendable {
     enum Comparison: Hashable, Sendable {
         case equals
-        /// An element of a list, a key of a map, or a part of a text.
+        /// Matches an element of a list, a key of a map, or a substring.
         case contains
     }
 
@@ -21,10 +21,10 @@ indirect enum FilterExpression: Sendable {
     case matches([String], TextPattern)
     case isEmpty([String])
 
-    /// What all comparisons of one answer may come to: a fraction of a second.
+    /// The maximum number of evaluation steps for one response, which take a fraction of a second.
     static let workLimit = 20_000_000
 
-    /// - Parameter shape: what selectors may name.
+    /// - Parameter shape: the valid selectors.
     init(_ text: String, for shape: FilterShape) throws(FilterMistake) {
         var parser = FilterParser(text)
         self = try parser.parse()
@@ -41,14 +41,14 @@ indirect enum FilterExpression: Sendable {
         }
     }
 
-    /// The elements of an answer that it lets pass.
+    /// Returns the elements that match the filter.
     func passed(of elements: [JSONValue]) throws(FilterMistake) -> [JSONValue] {
         var work = 0
         var passed: [JSONValue] = []
         for element in elements {
             if holds(for: element, &work) { passed.append(element) }
             guard work < Self.workLimit else {
-                throw FilterMistake("the filter takes too much work: the limit is \(Self.workLimit) steps; ask for less")
+                throw FilterMistake("the filter is too expensive: the limit is \(Self.workLimit) steps; simplify it or narrow the query")
             }
         }
         return passed
@@ -68,7 +68,7 @@ indirect enum FilterExpression: Sendable {
         }
     }
 
-    /// What a selector leads to: of a list of objects, what it leads to in each.
+    /// Resolves a selector. A list of objects yields the selected value of each.
     private static func select(_ selector: ArraySlice<String>, in value: JSONValue) -> [JSONValue] {
         guard let key = selector.first else { return [value] }
         if case .array(let elements) = value { return elements.flatMap { select(selector, in: $0) } }
@@ -98,11 +98,11 @@ indirect enum FilterExpression: Sendable {
     }
 }
 
-/// The keys that selectors may name.
+/// The structure of a response's objects, against which a filter's selectors are validated.
 indirect enum FilterShape: Sendable {
-    /// A text, a number, or a list of texts.
+    /// A string, a number, or a list of strings.
     case value
-    /// Any key.
+    /// A map with arbitrary keys.
     case map
     case object([String: FilterShape])
 

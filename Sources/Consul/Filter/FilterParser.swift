@@ -1,10 +1,10 @@
-/// Reads `?filter=`: the language of Consul's clients.
+/// A recursive-descent parser for Consul's `?filter=` language.
 ///
 /// ```
 /// Service.Port == 8001 and ("v2" in Service.Tags or not ServiceMeta.version matches "^1")
 /// ```
 struct FilterParser {
-    /// Characters of a filter, and how deep its brackets may go.
+    /// The maximum length of a filter, and the maximum nesting of its parentheses.
     private static let lengthLimit = 8_192
     private static let depthLimit = 64
 
@@ -22,7 +22,7 @@ struct FilterParser {
         return expression
     }
 
-    /// As Consul says it: line, column, and what would have been right.
+    /// A syntax error in Consul's format: line, column and the expected tokens.
     private func expected(_ tokens: String...) -> FilterMistake {
         let list = tokens.count == 1 ? tokens[0] : "\(tokens.dropLast().joined(separator: ", ")) or \(tokens[tokens.count - 1])"
         return FilterMistake("1:\(position + 1) (\(position)): no match found, expected: \(list)")
@@ -92,7 +92,7 @@ struct FilterParser {
 
     private struct Operand {
         var text: String
-        /// Nil for what is quoted, and for numbers.
+        /// Nil for quoted strings and numbers.
         var selector: [String]?
     }
 
@@ -102,7 +102,7 @@ struct FilterParser {
     }
 
     private func selector(of operand: Operand) throws(FilterMistake) -> [String] {
-        guard let selector = operand.selector else { throw FilterMistake("\"\(operand.text)\" is a value, where a selector has to be") }
+        guard let selector = operand.selector else { throw FilterMistake("expected a selector, but \"\(operand.text)\" is a value") }
         return selector
     }
 
@@ -199,7 +199,7 @@ struct FilterParser {
         while position < text.count, [0x20, 0x09, 0x0A, 0x0D].contains(text[position]) { position += 1 }
     }
 
-    /// Blanks may stand before it.
+    /// Consumes a token after optional whitespace.
     private mutating func take(_ token: String) -> Bool {
         let start = position
         skipBlanks()
@@ -211,7 +211,7 @@ struct FilterParser {
         return false
     }
 
-    /// As above, for a word that does not go on.
+    /// Consumes a keyword, unless it is only the start of a longer name.
     private mutating func take(word: String) -> Bool {
         let start = position
         guard take(word) else { return false }

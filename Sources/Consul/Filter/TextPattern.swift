@@ -1,11 +1,11 @@
-/// A regular expression that answers in time proportional to the text, whatever it looks like: all ways to match are tried side by side.
+/// A regular expression for filters. It simulates an NFA, so matching takes linear time for any pattern, unlike Swift's backtracking
+/// `Regex`.
 ///
-/// Understands what people write in filters: characters, `.`, classes, `\d \w \s \b`, `^ $`, groups, `|`, `* + ? {n,m}`, and `(?i)` at the
-/// beginning. What it does not understand it refuses.
+/// It supports literals, `.`, classes, `\d \w \s \b`, `^ $`, groups, `|`, `* + ? {n,m}`, and a leading `(?i)`. Other syntax is rejected.
 struct TextPattern: Sendable {
     struct Mistake: Error, Hashable, Sendable { let reason: String }
 
-    /// Characters of a pattern, and steps that it may come to when counts are written out.
+    /// The maximum length of a pattern, and the maximum number of instructions once repetitions are expanded.
     private static let lengthLimit = 1_024
     private static let stepLimit = 2_000
     private static let depthLimit = 64
@@ -16,7 +16,7 @@ struct TextPattern: Sendable {
         case edge(Bool)
         case sequence([Node])
         case either([Node])
-        /// From so many on, up to so many; nil: without end.
+        /// The minimum and maximum count; nil is unbounded.
         case times(Node, Int, Int?)
     }
 
@@ -31,14 +31,14 @@ struct TextPattern: Sendable {
         case set(CharacterSet)
         case begin, end
         case edge(Bool)
-        /// Goes on at both places.
+        /// Continues at both instructions.
         case split(Int, Int)
         case jump(Int)
         case found
     }
 
     private var steps: [Step] = []
-    /// What was written out so far: groups that match nothing take no steps.
+    /// The number of nodes expanded so far. Empty groups add no instructions, so `steps` alone would not bound the work.
     private var written = 0
     private let ignoresCase: Bool
 
@@ -53,9 +53,9 @@ struct TextPattern: Sendable {
         steps.append(.found)
     }
 
-    /// Whether some part of the text matches.
+    /// Whether any substring matches.
     ///
-    /// - Parameter work: grows by what it took.
+    /// - Parameter work: increased by the number of steps taken.
     func matches(_ text: String, work: inout Int) -> Bool {
         let characters = (ignoresCase ? text.lowercased() : text).unicodeScalars.map(\.value)
         var marks = [Int](repeating: -1, count: steps.count)
@@ -75,7 +75,7 @@ struct TextPattern: Sendable {
         return false
     }
 
-    /// Adds the places where a character is wanted; true when the end is reached.
+    /// Follows empty transitions and collects the instructions that consume a character. Returns true on a match.
     private func follow(_ start: Int, at position: Int, _ characters: [UInt32], _ marks: inout [Int], _ places: inout [Int]) -> Bool {
         var waiting = [start]
         while let place = waiting.popLast() {
@@ -99,7 +99,7 @@ struct TextPattern: Sendable {
     private mutating func add(_ node: Node) throws(Mistake) {
         written += 1
         guard steps.count < Self.stepLimit, written < 10 * Self.stepLimit else {
-            throw Mistake(reason: "the pattern comes to too many steps: the limit is \(Self.stepLimit)")
+            throw Mistake(reason: "the pattern expands to too many steps: the limit is \(Self.stepLimit)")
         }
         switch node {
         case .set(let set): steps.append(.set(set))
@@ -141,7 +141,7 @@ struct TextPattern: Sendable {
     }
 }
 
-/// Reads a pattern.
+/// Parses the syntax of a `TextPattern`.
 private struct PatternParser {
     typealias Node = TextPattern.Node
     typealias CharacterSet = TextPattern.CharacterSet
@@ -208,13 +208,13 @@ private struct PatternParser {
             default: return node
             }
             rest = rest.dropFirst()
-            // Whether as many or as few as possible makes no difference here.
+            // Greedy and lazy repetition are equivalent, because only the existence of a match matters.
             if rest.first == "?" { rest = rest.dropFirst() }
         }
         return node
     }
 
-    /// `{2}`, `{2,}` or `{2,5}`; nil for anything else, which stands for itself.
+    /// Parses `{2}`, `{2,}` or `{2,5}`. Returns nil for anything else, which is then a literal.
     private func count() -> (least: Int, most: Int?, length: Int)? {
         guard let end = rest.firstIndex(of: "}") else { return nil }
         let text = String(String.UnicodeScalarView(rest[(rest.startIndex + 1)..<end]))
@@ -234,7 +234,7 @@ private struct PatternParser {
         case ".": return .set(CharacterSet(ranges: [Self.range("\n", "\n")], isNegated: true))
         case "[": return .set(try set())
         case "(":
-            if take("?"), !take(":") { throw Mistake(reason: "groups with (? are not understood, but for (?: and, at the beginning, (?i)") }
+            if take("?"), !take(":") { throw Mistake(reason: "the only supported groups that start with (? are (?: and a leading (?i)") }
             let node = try alternatives()
             guard take(")") else { throw Mistake(reason: "missing closing )") }
             return node
@@ -245,7 +245,7 @@ private struct PatternParser {
     }
 
     private func literal(_ character: Unicode.Scalar) -> CharacterSet {
-        // The text is in lower case then, too.
+        // The input is lowercased too.
         let folded = ignoresCase ? character.properties.lowercaseMapping.unicodeScalars.first ?? character : character
         return CharacterSet(ranges: [Self.range(folded, folded)])
     }
@@ -308,7 +308,7 @@ private struct PatternParser {
                 guard last >= first else { throw Mistake(reason: "invalid character class range: \(first)-\(last)") }
             }
             result.ranges.append(Self.range(first, last))
-            // The text is in lower case.
+            // The input is lowercased.
             if ignoresCase, "A"..."Z" ~= first, "A"..."Z" ~= last {
                 result.ranges.append(first.value + 32...last.value + 32)
             }

@@ -2,18 +2,18 @@ import PatinaCore
 import PatinaIO
 import Synchronization
 
-/// Bounds what long answers take: each is put together whole, one after the other, and kept until its client has it.
+/// Bounds the memory of large Consul API responses, which are built whole, one at a time, and kept until the client has read them.
 ///
-/// Whether an answer is long is known once it is there. So each is put together in its turn; a long one for which there is no room then is
-/// let go, and put together again once there is. Clients that stop reading hold up long answers alone.
+/// A response's size is known only after it is built. A large one that exceeds the budget is discarded and rebuilt once memory is free, so
+/// clients that stop reading delay only other large responses.
 final class AnswerRoom: Sendable {
     enum Limits {
-        /// Answers that wait for their turn, and how long.
+        /// The maximum number of waiting responses, and how long each waits.
         static let waiting = 10_000
         static let patience: Duration = .seconds(10)
     }
 
-    /// The right to put an answer together, and the room that it has then; both end when this is let go.
+    /// Permission to build one response, and then the memory it occupies. Both are released with this object.
     final class Place: Sendable {
         private let room: AnswerRoom
         private let bytes = Atomic<Int>(-1)
@@ -25,10 +25,10 @@ final class AnswerRoom: Sendable {
             room.change { state in if bytes < 0 { state.isBusy = false } else { state.bytes -= bytes } }
         }
 
-        /// The answer is there; the next one may be put together.
+        /// Reports that the response is built, so that the next one can start.
         ///
-        /// - Parameter isLong: it is kept for longer than a moment.
-        /// - Returns: false when there is no room for it: let go of it and of this place, and enter again for a long one.
+        /// - Parameter isLong: the response will be kept for more than a moment.
+        /// - Returns: false if it exceeds the budget. Release the response and this object, and enter again with `isLong`.
         func made(_ count: Int, isLong: Bool) -> Bool {
             var fits = true
             room.change { state in
@@ -45,19 +45,19 @@ final class AnswerRoom: Sendable {
         var isBusy = false
         var bytes = 0
         var waiting: [OneShot<Void>] = []
-        /// Those that are known to need room.
+        /// Responses that are known to need memory from the budget.
         var waitingForRoom: [OneShot<Void>] = []
     }
 
     private let limit: Int
     private let state = Mutex(State())
 
-    /// - Parameter limit: bytes of answers beside which another one is begun.
+    /// - Parameter limit: no further large response is accepted while those in flight exceed this many bytes.
     init(limit: Int) { self.limit = limit }
 
-    /// Nil when it takes too long.
+    /// Waits for a turn. Returns nil on timeout.
     ///
-    /// - Parameter isLong: `made` has said that there was no room.
+    /// - Parameter isLong: an earlier attempt exceeded the budget.
     func enter(isLong: Bool = false) async -> Place? {
         let line = isLong ? \State.waitingForRoom : \State.waiting
         let turn = OneShot<Void>()
@@ -69,7 +69,7 @@ final class AnswerRoom: Sendable {
         guard isWaiting else { return nil }
         change { _ in }
         _ = await turn.wait(atMost: Limits.patience)
-        // It may have come just now.
+        // The turn may have been granted just after the timeout.
         let hasGivenUp = state.withLock { state in
             guard let place = state[keyPath: line].firstIndex(where: { $0 === turn }) else { return false }
             state[keyPath: line].remove(at: place)
@@ -78,7 +78,7 @@ final class AnswerRoom: Sendable {
         return hasGivenUp ? nil : Place(self)
     }
 
-    /// Changes what is taken, and lets the next one in.
+    /// Updates the state and admits the next waiter.
     private func change(_ body: (inout State) -> Void) {
         let next = state.withLock { state -> OneShot<Void>? in
             body(&state)

@@ -4,30 +4,30 @@ import PatinaServices
 import PatinaWeb
 import Synchronization
 
-/// A call that is answered when something changes, or when its time is over.
+/// A blocking query of Consul's API: a request that is answered when its topic changes or its wait time expires.
 ///
-/// Unchecked because `deadline` belongs to the loop.
+/// `Sendable` is unchecked because `deadline` is confined to the event loop.
 final class BlockedCall: @unchecked Sendable {
     private let exchange: Exchange
     private let isAnswered = Atomic(false)
     private let answer: @Sendable (_ isWoken: Bool) -> Void
     private var deadline: Deadline?
 
-    /// - Parameter answer: called once, from any thread, unless the client goes away before.
+    /// - Parameter answer: called once, on any thread, unless the client disconnects first.
     init(_ exchange: Exchange, _ answer: @escaping @Sendable (_ isWoken: Bool) -> Void) {
         self.exchange = exchange
         self.answer = answer
     }
 
-    /// To be called once, on the loop.
+    /// Call once, on the event loop.
     ///
-    /// - Returns: false when there is nothing to wait for: `answer` is not called then.
+    /// - Returns: false if the topic has already changed, in which case `answer` is not called.
     func wait(
         for topic: CatalogueTopic, beyond index: UInt64, in catalogue: ServiceCatalogue, atMost duration: Duration, on loop: EventLoop
     ) -> Bool {
         let number = catalogue.wait(for: topic, beyond: index) { [self] in
             end(isWoken: true)
-            // Else the deadline would hold on to the request until it is due.
+            // Otherwise the timer would retain the request until it fires.
             loop.execute { [self] in deadline?.cancel() }
         }
         guard let number else { return false }
@@ -36,7 +36,7 @@ final class BlockedCall: @unchecked Sendable {
             catalogue.forget(number, of: topic)
             loop.execute { [self] in deadline?.cancel() }
         }
-        // Clients that began together do not come back together.
+        // Jitter keeps clients that started together from returning together.
         let extra = Duration.nanoseconds(Int64.random(in: 0...duration.nanoseconds / 16))
         deadline = loop.schedule(after: duration + extra) { [self] in
             catalogue.forget(number, of: topic)

@@ -1,8 +1,8 @@
 import Synchronization
 
-/// The bodies of answers, as long as they are true: most clients ask the same.
+/// Caches response bodies by catalog index, because most clients send the same queries.
 final class BodyStore: Sendable {
-    /// Paths that are known to have been asked for.
+    /// The maximum number of remembered request paths.
     private static let pathLimit = 4_096
 
     private struct Contents {
@@ -14,7 +14,7 @@ final class BodyStore: Sendable {
     private let byteLimit: Int
     private let contents = Mutex(Contents())
 
-    /// - Parameter limit: bytes that are kept; beyond them all are let go.
+    /// - Parameter limit: the cache's size in bytes. It is cleared when it exceeds that.
     init(limit: Int) { byteLimit = limit }
 
     /// - Parameter signature: everything that the body depends on.
@@ -37,7 +37,7 @@ final class BodyStore: Sendable {
         }
     }
 
-    /// Notes that somebody asked for a path; false when nobody did before.
+    /// Records a request for a path, and returns whether it had been requested before.
     func notice(_ path: String) -> Bool {
         contents.withLock { contents in
             if contents.paths.count >= Self.pathLimit { contents.paths = [] }

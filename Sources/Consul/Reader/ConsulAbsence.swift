@@ -1,26 +1,26 @@
-/// The parts of Consul's API that are not here. Whoever calls one is told so: an empty answer would say that there is such a thing, only
-/// without content, and clients would go on with that. Who asks for one key is meant to: it is not there.
+/// The parts of Consul's API that Patina does not implement. They return an explicit error, because clients would take an empty response to
+/// mean that the feature exists but has no data. The exception is reading a key, where that is the intent.
 enum ConsulAbsence {
-    /// Below `/v1/`, with what is to be said. What ends in no slash is one route.
+    /// Paths below `/v1/` with their messages. A path that ends in a slash is a prefix.
     private static let parts: [(path: String, reason: String)] = [
-        ("kv/", "Patina has no keys. Programs can keep what they share in tables: see docs/reference/http-api.md"),
-        ("txn", "Patina has no keys, and so no transactions of them. Its tables have: see docs/reference/http-api.md"),
+        ("kv/", "Patina has no key-value store. Keep shared data in tables instead: see docs/reference/http-api.md"),
+        ("txn", "Patina has no key-value transactions. Use SQL transactions instead: see docs/reference/http-api.md"),
         ("session/", "Patina has no sessions and no locks"), ("query", "Patina has no prepared queries"),
         ("query/", "Patina has no prepared queries"),
         ("event/", "Patina has no events"), ("acl/", accessRules), ("agent/token/", accessRules),
         ("connect/", mesh), ("agent/connect/", mesh), ("catalog/gateway-services/", mesh), ("config", mesh), ("config/", mesh),
         ("discovery-chain/", mesh), ("peering", mesh),
-        ("peering/", mesh), ("peerings", mesh), ("coordinate/", "Patina measures how near hosts are, and has no coordinates for them"),
-        ("operator/", servers), ("snapshot", "Patina has no servers with a state of their own: `patina backup` copies the database"),
+        ("peering/", mesh), ("peerings", mesh), ("coordinate/", "Patina measures round-trip times, but has no network coordinates"),
+        ("operator/", servers), ("snapshot", "Patina has no Consul server state to snapshot: use `patina backup` to back up the database"),
         ("agent/join/", agent), ("agent/force-leave/", agent), ("agent/leave", agent), ("agent/reload", agent), ("agent/metrics", agent),
         ("agent/metrics/", agent), ("agent/monitor", agent), ("agent/host", agent), ("agent/version", agent), ("internal/", servers),
     ]
-    private static let accessRules = "Patina has no rules of access here: `patina token create` makes tokens, see docs/guides/security.md"
+    private static let accessRules = "Patina has no ACL API: create tokens with `patina token create`, see docs/guides/security.md"
     private static let mesh = "Patina has no service mesh"
-    private static let servers = "Patina has no servers to operate: every host is alike"
-    private static let agent = "Patina's agents are looked after with the command patina, not over this API"
+    private static let servers = "Patina has no server nodes to operate: all hosts are equal"
+    private static let agent = "Patina's agents are managed with the patina command, not through this API"
 
-    /// What is to be said to who calls a path that is not answered otherwise; nil when it is no route of Consul's.
+    /// The error message for an unimplemented path, or nil if Consul has no such route either.
     static func reason(_ path: String) -> String? {
         guard path.hasPrefix("/v1/") else { return nil }
         let rest = path.dropFirst("/v1/".count)

@@ -1,14 +1,14 @@
-/// What may be changed through Consul's API: the services of this host and their checks.
+/// The write routes of Consul's API: registering services and checks, and updating their status.
 enum ConsulAction: Hashable, Sendable {
     case register, registerCheck, nodeMaintenance
-    /// For hosts on which no agent runs.
+    /// For external hosts, which run no agent.
     case registerForeign, deregisterForeign
     case deregister(String)
     case deregisterCheck(String)
     case maintenance(String)
     /// `pass`, `warn` or `fail`.
     case report(String, check: String)
-    /// The body says how it is.
+    /// The status is in the request body.
     case update(String)
 
     /// - Parameter path: decoded.

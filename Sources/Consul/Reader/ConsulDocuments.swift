@@ -2,12 +2,12 @@ import PatinaCore
 import PatinaJSON
 import PatinaServices
 
-/// Services, checks and hosts in the words of Consul's answers. What the tables cannot say has Consul's defaults.
+/// Renders services, checks and hosts as Consul's JSON. Fields that the tables do not store get Consul's defaults.
 struct ConsulDocuments {
     let datacenter: String
-    /// Stands for the indexes of single objects, which nobody keeps here.
+    /// Reported as every object's create and modify index, which Patina does not track individually.
     let index: UInt64
-    /// What was registered at this host. Its agent says it as it was given.
+    /// The local registrations, which the `/v1/agent` routes return with all their fields.
     var given: GivenDefinitions?
 
     private var indexes: [JSONValue.Member] { [.init("CreateIndex", .unsigned(index)), .init("ModifyIndex", .unsigned(index))] }
@@ -17,7 +17,7 @@ struct ConsulDocuments {
     private static func strings(_ texts: [String]) -> JSONValue { .array(texts.map { .string($0) }) }
     private static func map(_ entries: [MetaEntry]) -> JSONValue { .object(entries.map { .init($0.key, .string($0.value)) }) }
 
-    /// `null` where there is none.
+    /// `null` if there are no entries.
     private static func optionalMap(_ entries: [MetaEntry]) -> JSONValue { entries.isEmpty ? .null : map(entries) }
 
     // MARK: Hosts
@@ -41,7 +41,7 @@ struct ConsulDocuments {
 
     // MARK: Services
 
-    /// As lists of health and of hosts have it.
+    /// The format of the health and node routes.
     func service(_ service: ServiceInstance) -> JSONValue {
         var members: [JSONValue.Member] = [
             .init("ID", .string(service.id)), .init("Service", .string(service.name)), .init("Tags", Self.strings(service.tags)),
@@ -55,7 +55,7 @@ struct ConsulDocuments {
         return .object(members + indexes)
     }
 
-    /// As the catalogue lists the instances of one service.
+    /// The format of `/v1/catalog/service`.
     func catalogueEntry(_ instance: ServiceView.Instance) -> JSONValue {
         let (service, node) = (instance.service, instance.node)
         return .object(
@@ -76,7 +76,7 @@ struct ConsulDocuments {
             ("Node", node(instance.node)), ("Service", service(instance.service)), ("Checks", .array(instance.checks.map { check($0) })))
     }
 
-    /// As the agent of a host says it of its own.
+    /// The format of the `/v1/agent` routes.
     func agentService(_ service: ServiceInstance) -> JSONValue {
         let given = given?.service(service.id)
         var members: [JSONValue.Member] = [
@@ -91,12 +91,12 @@ struct ConsulDocuments {
             .init("EnableTagOverride", given?.given("EnableTagOverride") ?? .boolean(false)),
         ]
         if let proxy = given?.given("Proxy") { members.append(.init("Proxy", proxy)) }
-        // A sidecar would be a service of its own.
+        // Only the native flag is reported; a sidecar would be a separate service.
         if given?.given("Connect")?["Native"] == .boolean(true) { members.append(.init("Connect", .members(("Native", .boolean(true))))) }
         return .object(members + [.init("Datacenter", .string(datacenter))])
     }
 
-    /// Consul adds the service's own address, when that is one.
+    /// Like Consul, this adds the service's own address if it is an IP address.
     private static func taggedAddresses(of service: ServiceInstance, _ given: JSONValue?) -> [JSONValue.Member] {
         var members: [JSONValue.Member] = []
         if case .object(let own)? = given {
@@ -135,10 +135,10 @@ struct ConsulDocuments {
             ] + indexes)
     }
 
-    /// As the agent of a host says it of its own.
+    /// The format of the `/v1/agent` routes.
     func ownCheck(_ check: HealthCheck) -> JSONValue {
         if check.health == .maintenance, case .object(var members) = self.check(check) {
-            // The tables have the reason where others look for one.
+            // The table stores the reason as the check's output, but this route reports it as notes.
             let texts = ["Type": "maintenance", "Notes": check.output, "Output": ""]
             for index in members.indices { if let text = texts[members[index].key] { members[index].value = .string(text) } }
             return .object(members)
@@ -163,7 +163,7 @@ struct ConsulDocuments {
         return .object(members)
     }
 
-    /// As the agent of a host says it with the health of a service.
+    /// The format of `/v1/agent/health/service`.
     func agentCheck(_ check: HealthCheck) -> JSONValue {
         let times = ["Interval", "Timeout", "DeregisterCriticalServiceAfter"].map { JSONValue.Member($0, .string("0s")) }
         let texts = ["HTTP", "Method", "Body", "TLSServerName", "TCP", "GRPC"].map { JSONValue.Member($0, .string("")) }
@@ -200,7 +200,7 @@ struct ConsulDocuments {
             ] + versions.map { .init($0.0, .integer(Int64($0.1))) })
     }
 
-    /// Numbers of machines that are not here. Who shows them finds them.
+    /// Statistics of Raft and Serf, which Patina does not have. Clients that display them expect the keys to exist.
     private static func zeros(_ names: String) -> JSONValue {
         .object(names.split(separator: " ").map { .init(String($0), .string("0")) })
     }
@@ -214,14 +214,14 @@ struct ConsulDocuments {
         coordinate_resets encrypted event_queue event_time failed health_score intent_queue left member_time members query_queue query_time
         """
 
-    /// `/v1/agent/self`. The version is that of the API that is spoken.
+    /// `/v1/agent/self`. The version is that of the Consul API that Patina implements.
     func agent(_ node: ServiceNode, services: Int, checks: Int) -> JSONValue {
         let version = "1.12.9"
         func texts(_ entries: (String, String)...) -> JSONValue { .object(entries.map { .init($0.0, .string($0.1)) }) }
         let configuration = JSONValue.members(
             ("Datacenter", .string(datacenter)), ("PrimaryDatacenter", .string(datacenter)), ("NodeName", .string(node.name)),
             ("NodeID", Self.id(of: node)), ("Revision", .string("")), ("Server", .boolean(true)), ("Version", .string(version)))
-        // A place in a space that nobody measures.
+        // A placeholder, because Patina has no network coordinates.
         let coordinate = JSONValue.members(
             ("Vec", .array(Array(repeating: .integer(0), count: 8))), ("Error", .real(1.5)), ("Adjustment", .integer(0)),
             ("Height", .real(1e-05)))

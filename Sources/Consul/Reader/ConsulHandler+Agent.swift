@@ -3,9 +3,9 @@ import PatinaJSON
 import PatinaServices
 import PatinaWeb
 
-/// What the agent of a host says of single services of its own.
+/// The `/v1/agent` routes for individual local services.
 extension ConsulHandler {
-    /// The answer to such a question; nil for all others.
+    /// The response for one of these routes, or nil for any other route.
     func agentAnswer(_ route: ConsulRoute, _ request: ConsulRequest) throws(Refusal) -> Response? {
         switch route {
         case .agentService(let id): return try agentService(id, request).response
@@ -22,9 +22,9 @@ extension ConsulHandler {
         }
     }
 
-    /// Waits as long as a service is as its client knows it: these questions have hashes in place of indexes.
+    /// Blocks while the service is unchanged. This route compares content hashes instead of indexes.
     ///
-    /// - Returns: false when there is nothing to wait for.
+    /// - Returns: false if there is nothing to wait for.
     func waitForService(_ route: ConsulRoute, _ request: ConsulRequest, _ exchange: Exchange) throws(Refusal) -> Bool {
         guard case .agentService(let id) = route, let known = request.query["hash"], !known.isEmpty else { return false }
         let topic = CatalogueTopic.node(reader.host)
@@ -49,7 +49,7 @@ extension ConsulHandler {
         return (hash, response)
     }
 
-    /// FNV-1a: the same for the same service, whatever process answers.
+    /// FNV-1a, which is stable across processes.
     private static func hash(_ bytes: [UInt8]) -> String {
         String(bytes.reduce(0xCBF2_9CE4_8422_2325 as UInt64) { ($0 ^ UInt64($1)) &* 0x100_0000_01B3 }, radix: 16)
     }

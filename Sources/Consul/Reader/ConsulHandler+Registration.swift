@@ -3,9 +3,9 @@ import PatinaJSON
 import PatinaServices
 import PatinaWeb
 
-/// Programs that register themselves at the Consul agent of their host do so here.
+/// The routes through which applications register with their local Consul agent.
 extension ConsulHandler {
-    /// Carries a change out, and says how it went.
+    /// Performs a change and sends the response.
     func perform(_ action: ConsulAction, _ request: Request, _ exchange: Exchange, for caller: ServiceCaller?) {
         Task {
             do {
@@ -35,7 +35,7 @@ extension ConsulHandler {
         }
     }
 
-    /// Whether the answer is `true` in place of nothing.
+    /// Whether the response body is `true` rather than empty.
     private static func isConfirmed(_ action: ConsulAction) -> Bool { action == .registerForeign || action == .deregisterForeign }
 
     private func perform(_ action: ConsulAction, _ request: Request) async throws {

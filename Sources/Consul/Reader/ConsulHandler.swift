@@ -6,24 +6,23 @@ import PatinaJSON
 import PatinaServices
 import PatinaWeb
 
-/// Answers Consul's HTTP API from the catalogue of this host.
+/// Handles requests of Consul's HTTP API, using the local service catalog and registry.
 struct ConsulHandler: WebHandler {
     typealias Refusal = ConsulRequest.Refusal
 
     let reader: ConsulReader
-    /// What is registered at this host.
     let registry: ServiceRegistry
-    /// Serves the connections.
+    /// The event loop of the connections.
     let loop: EventLoop
     let authenticator: Authenticator
     let bodies: BodyStore
     let room: AnswerRoom
 
-    /// Bytes of a request's body.
+    /// The maximum size of a request body.
     private static let bodyLimit = 512 << 10
-    /// Answers with more bytes go out as fast as their clients take them, in pieces of so many.
+    /// Larger responses are streamed in pieces of this size, with backpressure.
     private static let pieceBytes = 256 << 10
-    /// Instances about which an answer is put together at once.
+    /// Responses about at most this many instances are built directly on the event loop.
     private static let fewInstances = 500
 
     // MARK: The head
@@ -32,9 +31,9 @@ struct ConsulHandler: WebHandler {
         let path = QueryPairs.decoded(head.path[...])
         if path.unicodeScalars.contains(where: { $0.value < 0x20 || $0.value == 0x7F }) { return .refuse(Response(status: 400)) }
         if let page = ConsulPage.answer(head, path) { return .refuse(page) }
-        // No page but our own has anything to do here. What only reads is no use to one that older browsers show no answer to.
+        // Reject cross-site browser requests. A GET that may be one is harmless, because older browsers hide the response from the page.
         if let page = head.foreignPage, page.isCertain || head.method != .get {
-            return .refuse(Self.text(Refusal(403, "pages of other sites may not use this API")))
+            return .refuse(Self.text(Refusal(403, "cross-site browser requests may not use this API")))
         }
         if ConsulAction(path) != nil { return judge(head, "PUT", isWanted: head.method == .put) }
         let match = ConsulRoute.match(path)
@@ -44,7 +43,7 @@ struct ConsulHandler: WebHandler {
         switch match {
         case .unknown: return .refuse(Self.unknown(path))
         case .moved(let target):
-            // Encoded again: a backslash, for example, leads browsers to another host.
+            // Encode again: a backslash, for example, would send browsers to another host.
             let location = target.split(separator: "/", omittingEmptySubsequences: false).map { AgentRequest.encoded(String($0)) }
                 .joined(separator: "/")
             return .refuse(
@@ -77,9 +76,9 @@ struct ConsulHandler: WebHandler {
         return Response(status: 404, contentType: "text/plain; charset=utf-8", body: Array("Invalid URL path: \(reason)\n".utf8))
     }
 
-    /// Lets in whoever shows a token, in one of the places where Consul's clients have it.
+    /// Authenticates a request by its token, which may be in any of the places that Consul's clients use.
     ///
-    /// - Returns: the bearer of a named one; nil for whoever may do everything.
+    /// - Returns: the caller for a named token, or nil for unrestricted access.
     private func admit(_ head: RequestHead) throws(Refusal) -> ServiceCaller? {
         guard !authenticator.isOpen else { return nil }
         let token =
@@ -96,7 +95,7 @@ struct ConsulHandler: WebHandler {
 
     func answer(_ request: Request, _ exchange: Exchange) {
         let path = QueryPairs.decoded(request.head.path[...])
-        // Once more: a named token may have been revoked while the body came.
+        // Authenticate again: a named token may have been revoked while the body was being received.
         let caller: ServiceCaller?
         do throws(Refusal) { caller = authenticator.hasNamedTokens ? try admit(request.head) : nil } catch {
             return exchange.respond(Self.text(error))
@@ -112,7 +111,7 @@ struct ConsulHandler: WebHandler {
             if let answer = try agentAnswer(route, wanted) { return exchange.respond(answer) }
             guard let topic = reader.topic(of: route) else { return exchange.respond(try plainAnswer(route, wanted)) }
             let call = ConsulCall(route: route, topic: topic, request: wanted, path: path)
-            // A cached answer is one that somebody had before.
+            // `X-Cache` reports a hit if the path was requested before.
             let wasKnown = wanted.isCached || wanted.index != nil ? bodies.notice(path) : false
             guard let index = wanted.index else { return respond(call, exchange, isKnown: wasKnown) }
             let hasWaited = BlockedCall(exchange) { isWoken in respond(call, exchange, isKnown: wasKnown && !isWoken) }
@@ -123,22 +122,22 @@ struct ConsulHandler: WebHandler {
         }
     }
 
-    /// Whatever may take long is done elsewhere: others are served here.
+    /// Slow responses are built in a task, so that they do not block the event loop.
     private func respond(_ call: ConsulCall, _ exchange: Exchange, isKnown: Bool) {
-        // Tallies change with instances and with checks, which no topic has together.
+        // The counts depend on both instances and checks, which no single topic covers.
         let index = call.route == .tallies ? reader.catalogue.version + 1 : reader.catalogue.index(of: call.topic)
         if case .key = call.route {
-            // Programs that have a default for a key go on with it, and see to their services.
+            // On 404, applications fall back to their default for the key and go on to register their services.
             return exchange.respond(Self.text(Refusal(404, ConsulAbsence.reason(call.path) ?? ""), fields: Self.stateFields(index: index)))
         }
         let fields = Self.catalogueFields(call.request, index: index) + (call.request.isCached ? Self.cacheFields(isKnown) : [])
         let signature = call.request.signature(of: call.path)
         let known = bodies.body(signature, asOf: index)
         let make = { @Sendable () throws(Refusal) -> [UInt8] in
-            // Somebody may have asked the same meanwhile.
+            // Another request may have filled the cache meanwhile.
             if let body = known ?? bodies.body(signature, asOf: index) { return body }
             let body = Self.json(try reader.answer(call.route, call.request, index: index), call.request)
-            // How near hosts are changes without being told.
+            // Round-trip times change without a new index, so responses sorted by them are not cached.
             if call.request.query["near"] == nil { bodies.keep(body, signature, asOf: index) }
             return body
         }
@@ -161,7 +160,7 @@ struct ConsulHandler: WebHandler {
                 }
                 return withExtendedLifetime(place) {}
             }
-            exchange.respond(Self.text(Refusal(503, "there is no room for another long answer now: ask again")))
+            exchange.respond(Self.text(Refusal(503, "too many large responses are in progress: retry later")))
         }
     }
 
@@ -173,7 +172,7 @@ struct ConsulHandler: WebHandler {
         }
     }
 
-    /// Returns when the client has taken nearly all of it, or is gone.
+    /// Returns when the client has read nearly all of the body, or has disconnected.
     private static func send(_ body: [UInt8], _ fields: [HeaderField], _ exchange: Exchange) async {
         guard body.count > pieceBytes else {
             return exchange.respond(status: 200, contentType: "application/json", fields: fields, body: body)
@@ -209,7 +208,7 @@ struct ConsulHandler: WebHandler {
         return response(refusal.status, contentType: "text/plain; charset=utf-8", fields: fields, Array(refusal.text.utf8))
     }
 
-    /// The catalogue's routes say of failures, too, which state they looked at: none.
+    /// Consul's catalog routes send state headers with errors too.
     private func refusal(_ refusal: Refusal, _ route: ConsulRoute) -> Response {
         switch route {
         case .services, .nodes, .service, .node, .nodeServices:
@@ -223,12 +222,12 @@ struct ConsulHandler: WebHandler {
         HeaderField("x-consul-query-backend", "blocking-query"),
     ]
 
-    /// In the order in which Consul's own library needs them.
+    /// In the order that Consul's own client library requires.
     private static func catalogueFields(_ request: ConsulRequest, index: UInt64) -> [HeaderField] {
         usualFields + stateFields(index: index, [HeaderField("x-consul-effective-consistency", request.consistency)])
     }
 
-    /// Which state was looked at.
+    /// The headers that identify the catalog state of a response.
     private static func stateFields(index: UInt64, _ more: [HeaderField] = []) -> [HeaderField] {
         [
             HeaderField("x-consul-index", "\(index)"), HeaderField("x-consul-knownleader", "true"),
@@ -241,14 +240,14 @@ struct ConsulHandler: WebHandler {
     }
 }
 
-/// A question about the catalogue that was found good.
+/// A validated read request for the service catalog.
 struct ConsulCall: Sendable {
     let route: ConsulRoute
     let topic: CatalogueTopic
     let request: ConsulRequest
     let path: String
 
-    /// Whether the answer is about one service, and so soon there.
+    /// Whether the response concerns a single service and is therefore quick to build.
     var isShort: Bool {
         switch route {
         case .health, .service: request.query["filter"] == nil

@@ -1,11 +1,11 @@
 import PatinaWeb
 
-/// What a browser sees at `/ui/`: the services with how many of each are healthy, and the instances of one of them as they change. It
-/// asks for everything like any client.
+/// The web page at `/ui/`. It lists the services with their health, and shows the instances of one service live. It uses only the public
+/// API.
 enum ConsulPage {
     private static let path = "/ui/"
 
-    /// Nil for paths that are no page.
+    /// Returns nil for other paths.
     static func answer(_ head: RequestHead, _ path: String) -> Response? {
         guard head.method == .get else { return nil }
         if path == Self.path { return Response(status: 200, contentType: "text/html; charset=utf-8", body: html) }

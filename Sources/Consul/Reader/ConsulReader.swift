@@ -2,7 +2,7 @@ import PatinaCore
 import PatinaJSON
 import PatinaServices
 
-/// Finds the answers to the questions of Consul's API in the catalogue.
+/// Builds the JSON for the read routes of Consul's API from the service catalog.
 struct ConsulReader: Sendable {
     typealias Refusal = ConsulRequest.Refusal
 
@@ -10,16 +10,16 @@ struct ConsulReader: Sendable {
     /// The name of this host.
     let host: String
     let datacenter: String
-    /// What was registered at this host.
+    /// The local registrations.
     let given: GivenDefinitions
 
-    /// For answers of the agent of this host about its own.
+    /// For the `/v1/agent` routes.
     var ownDocuments: ConsulDocuments { ConsulDocuments(datacenter: datacenter, index: 0, given: given) }
 
-    /// The part of the catalogue on which an answer depends; nil for those that never wait.
+    /// The topic that a blocking query on this route waits for; nil if the route never blocks.
     func topic(of route: ConsulRoute) -> CatalogueTopic? {
         switch route {
-        // There is no mesh, and lists of one stay empty.
+        // There is no service mesh, so its lists are always empty.
         case .services, .mesh: .services
         case .nodes: .nodes
         case .service(let name): .instances(name.lowercased())
@@ -33,7 +33,7 @@ struct ConsulReader: Sendable {
         }
     }
 
-    /// What can be said against a request before anybody looks or waits.
+    /// Validates a request before it reads or blocks.
     func check(_ route: ConsulRoute, _ request: ConsulRequest) throws(Refusal) {
         if let wanted = request.query["dc"], !wanted.isEmpty, wanted.lowercased() != datacenter.lowercased() {
             throw Refusal(500, "No path to datacenter")
@@ -66,7 +66,7 @@ struct ConsulReader: Sendable {
 
     // MARK: Answers
 
-    /// - Parameter index: of the answer, for what is in it.
+    /// - Parameter index: the response's index, which its objects report too.
     func answer(_ route: ConsulRoute, _ request: ConsulRequest, index: UInt64) throws(Refusal) -> JSONValue {
         let documents = ConsulDocuments(datacenter: datacenter, index: index)
         let isWanted = Self.nodeFilter(request)
@@ -119,7 +119,7 @@ struct ConsulReader: Sendable {
         case .agentChecks:
             let own = catalogue.checks(on: host).filter { $0.id != "serfHealth" }
             return .object(try passed(own.map(ownDocuments.ownCheck)).map { .init($0["CheckID"]?.string ?? "", $0) })
-        case .agentService, .serviceHealth, .serviceHealthByName, .key: preconditionFailure("answered elsewhere")
+        case .agentService, .serviceHealth, .serviceHealthByName, .key: preconditionFailure("handled by ConsulHandler")
         }
     }
 
@@ -144,7 +144,7 @@ struct ConsulReader: Sendable {
         return sorted(instances, by: request) { $0.node }
     }
 
-    /// `?node-meta=key:value`, all of which must fit.
+    /// `?node-meta=key:value`; a host must match all pairs.
     private static func nodeFilter(_ request: ConsulRequest) -> ((ServiceNode) -> Bool)? {
         let wanted = request.query.values("node-meta").map { text in
             let parts = text.split(separator: ":", maxSplits: 1, omittingEmptySubsequences: false)
@@ -153,7 +153,7 @@ struct ConsulReader: Sendable {
         return wanted.isEmpty ? nil : { node in wanted.allSatisfy(node.meta.contains) }
     }
 
-    /// `?near=`: the nearest first, as far as this host knows how near others are to it.
+    /// `?near=`: sorts by round-trip time from this host, where it is known.
     private func sorted<Element>(
         _ elements: [Element], by request: ConsulRequest, _ node: (Element) -> ServiceNode
     ) -> [Element] {

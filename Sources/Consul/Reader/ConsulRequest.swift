@@ -2,9 +2,9 @@ import PatinaCore
 import PatinaServices
 import PatinaWeb
 
-/// What a request of Consul's API wants beside its path.
+/// The parsed query parameters and headers of a Consul API request.
 struct ConsulRequest: Sendable {
-    /// A refusal in Consul's words.
+    /// An error response, with Consul's status and text.
     struct Refusal: Error, Hashable, Sendable {
         var status: Int
         var text: String
@@ -15,12 +15,12 @@ struct ConsulRequest: Sendable {
         }
     }
 
-    /// How long a call waits that does not say it, and at most.
+    /// The default and the maximum wait time of a blocking query.
     private static let usualWait: Duration = .seconds(300)
     private static let longestWait: Duration = .seconds(600)
 
     let query: QueryPairs
-    /// The index of the answer that the client has; nil: it does not wait.
+    /// The index that the client already has; nil if the query does not block.
     let index: UInt64?
     let wait: Duration
     let onlyPassing: Bool
@@ -68,7 +68,7 @@ struct ConsulRequest: Sendable {
         }
     }
 
-    /// Everything that the body of an answer depends on.
+    /// A cache key that covers everything the response body depends on.
     func signature(of path: String) -> String {
         var signature = path
         for (name, value) in query.all where Self.shaping.contains(name) { signature += "\u{0}\(name)=\(value)" }

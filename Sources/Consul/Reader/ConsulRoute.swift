@@ -1,8 +1,8 @@
 import PatinaWeb
 
-/// The paths that are answered.
+/// The read routes of Consul's API that Patina implements.
 enum ConsulRoute: Hashable, Sendable {
-    // The catalogue
+    // The catalog
     case datacenters, services, nodes
     case service(String)
     case node(String)
@@ -12,19 +12,19 @@ enum ConsulRoute: Hashable, Sendable {
     case checks(String)
     case nodeChecks(String)
     case state(String)
-    /// Not Consul's: how many instances of each service are in which health, for the page.
+    /// A Patina extension for the web page: the number of instances of each service by health status.
     case tallies
-    // Lists of what is not here
+    // Lists of unsupported features, which are always empty
     case mesh, events, others
-    /// A key, or those below it, of which there are none.
+    /// A key or key prefix, which never exists.
     case key(String)
-    // The agent of this host
+    // The local agent
     case leader, peers, members, agent, agentServices, agentChecks
     case agentService(String)
     case serviceHealth(id: String)
     case serviceHealthByName(String)
 
-    /// Behind each a name follows, in which slashes count.
+    /// Each prefix is followed by a name, which may contain slashes.
     private static let named: [(prefix: String, route: @Sendable (String) -> ConsulRoute)] = [
         ("catalog/service/", { .service($0) }), ("catalog/node/", { .node($0) }), ("catalog/node-services/", { .nodeServices($0) }),
         ("catalog/connect/", { _ in .mesh }), ("health/service/", { .health($0) }), ("health/checks/", { .checks($0) }),
@@ -43,16 +43,16 @@ enum ConsulRoute: Hashable, Sendable {
 
     enum Match: Hashable, Sendable {
         case route(ConsulRoute)
-        /// The path is another one.
+        /// A redirect to the canonical path.
         case moved(to: String)
         case unknown
 
-        /// Whether a request for it is answered: others may ask for what is not here.
+        /// Whether this request is supported. Other methods on the same path may belong to an unsupported feature.
         func isOffered(to head: RequestHead) -> Bool {
             switch self {
             case .route(.key(let name)):
                 let query = QueryPairs(head.query)
-                // Of keys below a name there are none either.
+                // A recursive read finds no keys either.
                 return head.method == .get && (!name.isEmpty || query["recurse"] != nil || query["keys"] != nil)
             case .route: return [.get, .head, .options].contains(head.method)
             case .moved, .unknown: return false

@@ -5,17 +5,17 @@ import PatinaLogging
 import PatinaServices
 import PatinaWeb
 
-/// Consul's HTTP API on one socket, answered from the catalogue of this host.
+/// A server for Consul's HTTP API on one socket, backed by the local service catalog.
 public final class ConsulServer: Sendable {
     private let server: WebServer
 
     /// - Parameters:
-    ///   - registry: takes what programs of this host register.
+    ///   - registry: receives the registrations of local applications.
     ///   - host: the name of this host.
-    ///   - datacenter: what clients are told that they are in.
+    ///   - datacenter: the datacenter name reported to clients.
     ///   - authenticator: checks the token of every request.
-    ///   - names: what clients may call it by over loopback; nil: any name is right.
-    ///   - answerBytes: that long answers may take together, of those that are kept for the next one who asks half as many.
+    ///   - names: the Host headers accepted over loopback; nil accepts any.
+    ///   - answerBytes: the memory budget for large responses. The response cache gets half as much again.
     ///   - loop: serves the connections, and must outlive the server.
     package init(
         _ catalogue: ServiceCatalogue, _ registry: ServiceRegistry, host: String, datacenter: String, authenticator: Authenticator,
@@ -35,6 +35,6 @@ public final class ConsulServer: Sendable {
     /// - Throws: when the address cannot be listened on.
     public func start(on address: Address) throws(SystemError) -> Address { try server.start(on: address) }
 
-    /// Accepts nothing more and returns once every request has its answer, or when `grace` is over.
+    /// Stops accepting requests, and returns when all have been answered or `grace` has expired.
     public func shutdown(grace: Duration) async { await server.shutdown(grace: grace) }
 }

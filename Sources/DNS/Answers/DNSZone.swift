@@ -1,26 +1,26 @@
 import PatinaCore
 import PatinaServices
 
-/// What a question leads to, as long as nothing changes.
+/// The cacheable result of a DNS lookup, before it is shuffled and cut to size for a client.
 enum PreparedAnswer {
     case records(DNSAnswer)
-    /// As many of these as there is room for, others each time.
+    /// A random selection of as many records as fit.
     case crowd(PackedRecords)
-    /// One of these names, another each time (RFC 2181, section 10.1), and what is known of it.
+    /// A CNAME to one of these names, chosen at random (RFC 2181, section 10.1), followed by its addresses.
     case aliases([DNSName], ttl: UInt32)
 }
 
-/// Answers questions about services and hosts, as Consul does.
+/// The authoritative DNS zone for services and hosts, with Consul's names and behavior.
 ///
-/// Belongs to one thread: it remembers what it found out, as long as that is true.
+/// It caches its results until the catalog changes, and is confined to one thread.
 struct DNSZone {
     private struct Remembered {
         var service: String
         var view: ServiceView?
         var answer: PreparedAnswer
-        /// The state of the catalogue in which it was true last.
+        /// The latest catalog version for which it is known to be valid.
         var version: UInt64
-        /// Until then it is given without a look at what has changed.
+        /// Until then it is served even if the catalog has changed.
         var isKeptUntil: Instant
     }
 
@@ -29,19 +29,19 @@ struct DNSZone {
         var type: UInt16
     }
 
-    /// Answers that are remembered. Beyond them it begins anew.
+    /// The maximum number of cached answers. The cache is cleared when it is full.
     private static let memory = 8_192
-    /// An answer that takes longer to make than this is kept for nine times as long: of a service with so many instances that it is never
-    /// the same for long others are not to wait.
+    /// An answer that takes longer than this to build is cached for nine times its build time. Otherwise a huge, constantly changing
+    /// service would delay all other queries.
     private static let quickAnswer: Duration = .milliseconds(5)
     private static let longestKeeping: Duration = .seconds(2)
-    /// Aliases that are followed within our own names.
+    /// The maximum length of a CNAME chain within the zone.
     private static let depth = 3
-    /// Addresses that are given of a name to which another one leads.
+    /// The maximum number of addresses returned for a CNAME or SRV target.
     private static let addressesBehindName = 64
-    /// Bytes of a note of a host. Longer ones, which hardly any answer has room for, are left out.
+    /// The maximum size of a TXT record of host metadata. Larger ones would rarely fit and are omitted.
     private static let noteBytes = 16_384
-    /// Of a host's notes beside its address.
+    /// The maximum size of host metadata in the additional section.
     private static let additionalBytes = 256
 
     let settings: DNSSettings
@@ -55,10 +55,11 @@ struct DNSZone {
     private let clock: @Sendable () -> UInt32
     private let now: @Sendable () -> Instant
 
+    /// Returns nil if the domain is not a valid name.
+    ///
     /// - Parameters:
-    ///   - host: this one, which names itself as the server of the domain.
-    ///   - settings: whose domains are names, else nil is given.
-    ///   - now: tells how long answers take to make.
+    ///   - host: the name of this host, which is reported as the zone's name server.
+    ///   - now: the clock that measures how long answers take to build.
     init?(
         _ catalogue: ServiceCatalogue, host: String, settings: DNSSettings, now: @escaping @Sendable () -> Instant,
         clock: @escaping @Sendable () -> UInt32
@@ -73,7 +74,7 @@ struct DNSZone {
         self.now = now
     }
 
-    /// The answer to a question; nil when the name is not ours, or a reverse one of an address that nobody here has.
+    /// Looks up a name. Returns nil if it is outside the zone, or a reverse lookup of an unknown address.
     mutating func answer(_ name: DNSName, _ type: DNSType) -> PreparedAnswer? {
         let question = Question(name: name.folded, type: type.rawValue)
         let version = catalogue.version
@@ -89,7 +90,7 @@ struct DNSZone {
         }
         let answer = find(name, type, question, version)
         let end = now()
-        // Unless it is one from before the service was gone.
+        // The version check skips a stale entry of a service that no longer exists.
         if end - start > Self.quickAnswer, remembered[question]?.version == version {
             remembered[question]?.isKeptUntil = end + min((end - start) * 9, Self.longestKeeping)
         }
@@ -128,7 +129,7 @@ struct DNSZone {
         switch kind {
         case "service" where !rest.isEmpty:
             let (service, tag) = Self.service(rest)
-            // What is not there would fill the memory with whatever anybody makes up.
+            // Negative answers are not cached, or made-up names could fill the cache.
             guard let view = catalogue.service(service) else { return .records(nothing(at: below, in: zone)) }
             let answer = self.answer(name, service, tag, view, type, in: zone)
             if remembered.count >= Self.memory { remembered.removeAll(keepingCapacity: true) }
@@ -137,7 +138,7 @@ struct DNSZone {
         case "node" where !rest.isEmpty:
             return .records(node(rest.joined(separator: "."), type, in: zone) ?? nothing(at: below, in: zone))
         case "addr" where rest.count == 1: return .records(encodedAddress(rest[0], type) ?? nothing(in: zone))
-        // No service has a virtual address here.
+        // Patina assigns no virtual addresses.
         case "virtual" where !rest.isEmpty: return .records(DNSAnswer())
         default: return .records(nothing(at: below, in: zone))
         }
@@ -152,7 +153,7 @@ struct DNSZone {
         return Array(labels[..<(labels.count - suffix.count)])
     }
 
-    /// `tag.name` or, as RFC 2782 has it, `_name._tag`, where `_tcp` is no tag.
+    /// Parses `tag.name`, or `_name._tag` (RFC 2782), where `_tcp` means no tag.
     private static func service(_ labels: [String]) -> (name: String, tag: String?) {
         if labels.count == 2, labels[0].hasPrefix("_"), labels[1].hasPrefix("_") {
             let tag = String(labels[1].dropFirst())
@@ -174,7 +175,7 @@ struct DNSZone {
         }
         let instances = healthy { $0 == tag }
         guard !instances.isEmpty else {
-            // A tag with dots in it is several labels.
+            // A tag that contains dots spans several labels, so this name may be a suffix of one.
             let isPart = tag.map { tag in !healthy { $0.hasSuffix("." + tag) }.isEmpty } ?? false
             return .records(isPart ? noRecords(in: zone) : nothing(in: zone))
         }
@@ -191,7 +192,7 @@ struct DNSZone {
         return PackedRecords(answer, to: name).map { .crowd($0) } ?? .records(answer)
     }
 
-    /// - Returns: the names that instances have in place of an address.
+    /// - Returns: the host names of instances that have no IP address.
     private func addAddresses(
         _ instances: [ServiceView.Instance], _ type: DNSType, _ ttl: UInt32, in zone: DNSName, to answer: inout DNSAnswer
     ) -> [DNSName] {
@@ -200,7 +201,7 @@ struct DNSZone {
         var hasAddress = false
         for instance in instances {
             var address = instance.address
-            // A service that is said to be where it is.
+            // The address is the service's own DNS name, which would be a loop.
             if case .hostName(let name) = address, Self.isItself(name, instance.service.name, zone) {
                 address = ServiceAddress(instance.node.address)
             }
@@ -213,7 +214,7 @@ struct DNSZone {
             case .unknown: break
             }
         }
-        // A name that has an alias has nothing else (RFC 1034, 3.6.2), whichever type is asked for.
+        // A name with a CNAME can have no other records (RFC 1034, 3.6.2), whichever type was requested.
         return hasAddress ? [] : aliases
     }
 
@@ -230,7 +231,7 @@ struct DNSZone {
             var port: Int64
         }
         var known = Set<Place>(minimumCapacity: instances.count)
-        // Many instances run on one host.
+        // Cached per host, because many instances share one.
         var hosts: [String: (name: DNSName?, notes: [DNSRecord])] = [:]
         for instance in instances {
             let (service, node) = (instance.service, instance.node)
@@ -257,7 +258,7 @@ struct DNSZone {
         }
     }
 
-    /// The name under which clients find the address of an instance; nil when it has none.
+    /// The SRV target of an instance; nil if it has no address.
     private func target(of instance: ServiceView.Instance, on host: DNSName?, in zone: DNSName) -> DNSName? {
         switch instance.address {
         case .ip(let address):
@@ -276,13 +277,13 @@ struct DNSZone {
 
     // MARK: Names behind names
 
-    /// Whether it is for us to say what a name leads to.
+    /// Whether the name is in this zone.
     func owns(_ name: DNSName) -> Bool {
         let labels = name.labels
         return Self.inner(labels, domain) != nil || otherDomain.map { Self.inner(labels, $0) != nil } == true
     }
 
-    /// The addresses of one of our own names, of many some, and the aliases on the way to them; nil for names of others.
+    /// Resolves a name in this zone to its CNAME chain and a sample of its addresses. Returns nil for other names.
     mutating func addresses(of name: DNSName, ttl: UInt32, _ random: inout Random, depth: Int = 0) -> [DNSRecord]? {
         guard owns(name) else { return nil }
         guard depth < Self.depth, let found = answer(name, .any) else { return [] }
@@ -325,13 +326,14 @@ struct DNSZone {
         return answer
     }
 
-    /// Notes that an answer may have besides what was asked for: long ones would leave no room for that. Who asks for them has them all.
+    /// The metadata for the additional section. Large metadata is omitted so that it does not displace the answer; a TXT query returns all
+    /// of it.
     private static func additional(_ notes: [DNSRecord]) -> [DNSRecord] {
         let bytes = notes.reduce(0) { sum, note in if case .text(let text) = note.content { sum + text.count } else { sum } }
         return bytes <= additionalBytes ? notes : []
     }
 
-    /// `key=value`, or the value alone of keys that say so.
+    /// Host metadata as TXT records: `key=value`, or only the value for keys that start with `rfc1035-`.
     private func meta(_ node: ServiceNode, owner: DNSName?, _ ttl: UInt32) -> [DNSRecord] {
         node.meta.compactMap { entry in
             let text = Array((entry.key.lowercased().hasPrefix("rfc1035-") ? "" : Self.quoted(entry.key) + "=").utf8) + entry.value.utf8
@@ -339,7 +341,7 @@ struct DNSZone {
         }
     }
 
-    /// A name as it stands before the equals sign: that sign, the quote itself, and blanks at the ends are quoted (RFC 1464).
+    /// Quotes an attribute name as in RFC 1464: equals signs, backquotes, and leading or trailing whitespace.
     static func quoted(_ key: String) -> String {
         let blanks: Set<Character> = [" ", "\t"]
         let start = key.prefix { blanks.contains($0) }.count
@@ -350,7 +352,7 @@ struct DNSZone {
         }
     }
 
-    /// The address that stands in a name as hexadecimal digits.
+    /// Decodes the hexadecimal address in a name under `addr`.
     private func encodedAddress(_ digits: String, _ type: DNSType) -> DNSAnswer? {
         let address: Address
         switch digits.utf8.count {
@@ -390,10 +392,10 @@ struct DNSZone {
         return Address(high: high, low: low, port: 0)
     }
 
-    /// The answer for a name without records. One that has others below it is there all the same (RFC 8020): resolvers that ask for one
-    /// label after the other look no further below one that is not.
+    /// The answer for a name without records. An empty non-terminal must not get NXDOMAIN (RFC 8020), because resolvers that query label by
+    /// label would stop there.
     ///
-    /// - Parameter labels: of the name, below the domain.
+    /// - Parameter labels: the name's labels below the domain.
     private mutating func nothing(at labels: [String], in zone: DNSName) -> DNSAnswer {
         hasNamesBelow(labels) ? noRecords(in: zone) : nothing(in: zone)
     }
@@ -402,7 +404,7 @@ struct DNSZone {
         var labels = labels
         if labels.last == settings.datacenter.lowercased() { labels.removeLast() }
         guard let kind = labels.popLast() else { return true }
-        // `_web._tcp.consul`, and with `service` the same for each tag.
+        // Names such as `_web._tcp.consul` exist, and the same below `service` for every tag.
         guard !labels.isEmpty else { return ["service", "node", "addr", "virtual"].contains(kind) || kind.hasPrefix("_") }
         switch kind {
         case "service": return labels.count == 1 && labels[0].hasPrefix("_")

@@ -1,9 +1,9 @@
 import PatinaServices
 
-/// What the names of hosts end with behind each of their dots: `example.com` and `com` for `web-1.example.com`. As long as no host comes or
-/// goes it is found out once.
+/// The set of parent domains of all host names, such as `example.com` and `com` for `web-1.example.com`. It identifies empty non-terminals,
+/// and is rebuilt when the list of hosts changes.
 struct NodeEnds {
-    /// Of the catalogue's hosts; 0: none were looked at yet.
+    /// The catalog's index for hosts when the set was built; 0 if it has not been built.
     private var index: UInt64 = 0
     private var ends: Set<String> = []
 

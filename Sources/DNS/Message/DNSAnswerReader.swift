@@ -1,8 +1,8 @@
 import PatinaCore
 
-/// Reads the addresses out of a resolver's answer. What it cannot read it leaves out.
+/// Extracts the addresses from an upstream resolver's response, skipping anything that it cannot parse.
 struct DNSAnswerReader {
-    /// Records of an answer that are looked at.
+    /// The maximum number of records to read.
     private static let limit = 64
 
     private let bytes: [UInt8]
@@ -10,7 +10,7 @@ struct DNSAnswerReader {
     /// - Parameter bytes: at least 12.
     init(_ bytes: [UInt8]) { self.bytes = bytes }
 
-    /// Addresses and aliases of the answer section, in its order.
+    /// The A, AAAA and CNAME records of the answer section, in order.
     func addresses() -> [DNSRecord] {
         var position = 12
         for _ in 0..<number(4) {
@@ -45,7 +45,7 @@ struct DNSAnswerReader {
 
     private func number(_ position: Int) -> Int { Int(bytes[position]) << 8 | Int(bytes[position + 1]) }
 
-    /// A name with its pointers followed, each of which must lead back.
+    /// Reads a compressed name. Every pointer must point backward.
     private func name(_ position: inout Int) -> DNSName? {
         var (place, end, result) = (position, nil as Int?, [] as [UInt8])
         while place < bytes.count, result.count < 255 {

@@ -1,13 +1,13 @@
-/// A domain name as messages write it: labels of up to 63 bytes, each behind its length, and an empty one at the end.
+/// A domain name in wire format: length-prefixed labels of up to 63 bytes, ending with an empty label.
 public struct DNSName: Hashable, Sendable, CustomStringConvertible {
-    /// At most 255, the last of which is 0.
+    /// At most 255 bytes, the last of which is 0.
     let bytes: [UInt8]
 
     public static let root = DNSName(bytes: [0])
 
     init(bytes: [UInt8]) { self.bytes = bytes }
 
-    /// From labels that are no text of dots, such as a host's name. Nil when one is empty or too long, or all are together.
+    /// Builds a name from individual labels. Returns nil if a label is empty or too long, or the whole name is too long.
     init?(labels: [String], above suffix: DNSName = .root) {
         var bytes: [UInt8] = []
         for label in labels {
@@ -21,7 +21,7 @@ public struct DNSName: Hashable, Sendable, CustomStringConvertible {
         self.bytes = bytes
     }
 
-    /// From a text with dots between the labels, with or without one at the end.
+    /// Parses a dotted name, with or without a trailing dot.
     public init?(_ text: String) {
         let name = text.hasSuffix(".") ? text.dropLast() : text[...]
         if name.isEmpty {
@@ -31,7 +31,7 @@ public struct DNSName: Hashable, Sendable, CustomStringConvertible {
         self.init(labels: name.split(separator: ".", omittingEmptySubsequences: false).map(String.init))
     }
 
-    /// In lower case, as names are compared.
+    /// The labels in lower case, for comparison.
     var labels: [String] {
         var labels: [String] = []
         var position = 0
@@ -43,10 +43,10 @@ public struct DNSName: Hashable, Sendable, CustomStringConvertible {
         return labels
     }
 
-    /// Equal for names that differ in their case alone.
+    /// The name in lower case.
     var folded: DNSName { DNSName(bytes: bytes.map(Self.lowercased)) }
 
-    /// Lengths are below all letters.
+    /// Safe for length bytes too, which are smaller than any letter.
     @inline(__always) static func lowercased(_ byte: UInt8) -> UInt8 { byte &- 0x41 < 26 ? byte | 0x20 : byte }
 
     public var description: String { labels.joined(separator: ".") + "." }

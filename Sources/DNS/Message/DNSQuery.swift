@@ -1,25 +1,25 @@
-/// A query, as far as it matters for its answer.
+/// A parsed DNS query, reduced to the fields that affect the response.
 struct DNSQuery: Sendable {
-    /// RFC 6891: what the client says of itself.
+    /// The client's EDNS options (RFC 6891).
     struct Extension: Hashable, Sendable {
-        /// Bytes of a datagram that it takes.
+        /// The largest UDP payload that it accepts.
         var size: UInt16
-        /// Beyond 0 nobody knows what it means.
+        /// Only version 0 is defined.
         var version: UInt8 = 0
-        /// RFC 7871: the option as it came, without its code and length.
+        /// The client subnet option (RFC 7871) as received, without its code and length.
         var subnet: [UInt8]?
     }
 
-    /// Why a packet has no answer, or none but this.
+    /// Why a packet gets no response, or only an error header.
     enum Fault: Error, Hashable, Sendable {
-        /// Nobody asked anything: an answer to it could begin a game without an end.
+        /// The packet is not a query. Responding to it could start an endless exchange.
         case noQuery
         case refused(DNSCode, id: UInt16, flags: UInt16)
     }
 
     private(set) var id: UInt16
     private(set) var flags: UInt16
-    /// As the client spells it.
+    /// In the client's original letter case.
     private(set) var name: DNSName
     private(set) var type: DNSType
     private(set) var recordClass: UInt16
@@ -29,20 +29,20 @@ struct DNSQuery: Sendable {
     var wantsRecursion: Bool { flags & 0x0100 != 0 }
     var isCheckingDisabled: Bool { flags & 0x0010 != 0 }
 
-    /// Why it is not answered, though it could be read; nil when it is.
+    /// The error code for a well-formed query that is not supported; nil if it is supported.
     var refusal: DNSCode? {
         if operation != 0 { return .notImplemented }
         return (edns?.version ?? 0) > 0 ? .badVersion : nil
     }
 
-    /// - Parameter packet: without the length that stands before it on a stream.
+    /// - Parameter packet: the message, without the length prefix used over TCP.
     init(_ packet: UnsafeRawBufferPointer) throws(Fault) {
         guard packet.count >= 12 else { throw .noQuery }
         func number(_ position: Int) -> UInt16 { UInt16(packet[position]) << 8 | UInt16(packet[position + 1]) }
         id = number(0)
         flags = number(2)
         guard flags & 0x8000 == 0 else { throw .noQuery }
-        // Other operations have forms of their own.
+        // Other opcodes have different message layouts.
         let fault = Fault.refused(flags >> 11 & 15 == 0 ? .malformed : .notImplemented, id: id, flags: flags)
         guard number(4) == 1 else { throw fault }
         var position = 12
@@ -51,7 +51,7 @@ struct DNSQuery: Sendable {
         type = DNSType(rawValue: number(position))
         recordClass = number(position + 2)
         position += 4
-        // What a query has behind its question is looked through for the one record that concerns us.
+        // Search the remaining sections for the OPT record.
         for _ in 0..<(Int(number(6)) + Int(number(8)) + Int(number(10))) {
             guard let owner = Self.readName(packet, &position), position + 10 <= packet.count else { throw fault }
             let (type, size, length) = (number(position), number(position + 2), Int(number(position + 8)))
@@ -66,7 +66,7 @@ struct DNSQuery: Sendable {
         }
     }
 
-    /// Names in queries are written out: a pointer would lead to nothing but the question.
+    /// Compression is not supported: in a query, a pointer could only refer to the question.
     private static func readName(_ packet: UnsafeRawBufferPointer, _ position: inout Int) -> DNSName? {
         let start = position
         while position < packet.count {
@@ -85,7 +85,7 @@ struct DNSQuery: Sendable {
             let length = Int(packet[position + 2]) << 8 | Int(packet[position + 3])
             position += 4
             guard position + length <= range.upperBound else { return nil }
-            // Family, two lengths, and an address of at most 16 bytes.
+            // The family, two prefix lengths, and an address of at most 16 bytes.
             if code == 8, (4...20).contains(length) { return Array(packet[position..<position + length]) }
             position += length
         }

@@ -1,6 +1,6 @@
 import PatinaCore
 
-/// Types of records, by their numbers.
+/// A DNS record type, identified by its IANA number.
 struct DNSType: RawRepresentable, Hashable, Sendable {
     let rawValue: UInt16
 
@@ -17,7 +17,7 @@ struct DNSType: RawRepresentable, Hashable, Sendable {
     static let any = DNSType(rawValue: 255)
 }
 
-/// What a message says how it went.
+/// A DNS response code (RCODE).
 enum DNSCode: UInt8, Hashable, Sendable {
     case success = 0
     case malformed = 1
@@ -25,33 +25,33 @@ enum DNSCode: UInt8, Hashable, Sendable {
     case noSuchName = 3
     case notImplemented = 4
     case refused = 5
-    /// Of EDNS. The header has room for the lower half; the upper one stands in the OPT record.
+    /// An extended code of EDNS: the lower bits go in the header, and the upper bits in the OPT record.
     case badVersion = 16
 }
 
-/// A record of an answer, always of class IN.
+/// A DNS resource record of class IN.
 struct DNSRecord: Hashable, Sendable {
     enum Content: Hashable, Sendable {
-        /// Of either family; the port is 0.
+        /// IPv4 or IPv6; the port is 0.
         case address(Address)
         case service(priority: UInt16, weight: UInt16, port: UInt16, target: DNSName)
         case alias(DNSName)
         case pointer(DNSName)
         case nameServer(DNSName)
         case authority(ZoneAuthority)
-        /// Written as strings of at most 255 bytes, which their readers put together.
+        /// Encoded as strings of at most 255 bytes, which clients concatenate.
         case text([UInt8])
     }
 
-    /// Bytes of a text, with those that say how long its strings are.
+    /// The encoded size of a text, including the length bytes of its strings.
     private static func length(of text: [UInt8]) -> Int { text.count + max(1, (text.count + 254) / 255) }
 
-    /// Nil: the name that was asked for, as it was spelled.
+    /// Nil for the question's name, in the client's spelling.
     var owner: DNSName?
     var ttl: UInt32
     var content: Content
 
-    /// Bytes that it takes when nothing in it is shortened.
+    /// The encoded size without name compression.
     func plainLength(_ question: DNSName) -> Int {
         let length =
             switch content {
@@ -64,11 +64,11 @@ struct DNSRecord: Hashable, Sendable {
         return (owner ?? question).bytes.count + 10 + length
     }
 
-    /// Bytes that it takes at least, whatever of it is shortened.
+    /// The encoded size with the best possible name compression.
     var leastLength: Int {
         switch content {
         case .address(let address): address.ipv4 == nil ? 28 : 16
-        // Never shortened.
+        // SRV targets are never compressed.
         case .service(_, _, _, let target): 18 + target.bytes.count
         case .alias, .pointer, .nameServer: 14
         case .authority: 36
@@ -89,7 +89,7 @@ struct DNSRecord: Hashable, Sendable {
     }
 }
 
-/// What the SOA record of a zone says.
+/// The contents of a zone's SOA record.
 struct ZoneAuthority: Hashable, Sendable {
     var server: DNSName
     var mailbox: DNSName
@@ -97,19 +97,18 @@ struct ZoneAuthority: Hashable, Sendable {
     var times: DNSSettings.ZoneTimes
 }
 
-/// What a question leads to, before it is cut to what its client can take.
+/// The records of a DNS response, before they are cut to the size that the client accepts.
 struct DNSAnswer: Sendable {
     var code = DNSCode.success
-    /// Ours to say.
     var isAuthoritative = true
     var answers: [DNSRecord] = []
     var authority: [DNSRecord] = []
-    /// For each answer what a client needs next; or, where there are more than answers, for all together.
+    /// The additional records for each answer. If there are more groups than answers, they belong to the response as a whole.
     var additional: [[DNSRecord]] = []
-    /// The order of the answers says nothing, and is another one each time.
+    /// The answers are unordered, and shuffled for each response.
     var isShuffled = false
-    /// Some service records have targets whose addresses are still to be found.
+    /// Some SRV records have targets that still need to be resolved.
     var leadsToNames = false
-    /// How many answers there are, where `answers` has some of them alone.
+    /// The total number of answers, if `answers` is only a sample.
     var total: Int?
 }

@@ -1,24 +1,24 @@
-/// Brings an answer into the form that its client can take: the size rules of Consul, on which its clients rely.
+/// Encodes a DNS response within the client's size limit. It follows Consul's truncation rules, on which Consul's clients rely.
 struct DNSReply {
-    /// Where the answer goes.
+    /// UDP or TCP.
     enum Transport: Sendable { case datagram, stream }
 
     struct Rules: Sendable {
-        /// Records that an answer has at most for a client that says nothing of itself.
+        /// The maximum number of answers for a client without EDNS.
         var plainAnswers = 3
-        /// Answers that were cut are marked as such, so that clients ask again over TCP.
+        /// Set the TC flag on truncated responses, so that clients retry over TCP.
         var marksCut = false
-        /// The server passes on what it does not know.
+        /// The server forwards queries for other domains.
         var offersRecursion = false
     }
 
-    /// What a message may have over TCP.
+    /// The maximum message size over TCP.
     private static let streamLimit = 65_535
-    /// What every client takes over UDP.
+    /// The UDP size that every client accepts.
     private static let plainLimit = 512
-    /// Consul leaves so much free where no OPT record follows, which takes more.
+    /// Consul leaves this many bytes free in a response without an OPT record.
     private static let margin = 7
-    /// However much a client says to take: larger ones are lost on their way too often to be of use.
+    /// The cap on a client's advertised size. Larger datagrams are lost too often.
     private static let datagramLimit = 4_096
 
     let query: DNSQuery
@@ -32,12 +32,12 @@ struct DNSReply {
         self.rules = rules
     }
 
-    /// Whether a client says nothing of itself that lets it have more than the least.
+    /// Whether the response is limited to the classic 512 bytes.
     static func isPlain(_ query: DNSQuery, over transport: Transport) -> Bool {
         transport == .datagram && Int(query.edns?.size ?? 0) <= plainLimit
     }
 
-    /// Bytes that an answer may have, its OPT record among them.
+    /// The maximum size of the response, including its OPT record.
     static func limit(of query: DNSQuery, over transport: Transport) -> Int {
         switch transport {
         case .stream: streamLimit
@@ -50,7 +50,7 @@ struct DNSReply {
         var count = answer.answers.count
         let all = max(count, answer.total ?? 0)
         if Self.isPlain(query, over: transport), all > rules.plainAnswers {
-            // What was cut once has to fit as if nothing in it were shortened.
+            // As in Consul, a response that was cut by count must fit without name compression.
             count = fittingPlainly(min(count, rules.plainAnswers), limit)
         } else {
             let most = most(in: limit)
@@ -61,11 +61,11 @@ struct DNSReply {
             count = fitting(most, limit)
         }
         let cut = write(count, isCut: true)
-        // Not even one fits: the client has to ask over TCP.
+        // If not even one answer fits, the client must retry over TCP.
         return cut.count <= limit ? cut : write(0, isCut: true, isBare: true)
     }
 
-    /// Answers beyond these cannot fit, whatever is shortened: to write them would be in vain.
+    /// An upper bound on the number of answers that fit, to avoid encoding the rest.
     private func most(in limit: Int) -> Int {
         var size = 0
         for (place, record) in answer.answers.enumerated() {
@@ -75,13 +75,13 @@ struct DNSReply {
         return answer.answers.count
     }
 
-    /// The most of the first `count` answers that fit; one at least.
+    /// How many of the first `count` answers fit; at least one.
     private func fitting(_ count: Int, _ limit: Int) -> Int {
         func size(_ count: Int) -> Int { write(count, isCut: true).count }
         guard count > 1 else { return count }
         var (fits, fails) = ((count: 1, size: size(1)), (count: count, size: size(count)))
         guard fails.size > limit, fits.size < limit else { return fails.size <= limit ? count : 1 }
-        // Sizes grow nearly evenly, so the place is soon found; where they do not, every other step halves what is left.
+        // The size grows almost linearly, so interpolation converges quickly. Alternating with bisection bounds the worst case.
         var halves = false
         while fails.count - fits.count > 1 {
             let share = (fails.count - fits.count) * (limit - fits.size) / max(1, fails.size - fits.size)
@@ -93,7 +93,7 @@ struct DNSReply {
         return fits.count
     }
 
-    /// As above, counted as if nothing were shortened.
+    /// Like `fitting`, but without name compression.
     private func fittingPlainly(_ count: Int, _ limit: Int) -> Int {
         var size = 12 + query.name.bytes.count + 4 + (query.edns.map(DNSWriter.length) ?? 0)
         for place in 0..<count {
@@ -135,19 +135,19 @@ struct DNSReply {
         if isAuthoritative { flags |= 0x0400 }
         if isCut { flags |= 0x0200 }
         if query.operation == 0 { flags |= query.flags & 0x0110 }
-        // Of reverse names that nobody knows Consul says that it would have asked others.
+        // Consul sets "recursion available" when it fails a reverse lookup.
         if rules.offersRecursion || code == .failure { flags |= 0x0080 }
         return flags
     }
 
-    /// The answer to what is no query that can be understood: nothing but its header.
+    /// The header-only response to a query that cannot be parsed.
     static func refusal(_ code: DNSCode, id: UInt16, flags: UInt16) -> [UInt8] {
         var writer = DNSWriter()
         writer.header(id: id, flags: 0x8000 | flags & 0x7900 | UInt16(code.rawValue), questions: 0, answers: 0, authority: 0, additional: 0)
         return writer.bytes
     }
 
-    /// What tells a client to ask over TCP: no longer than its query, so that nobody gets more than was sent in their name.
+    /// A truncated response that makes the client retry over TCP. It is no larger than the query, so it cannot amplify traffic.
     static func askingAgain(_ query: DNSQuery) -> [UInt8] {
         DNSReply(to: query, DNSAnswer(isAuthoritative: false), Rules()).write(0, isCut: true, isBare: true)
     }

@@ -1,17 +1,17 @@
 import PatinaCore
 
-/// Writes one message, with names shortened to where they stood before (RFC 1035, section 4.1.4).
+/// Encodes one DNS message, with name compression (RFC 1035, section 4.1.4).
 struct DNSWriter {
     private(set) var bytes: [UInt8] = []
-    /// Where labels begin that a later name may end with.
+    /// The offsets of labels that later names can point to.
     private var starts: [Int] = []
-    /// Pointers lead no farther.
+    /// The largest offset that a pointer can hold.
     private static let farthest = 0x3FFF
-    /// Places that are kept: looking through more of them takes longer than it saves bytes.
+    /// The maximum number of remembered offsets. Searching more would cost more time than the saved bytes are worth.
     private static let startLimit = 256
     private let shortens: Bool
 
-    /// - Parameter shortens: false for one that writes names as they are, and pointers only where it is told to.
+    /// - Parameter shortens: if false, names are written in full, and pointers only on request.
     init(shortens: Bool = true, capacity: Int = 512) {
         self.shortens = shortens
         bytes.reserveCapacity(capacity)
@@ -34,7 +34,7 @@ struct DNSWriter {
         body(of: record)
     }
 
-    /// What a record has behind its name.
+    /// Writes everything of a record after its owner name.
     mutating func body(of record: DNSRecord) {
         number(record.type.rawValue)
         number(1 as UInt16)
@@ -47,32 +47,32 @@ struct DNSWriter {
         bytes[place + 1] = UInt8(truncatingIfNeeded: length)
     }
 
-    /// A name that stands at a place of the message.
+    /// Writes a compression pointer to an offset in the message.
     mutating func pointer(to place: Int) { number(0xC000 | UInt16(place)) }
 
-    /// Bytes that were written before.
+    /// Appends pre-encoded bytes.
     mutating func copy(_ part: ArraySlice<UInt8>) { bytes += part }
 
-    /// Ends a message whose header says nothing yet of the last section.
+    /// Finishes the message by filling in the header's count of additional records.
     ///
     /// - Parameters:
-    ///   - count: of the records in it.
-    ///   - edns: what the client says of itself: who has such a record in a question has one in each answer (RFC 6891, section 6.1.1).
+    ///   - count: the number of additional records written.
+    ///   - edns: the client's EDNS options. A query with an OPT record must get one in the response (RFC 6891, section 6.1.1).
     mutating func end(additional count: Int, _ edns: DNSQuery.Extension?, _ code: DNSCode = .success) {
         let all = UInt16(clamping: count + (edns == nil ? 0 : 1))
         (bytes[10], bytes[11]) = (UInt8(all >> 8), UInt8(truncatingIfNeeded: all))
         if let edns { self.edns(edns, code) }
     }
 
-    /// Bytes of the record that `edns` writes.
+    /// The size of the OPT record.
     static func length(of edns: DNSQuery.Extension) -> Int { 11 + (edns.subnet.map { $0.count + 4 } ?? 0) }
 
-    /// The OPT record: what the client says of itself, and the network that the answer is for: all.
+    /// Writes the OPT record. It echoes the client's size and subnet, with scope 0 because the answer is the same for all networks.
     mutating func edns(_ edns: DNSQuery.Extension, _ code: DNSCode = .success) {
         bytes.append(0)
         number(DNSType.opt.rawValue)
         number(edns.size)
-        // What the header has no room for, the version that is spoken here, and no flags.
+        // The extended response code, EDNS version 0, and no flags.
         for byte in [code.rawValue >> 4, 0, 0, 0] { bytes.append(byte) }
         guard var subnet = edns.subnet else { return number(0 as UInt16) }
         subnet[3] = 0
@@ -92,7 +92,7 @@ struct DNSWriter {
             }
         case .service(let priority, let weight, let port, let target):
             for value in [priority, weight, port] { number(value) }
-            // Never shortened (RFC 2782), but others may point to it.
+            // An SRV target is never compressed (RFC 2782), but later names may point to it.
             name(target, mayPoint: false)
         case .alias(let name), .pointer(let name), .nameServer(let name): self.name(name)
         case .authority(let zone):
@@ -100,7 +100,7 @@ struct DNSWriter {
             name(zone.mailbox)
             for value in [zone.serial, zone.times.refresh, zone.times.retry, zone.times.expire, zone.times.minimum] { number(value) }
         case .text(let text):
-            // Strings of a length that fits a byte, one at least.
+            // At least one string, each of at most 255 bytes.
             var rest = text[...]
             repeat {
                 bytes.append(UInt8(min(rest.count, 255)))
@@ -127,7 +127,7 @@ struct DNSWriter {
         }
         let label = name.bytes
         var position = 0
-        // Known when all of the name is there: a label that is repeated in it would lead behind its end.
+        // Register the labels only once the name is complete. Otherwise a repeated label would be compared with bytes not yet written.
         var own: [Int] = []
         defer { starts += own }
         while label[position] > 0 {
@@ -143,7 +143,7 @@ struct DNSWriter {
         bytes.append(0)
     }
 
-    /// Whether the rest of a name, letter by letter, is what a reader finds at a place.
+    /// Whether the rest of a name is byte for byte the name at an offset in the message.
     private func stands(_ name: [UInt8], from start: Int, at place: Int) -> Bool {
         var (position, place) = (start, place)
         while true {

@@ -1,54 +1,54 @@
 import PatinaCore
 
-/// The records of a service as they stand in its answers, made once. An answer draws as many of them as it has room for, and costs no more
-/// however many there are.
+/// The pre-encoded records of one service. Each response takes a random sample of as many as fit, so its cost does not depend on the number
+/// of instances.
 ///
-/// For answers that are all alike: addresses, or service records with what clients need next. Belongs to one thread.
+/// It handles uniform answers only: addresses, or SRV records with their additional records. It is confined to one thread.
 final class PackedRecords {
     private struct Entry {
-        /// Where its bytes begin: the record without its name, then the records that come with it.
+        /// The offset of its bytes: the record without its owner name, followed by its additional records.
         var start: UInt32
-        /// Bytes of the record, and of those that come with it.
+        /// The sizes of the record and of its additional records.
         var recordBytes: UInt32
         var companionBytes: UInt32
-        /// Bytes of both when nothing is shortened.
+        /// The size of both without name compression.
         var plainBytes: UInt32
         var companions: UInt16
-        /// Companions that have the name of the record's target, for which two bytes are enough.
+        /// The number of additional records whose owner is the SRV target, and can therefore be a two-byte pointer.
         var pointers: UInt16
-        /// Equal for entries with which the same comes.
+        /// Equal for entries that have the same additional records.
         var group: UInt32
-        /// Of the record in `source`.
+        /// The record's index in `source`.
         var place: UInt32
-        /// It leads to a name whose addresses are still to be found.
+        /// Its target still needs to be resolved.
         var isOpen: Bool
     }
 
-    /// What a question gets.
+    /// The result of sampling for one query.
     enum Answer {
         case message([UInt8])
-        /// Of what was drawn something leads to a name: these records are to be completed, and written one by one.
+        /// Some sampled targets need to be resolved, so the records must be completed and encoded individually.
         case records(DNSAnswer)
     }
 
-    /// Bytes of a message before its question, and so where the question's name is.
+    /// The size of the header, which is also the offset of the question's name.
     private static let header = 12
-    /// Of a record behind its name, before the data; and before the name in the data of a service record.
+    /// The offsets of a record's data and of an SRV target, measured from the end of the owner name.
     private static let beforeData = 10
     private static let beforeTarget = 16
-    /// Pointers lead no farther (RFC 1035, section 4.1.4).
+    /// The largest offset that a pointer can hold (RFC 1035, section 4.1.4).
     private static let farthest = 0x3FFF
 
     private let bytes: [UInt8]
-    /// In the order that the draws so far have left: any is as good as another to begin the next one with.
+    /// Shuffled in place. Any order is a valid starting point for the next sample.
     private var entries: [Entry]
     private let isAddresses: Bool
-    /// With some entries comes the same, which an answer that was cut has once.
+    /// Some entries share additional records, which a truncated response includes only once.
     private let hasGroups: Bool
-    /// The records themselves, where some lead to names. Most draws need none of them.
+    /// The original records, kept only if some targets need resolving.
     private let source: DNSAnswer?
 
-    /// Nil for answers that are not of this kind.
+    /// Returns nil if the answer is not uniform.
     init?(_ answer: DNSAnswer, to question: DNSName) {
         guard answer.isShuffled, answer.code == .success, !answer.answers.isEmpty, answer.authority.isEmpty else { return nil }
         isAddresses = answer.additional.isEmpty
@@ -99,24 +99,24 @@ final class PackedRecords {
 
     // MARK: Answers
 
-    /// What an answer has of the entries: the first ones, after each draw.
+    /// A sample: the first `count` entries after shuffling.
     private struct Draw {
         var count = 0
-        /// Everything that belongs to the question is there.
+        /// The sample includes all answers.
         var isWhole = false
-        /// What comes with several entries is there with each of them.
+        /// Shared additional records are repeated for each entry.
         var repeats = false
     }
 
-    /// The answer to a question, with other records each time, or in another order.
+    /// Builds a response from a fresh random sample.
     ///
-    /// - Parameter addressLimit: of addresses in any answer; 0: all.
+    /// - Parameter addressLimit: the maximum number of addresses; 0 for no limit.
     func answer(
         to query: DNSQuery, _ rules: DNSReply.Rules, over transport: DNSReply.Transport, addressLimit: Int, _ random: inout Random
     ) -> Answer {
         let bytes = reply(to: query, rules, over: transport, addressLimit: addressLimit, &random)
         guard let source else { return .message(bytes) }
-        // One more than was sent: written one by one they may take less.
+        // Take one more than fitted, because records that are encoded individually may be smaller.
         let count = min(entries.count, Int(bytes[6]) << 8 + Int(bytes[7]) + 1)
         guard entries[..<count].contains(where: \.isOpen) else { return .message(bytes) }
         var drawn = source
@@ -126,7 +126,7 @@ final class PackedRecords {
         return .records(drawn)
     }
 
-    /// As above, where no record leads to a name.
+    /// Encodes a response without resolving any target.
     func reply(
         to query: DNSQuery, _ rules: DNSReply.Rules, over transport: DNSReply.Transport, addressLimit: Int, _ random: inout Random
     ) -> [UInt8] {
@@ -136,7 +136,7 @@ final class PackedRecords {
         let isPlain = DNSReply.isPlain(query, over: transport) && all > rules.plainAnswers
         let room = DNSReply.limit(of: query, over: transport) - edns
         let draw = draw(isPlain ? rules.plainAnswers : all, of: all, behind: start, isPlain: isPlain, room: room, &random)
-        // When not even one fits the client has to ask over TCP.
+        // If not even one answer fits, the client must retry over TCP.
         let isCut = draw.count == 0 || (!draw.isWhole && rules.marksCut)
         var writer = DNSWriter(shortens: false, capacity: min(room, start + draw.count * 80) + edns)
         let flags = DNSReply.flags(query, .success, isAuthoritative: true, isCut: isCut, rules)
@@ -147,18 +147,18 @@ final class PackedRecords {
         return writer.bytes
     }
 
-    /// Draws entries at random, none twice, until there is room for no other one.
+    /// Samples entries without replacement until the next one does not fit.
     ///
     /// - Parameters:
-    ///   - most: that are wanted, out of `all`.
-    ///   - start: bytes before the first.
-    ///   - isPlain: counted as if nothing were shortened.
-    ///   - room: bytes of the whole message.
+    ///   - most: the number wanted, out of `all`.
+    ///   - start: the offset of the first answer.
+    ///   - isPlain: count sizes without name compression.
+    ///   - room: the maximum size of the message.
     private func draw(
         _ most: Int, of all: Int, behind start: Int, isPlain: Bool, room: Int, _ random: inout Random
     ) -> Draw {
         var draw = Draw()
-        // With what comes along once, and with each.
+        // `size` counts shared additional records once, and `repeated` once per entry.
         var (size, repeated, place) = (start, start, start)
         var known = Set<UInt32>()
         while draw.count < most {
@@ -181,13 +181,13 @@ final class PackedRecords {
         return draw
     }
 
-    /// - Parameter place: of the record in the message: to a target that is too far behind it no pointer leads.
+    /// - Parameter place: the record's offset in the message. A pointer cannot reach a target beyond the maximum offset.
     private func companionBytes(of entry: Entry, at place: Int) -> Int {
         guard entry.pointers > 0, place + 2 + Self.beforeTarget > Self.farthest else { return Int(entry.companionBytes) }
         return Int(entry.companionBytes) + Int(entry.pointers) * (Int(entry.recordBytes) - Self.beforeTarget - 2)
     }
 
-    /// - Returns: how many records came with the entries.
+    /// - Returns: the number of additional records written.
     private func write(_ draw: Draw, behind start: Int, to writer: inout DNSWriter) -> Int {
         for entry in entries[..<draw.count] {
             writer.pointer(to: Self.header)
@@ -229,7 +229,7 @@ final class PackedRecords {
         }
     }
 
-    /// Some of the addresses, others each time; none of service records.
+    /// A random sample of the addresses; empty for SRV records.
     func addresses(atMost limit: Int, _ random: inout Random) -> [Address] {
         guard isAddresses else { return [] }
         return (0..<min(limit, entries.count)).map { place in

@@ -1,12 +1,12 @@
 import PatinaCore
 
-/// Bounds what goes to one network over UDP, where anybody can ask in another's name: beyond it clients are told to use TCP, which proves
-/// who they are. So nobody can be flooded through this server.
+/// Rate-limits UDP responses per client network, to prevent reflection attacks with spoofed source addresses. A client over its limit is
+/// told to retry over TCP, which proves its address.
 struct AnswerAllowance {
-    /// Bytes a second for each network, and at once after a rest.
+    /// The rate and the burst size of each network's token bucket, in bytes.
     static let bytesPerSecond: Int64 = 128 << 10
     private static let burst: Int64 = 256 << 10
-    /// Networks share cells: those of a cell share its allowance.
+    /// Networks are hashed to this many buckets, and share a bucket on collision.
     private static let cellCount = 4_096
 
     private struct Cell {
@@ -17,21 +17,21 @@ struct AnswerAllowance {
     private var cells = [Cell](repeating: Cell(), count: AnswerAllowance.cellCount)
     private let salt: UInt64
 
-    /// - Parameter salt: a random number, so that nobody knows which networks share a cell.
+    /// - Parameter salt: a random number, so that collisions cannot be predicted.
     init(salt: UInt64) { self.salt = salt }
 
-    /// The answer, or, where that is too much for its client, the one that tells it to ask over TCP.
+    /// Returns the response, or a truncated one if the client is over its limit.
     ///
-    /// - Parameter query: nil for what could not be read: the answer is nothing but a header then, and shorter than what came.
+    /// - Parameter query: nil if it could not be parsed. The response is then only a header, which is smaller than the query.
     mutating func bounded(_ answer: [UInt8], to query: DNSQuery?, from client: Address, now: Instant) -> [UInt8] {
         guard let query, !take(answer.count, to: client, now: now) else { return answer }
         return DNSReply.askingAgain(query)
     }
 
-    /// Takes an answer's bytes from what its network has left; false when that is less. Programs on this host have no bound.
+    /// Charges the bytes to the client's bucket. Returns false if it has too few left. Loopback clients are not limited.
     mutating func take(_ bytes: Int, to address: Address, now: Instant) -> Bool {
         guard !address.isLoopback else { return true }
-        // A host of IPv4, a network of IPv6: whoever has one address there has them all.
+        // IPv4 is limited per host and IPv6 per /64, because one IPv6 client controls the whole prefix.
         let network = address.ipv4.map(UInt64.init) ?? address.high
         let place = Int(((network ^ salt) &* 0x9E37_79B9_7F4A_7C15) >> 52)
         let passed = min(max(0, (now - cells[place].filled).nanoseconds), 10_000_000_000)

@@ -1,11 +1,11 @@
 import PatinaCore
 
-/// Answers queries, whatever they came over. Belongs to one event loop.
+/// Turns DNS queries into responses for both UDP and TCP, from the zone or from upstream resolvers. It is confined to one event loop.
 final class DNSResponder {
-    /// Takes an answer, and the query that it is for, where that could be read.
+    /// Receives a response, and its query if that could be parsed.
     typealias Sender = (_ answer: [UInt8], _ query: DNSQuery?) -> Void
 
-    /// Names of others that are asked for to complete one answer.
+    /// The maximum number of upstream lookups for one response.
     private static let foreignLimit = 4
 
     private var zone: DNSZone
@@ -15,20 +15,20 @@ final class DNSResponder {
     private let isReady: () -> Bool
 
     /// - Parameters:
-    ///   - seed: decides what is drawn of many; nil: something else each time.
-    ///   - isReady: whether the zone knows anything yet.
+    ///   - seed: makes the sampling of records reproducible; nil for a random seed.
+    ///   - isReady: whether the catalog has been loaded.
     init(_ zone: DNSZone, _ resolvers: ResolverPool?, seed: UInt64? = nil, isReady: @escaping () -> Bool) {
         self.zone = zone
         self.resolvers = resolvers
         self.isReady = isReady
         var system = SystemRandomNumberGenerator()
-        // The system's own would be asked for each answer, which takes longer than the answer.
+        // The system generator would make a system call per response, which costs more than the response itself.
         random = Random(seed: seed ?? system.next())
         rules = DNSReply.Rules(
             plainAnswers: zone.settings.answerLimit, marksCut: zone.settings.marksCut, offersRecursion: resolvers != nil)
     }
 
-    /// Gives the answer to `send`, now or later; never, when there is none.
+    /// Passes the response to `send`, now or later. Packets that are not queries get none.
     func answer(_ packet: UnsafeRawBufferPointer, over transport: DNSReply.Transport, _ send: @escaping Sender) {
         let query: DNSQuery
         do throws(DNSQuery.Fault) {
@@ -59,11 +59,11 @@ final class DNSResponder {
         }
     }
 
-    /// Of answers whose order says nothing others each time, and no more than are wanted.
+    /// Takes a random sample of an unordered answer.
     ///
     /// - Parameters:
-    ///   - limit: of answers: beyond it they would be cut anyway.
-    ///   - bytes: of them all: so are those behind the first that cannot fit.
+    ///   - limit: the maximum number of records; more would be truncated anyway.
+    ///   - bytes: the maximum size; sampling stops at the first record that exceeds it.
     private func drawn(_ answer: DNSAnswer, atMost limit: Int, bytes: Int) -> DNSAnswer {
         let all = answer.answers.count
         guard all > 1, answer.isShuffled else { return answer }
@@ -71,7 +71,7 @@ final class DNSResponder {
         drawn.total = all
         drawn.answers = []
         drawn.additional = []
-        // Of many only those are touched that are drawn.
+        // A sparse Fisher-Yates shuffle, which touches only the sampled records.
         var (moved, size) = ([:] as [Int: Int], 0)
         for place in 0..<min(all, limit) where size <= bytes {
             let other = place + random.below(all - place)
@@ -86,7 +86,7 @@ final class DNSResponder {
 
     // MARK: Names behind names
 
-    /// Adds what is known here of the names that an answer leads to, then what others say of theirs.
+    /// Resolves the answer's CNAME and SRV targets, first in the zone and then upstream.
     private func complete(_ answer: DNSAnswer, _ query: DNSQuery, _ done: @escaping (DNSAnswer) -> Void) {
         var answer = answer
         let ttl = answer.answers.first?.ttl ?? 0
@@ -102,7 +102,7 @@ final class DNSResponder {
         ask(for: foreign[...], answer, query, done)
     }
 
-    /// Asks for one after the other.
+    /// Resolves the names upstream, one at a time.
     private func ask(
         for names: ArraySlice<(place: Int, name: DNSName)>, _ answer: DNSAnswer, _ query: DNSQuery,
         _ done: @escaping (DNSAnswer) -> Void
@@ -118,7 +118,7 @@ final class DNSResponder {
 }
 
 extension DNSAnswer {
-    /// The names without an address that its records lead to, with the places of those records.
+    /// The targets that have no address yet, with the indexes of their records.
     fileprivate var openNames: [(place: Int, name: DNSName)] {
         if leadsToNames {
             return answers.indices.compactMap { place in
@@ -130,7 +130,7 @@ extension DNSAnswer {
         return []
     }
 
-    /// Of a service record it is what a client needs next; of an alias it is a part of the answer.
+    /// The addresses of an SRV target go in the additional section, and those of a CNAME target in the answer section.
     fileprivate mutating func add(_ records: [DNSRecord], behind place: Int) {
         if leadsToNames { additional[place] = records + additional[place] } else { answers += records }
     }

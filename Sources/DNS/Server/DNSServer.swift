@@ -4,13 +4,13 @@ import PatinaIO
 import PatinaLogging
 import PatinaServices
 
-/// Answers DNS queries over UDP and TCP on one port, from a thread of its own.
+/// A DNS server for UDP and TCP on one port, with its own event loop.
 ///
-/// Unchecked: all that changes belongs to the loop.
+/// `Sendable` is unchecked because all mutable state is confined to that loop.
 public final class DNSServer: @unchecked Sendable {
-    /// Datagrams that are read in one go; then streams have their turn.
+    /// The maximum number of datagrams to read before TCP connections get a turn.
     private static let readings = 64
-    /// Streams at the same time. One more takes the place of the one that has been silent for longest.
+    /// The maximum number of TCP connections. A new one evicts the one that has been idle longest.
     static let streamLimit = 512
 
     private let loop: EventLoop
@@ -28,7 +28,7 @@ public final class DNSServer: @unchecked Sendable {
     /// - Parameters:
     ///   - address: port 0 lets the system choose.
     ///   - host: the name of this host.
-    /// - Throws: when the address cannot be had, for one of the two.
+    /// - Throws: if the address cannot be bound for UDP or TCP.
     public static func start(
         on address: Address, _ catalogue: ServiceCatalogue, host: String, settings: DNSSettings, logger: Logger
     ) async throws(SystemError) -> DNSServer {
@@ -58,7 +58,7 @@ public final class DNSServer: @unchecked Sendable {
         allowance = AnswerAllowance(salt: system.next())
     }
 
-    /// Closes everything. Queries under way get no answer: their clients ask again.
+    /// Closes all sockets. Pending queries are dropped, and their clients retry.
     public func stop() async {
         loop.execute { [self] in
             watch?.cancel()
@@ -79,7 +79,7 @@ public final class DNSServer: @unchecked Sendable {
             watch = try loop.watch(socket.descriptor, for: .readable) { [self] _ in readDatagrams() }
             acceptor = try Acceptor(listener, on: loop, connected: { [self] in connected($0) }, troubled: { _ in })
         } catch {
-            logger.error("DNS is not served", metadata: ["address": "\(address)", "reason": error.reason])
+            logger.error("failed to start the DNS server", metadata: ["address": "\(address)", "reason": error.reason])
         }
     }
 
@@ -96,11 +96,11 @@ public final class DNSServer: @unchecked Sendable {
     }
 
     private func answer(_ packet: UnsafeRawBufferPointer, _ remote: Address, _ local: Address?) {
-        // Nobody can be asked by port 0, and 53 is that of another server: two could talk to each other for ever.
+        // A response cannot be sent to port 0.
         guard remote.port != 0, let target = SocketAddress(remote, family: socket.family) else { return }
         responder.answer(packet, over: .datagram) { [self] answer, query in
             let answer = allowance.bounded(answer, to: query, from: remote, now: .now)
-            // What the system refuses is lost, as on any network.
+            // A send error is treated like packet loss.
             _ = answer.withUnsafeBytes { socket.send($0, segment: max(1, $0.count), to: target, from: local) }
         }
     }

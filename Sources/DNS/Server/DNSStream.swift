@@ -2,11 +2,11 @@ import Glibc
 import PatinaCore
 import PatinaIO
 
-/// One client over TCP: messages behind their lengths, one after the other.
+/// One DNS client's TCP connection, which carries length-prefixed messages.
 final class DNSStream {
-    /// How long it may say nothing, or take nothing.
+    /// The idle timeout.
     private static let patience: Duration = .seconds(10)
-    /// Bytes of answers that wait for a client. Nothing more is read from it beyond them.
+    /// Reading pauses while this many response bytes are queued.
     private static let waitingBytes = 128 << 10
 
     private let descriptor: CInt
@@ -20,7 +20,7 @@ final class DNSStream {
     private var isAnswering = false
     private(set) var lastUse = Instant.now
 
-    /// - Parameter descriptor: of a connection that does not block; closed with the stream.
+    /// - Parameter descriptor: a non-blocking socket, which the stream closes.
     init(
         _ descriptor: CInt, on loop: EventLoop, _ responder: DNSResponder, ended: @escaping (DNSStream) -> Void
     ) throws(SystemError) {
@@ -35,7 +35,7 @@ final class DNSStream {
         wait()
     }
 
-    /// Does nothing the second time.
+    /// Idempotent.
     func close() {
         guard let watch else { return }
         self.watch = nil
@@ -69,14 +69,14 @@ final class DNSStream {
         isAnswering = true
         defer { isAnswering = false }
         var position = 0
-        // The answers to many questions at once may be large: the rest is answered once they are on their way.
+        // Pipelined queries can produce a lot of output, so the rest wait until it has been sent.
         while output.count < Self.waitingBytes, input.count - position >= 2 {
             let length = Int(input[position]) << 8 | Int(input[position + 1])
             guard input.count - position - 2 >= length else { break }
             let packet = Array(input[(position + 2)..<(position + 2 + length)])
             position += 2 + length
             packet.withUnsafeBytes { bytes in
-                // An answer that comes later may find the client gone.
+                // The client may have disconnected before an upstream response arrives.
                 responder.answer(bytes, over: .stream) { [weak self] answer, _ in self?.send(answer) }
             }
         }

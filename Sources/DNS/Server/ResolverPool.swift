@@ -2,9 +2,9 @@ import Glibc
 import PatinaCore
 import PatinaIO
 
-/// Asks the resolvers that were configured, one after the other, for what is not ours to say. Belongs to one event loop.
+/// Forwards queries for other domains to the configured upstream resolvers, trying them in order. It is confined to one event loop.
 final class ResolverPool {
-    /// Questions under way, each with a socket of its own, so that a stranger can guess neither its port nor its number.
+    /// The maximum number of pending queries. Each has its own socket, so that an attacker can guess neither its port nor its ID.
     static let questionLimit = 256
 
     private let resolvers: [Address]
@@ -18,7 +18,7 @@ final class ResolverPool {
         self.loop = loop
     }
 
-    /// Passes a query on, and its answer back as it came; nil when nobody says whether there is such a name.
+    /// Forwards a query and returns the response unchanged, or nil if no resolver gives a definite answer.
     func ask(_ packet: [UInt8], over transport: DNSReply.Transport, _ done: @escaping ([UInt8]?) -> Void) {
         ask(resolvers[...], packet, transport, done)
     }
@@ -31,13 +31,13 @@ final class ResolverPool {
         underWay[ObjectIdentifier(question)] = question
         question.ask(resolver, timeout, on: loop) { [self] answer in
             underWay[ObjectIdentifier(question)] = nil
-            // Whoever says neither what there is nor that there is nothing leaves it to the next: it may serve other networks.
+            // After anything but NOERROR or NXDOMAIN, try the next resolver, which may serve other networks.
             if let answer, [.success, .noSuchName].contains(DNSCode(rawValue: answer[3] & 15)) { return done(answer) }
             ask(rest.dropFirst(), packet, transport, done)
         }
     }
 
-    /// The addresses of a name, and the aliases on the way to them.
+    /// Resolves a name to its CNAME chain and addresses.
     func look(up name: DNSName, _ type: DNSType, _ done: @escaping ([DNSRecord]) -> Void) {
         var writer = DNSWriter()
         writer.header(id: 0, flags: 0x0100, questions: 1, answers: 0, authority: 0, additional: 0)
@@ -46,7 +46,7 @@ final class ResolverPool {
     }
 }
 
-/// One query to one resolver.
+/// One query to one upstream resolver, with its own socket and a random ID.
 final class ResolverQuestion {
     private var packet: [UInt8]
     private let transport: DNSReply.Transport
@@ -80,7 +80,7 @@ final class ResolverQuestion {
             }
             deadline = loop.schedule(after: timeout) { [weak self] in self?.end(nil) }
         } catch {
-            // Not at once: whoever asked is not ready for the answer yet.
+            // Complete asynchronously, because the caller is not ready for the result yet.
             loop.schedule(after: .zero) { [self] in end(nil) }
         }
     }
@@ -113,7 +113,7 @@ final class ResolverQuestion {
         guard count > 0 else { return end(nil) }
         switch transport {
         case .datagram:
-            // Anything else is not from whom we asked, or came too late.
+            // Ignore anything else: it is spoofed or belongs to an earlier query.
             if isAnswer(buffer[..<count]) { end(Array(buffer[..<count])) }
         case .stream:
             received += buffer[..<count]

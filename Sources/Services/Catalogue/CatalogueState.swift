@@ -1,11 +1,11 @@
 import PatinaCore
 import PatinaJSON
 
-/// The rows of all services, checks and hosts, and what moves when one of them changes.
+/// The in-memory index of all services, checks and hosts. It records which topics each change affects, for blocking queries.
 ///
-/// Rows are kept as bytes and read when somebody asks for their service: most never are.
+/// Rows are stored as bytes and decoded on demand, because most services are never queried.
 struct CatalogueState {
-    /// A row's values behind its key, as `ValueCodec` writes them.
+    /// A row's non-key values, encoded with `ValueCodec`.
     typealias Cells = [UInt8]
 
     struct Check {
@@ -13,16 +13,16 @@ struct CatalogueState {
         var cells: Cells
     }
 
-    /// Everything that is known under the name of a host.
+    /// Everything recorded under one host name.
     struct Host {
         var services: [String: Cells] = [:]
         var checks: [String: Check] = [:]
-        /// Ids of checks by the service's id, which is empty for those of the host; in ascending order.
+        /// Sorted check IDs by service ID. Host-level checks are under the empty ID.
         var checksOfServices: [String: [String]] = [:]
         var member: ServiceNode.MemberFacts?
         /// Its row in `consul_nodes`.
         var record: NodeRecord?
-        /// When the host or one of its services changed.
+        /// The index of the last change to the host or one of its services.
         var index: UInt64 = 0
 
         var isEmpty: Bool { services.isEmpty && checks.isEmpty && member == nil && record == nil }
@@ -44,39 +44,39 @@ struct CatalogueState {
     struct Service {
         /// In ascending order.
         var places: [Place] = []
-        /// When an instance came, changed or went; and when that happened, or a check of one did.
+        /// The index of the last change to an instance, and of the last change to an instance or one of its checks.
         var instancesIndex: UInt64
         var healthIndex: UInt64
-        /// Made when somebody asks, as are the tags of all instances.
+        /// The view and the tags of all instances are computed on demand.
         var view: ServiceView?
         var tags: [String]?
-        /// Hosts on which something changed since the view was made.
+        /// Hosts that have changed since the view was computed.
         var changedHosts: Set<String> = []
     }
 
     private(set) var hosts: [String: Host] = [:]
-    /// By the name in lower case.
+    /// Keyed by lower-case name.
     private(set) var services: [String: Service] = [:]
-    /// The names of hosts by their names in lower case.
+    /// Maps lower-case host names to their actual spelling.
     private var folded: [String: String] = [:]
-    /// Services with an address of their own, by it, in ascending order.
+    /// Sorted instances that have their own address, keyed by that address.
     private var ownAddresses: [Address: [Place]] = [:]
-    /// Hosts by their address; made when somebody asks.
+    /// Hosts by address, computed on demand.
     private var hostAddresses: [Address: String]?
     private var viewCount = 0
-    /// Of the latest change.
+    /// The index of the latest change.
     private(set) var index: UInt64
     private(set) var servicesIndex: UInt64
     private(set) var nodesIndex: UInt64
     private(set) var checksIndex: UInt64
-    /// When a service lost its last instance. Who waits for one that is not there is woken by its arrival, and by nothing else.
+    /// The index at which a service last lost its final instance. A client that waits for a missing service is woken only when it appears.
     private(set) var extinctionIndex: UInt64
-    /// What changed since `takeChanged` was called.
+    /// The topics that have changed since the last `takeChanged`.
     private var changed: Set<CatalogueTopic> = []
-    /// Before that, a host without a member may be one of which nothing was heard yet.
+    /// While this is false, a host without a member may simply not have been discovered yet.
     private(set) var knowsMembers = false
 
-    /// Services whose views are kept.
+    /// The maximum number of cached views.
     static let viewLimit = 8_192
 
     init(index: UInt64) {
@@ -136,13 +136,13 @@ struct CatalogueState {
         forgetIfEmpty(place.node)
     }
 
-    /// Takes all members in place of those that were known.
+    /// Replaces all known members.
     mutating func setMembers(_ members: [String: ServiceNode.MemberFacts]) {
         for (name, host) in hosts where host.member != nil && members[name] == nil { setNode(name) { $0.member = nil } }
         for (name, member) in members { setNode(name) { $0.member = member } }
     }
 
-    /// Takes all rows of `consul_nodes` in place of those that were known.
+    /// Replaces all known rows of `consul_nodes`.
     mutating func setRecords(_ records: [String: NodeRecord]) {
         for (name, host) in hosts where host.record != nil && records[name] == nil { setNode(name) { $0.record = nil } }
         for (name, record) in records { setNode(name) { $0.record = record } }
@@ -153,7 +153,7 @@ struct CatalogueState {
         change(&hosts[name, default: Host()])
         guard let new = hosts[name], old?.member != new.member || old?.record != new.record else { return forgetIfEmpty(name) }
         index += 1
-        // How near it is changes all the time, and is no news.
+        // Round-trip times change constantly and should not wake blocking queries.
         let isNews = old?.record != new.record || Self.isNews(old?.member, new.member)
         if isNews {
             hostAddresses = nil
@@ -161,7 +161,7 @@ struct CatalogueState {
             hosts[name]?.index = index
             changed.insert(.nodes)
             changed.insert(.node(name))
-            // What says that a host is dead is a check.
+            // A host's liveness is reported as a check.
             checksIndex = index
             changed.insert(.checks)
         }
@@ -175,7 +175,7 @@ struct CatalogueState {
         return old != new
     }
 
-    /// From now on a host that no member advertises is one that is not there.
+    /// From now on, a host that no member advertises counts as absent.
     mutating func membersAreKnown() {
         guard !knowsMembers else { return }
         knowsMembers = true
@@ -243,7 +243,7 @@ struct CatalogueState {
         changed.insert(.health(service))
     }
 
-    /// - Parameter id: of a service; empty: all of the host.
+    /// - Parameter id: a service ID, or empty for all services of the host.
     private mutating func touchHealth(of id: String, on name: String, isNews: Bool = true) {
         guard let host = hosts[name] else { return }
         if id.isEmpty {
@@ -285,12 +285,12 @@ struct CatalogueState {
         return view
     }
 
-    /// Reads those on hosts where something changed: of the others the last view is still true.
+    /// Decodes only the instances on changed hosts, and reuses the previous view for the rest.
     private func instances(of service: Service) -> [ServiceView.Instance] {
         let known = service.view?.instances ?? []
         var next = 0
         return service.places.compactMap { place in
-            // Both lists are in the order of their places.
+            // Both lists are sorted by host and ID.
             while next < known.count, (known[next].service.node, known[next].service.id) < (place.node, place.id) { next += 1 }
             if next < known.count, known[next].service.id == place.id, known[next].service.node == place.node,
                 !service.changedHosts.contains(place.node)
@@ -301,7 +301,7 @@ struct CatalogueState {
         }
     }
 
-    /// The name of a service as its first instance writes it, and the tags of all.
+    /// The service's name as its first instance spells it, and the tags of all instances.
     func summary(of service: Service) -> (name: String, tags: [String])? {
         var (name, tags, known) = (nil as String?, [] as [String], Set<String>())
         for place in service.places {
@@ -314,18 +314,18 @@ struct CatalogueState {
         return name.map { ($0, tags) }
     }
 
-    /// Keeps the tags of a service, unless it changed since they were found.
+    /// Caches a service's tags, unless the service has changed since they were computed.
     mutating func keep(_ tags: [String], of name: String, asOf index: UInt64) {
         if services[name]?.instancesIndex == index { services[name]?.tags = tags }
     }
 
     private static func tags(_ column: Value) -> [String] {
-        // Most have none.
+        // Most instances have no tags.
         let json = column.bytes
         return json.count <= 2 ? [] : ((try? JSONValue(json: json))?.array ?? []).compactMap(\.string)
     }
 
-    /// The host that has an address, or else the first service that has it for its own.
+    /// The host with this address, or else the first service that has it as its own address.
     mutating func owner(of address: Address) -> ServiceCatalogue.AddressOwner? {
         if hostAddresses == nil {
             var found: [Address: String] = [:]
@@ -348,7 +348,7 @@ struct CatalogueState {
             port: port.number, address: address.name)
     }
 
-    /// The name by which a host is known that somebody spells in another case.
+    /// Resolves a host name case-insensitively.
     func hostName(_ name: String) -> String? { hosts[name] != nil ? name : folded[name.lowercased()] }
 
     func node(_ name: String) -> ServiceNode {
@@ -359,7 +359,7 @@ struct CatalogueState {
             member: host?.member)
     }
 
-    /// The checks that count for a service: its own, and those of its host.
+    /// The checks that determine an instance's health: its own and its host's.
     private func checks(of service: ServiceInstance) -> [HealthCheck] {
         var checks = checks(on: service.node, of: service.id, tags: service.tags)
         if !service.id.isEmpty { checks += self.checks(on: service.node, of: "", tags: []) }
@@ -385,7 +385,7 @@ struct CatalogueState {
             output: output)
     }
 
-    /// What the cluster itself says of a host, in the words that Consul has for it; nil where a host is none of its members.
+    /// The host's SWIM state, presented as Consul's `serfHealth` check. Nil for a host that is not a cluster member.
     func presence(of name: String) -> HealthCheck? {
         let host = hosts[name]
         guard host?.member != nil || (host?.record == nil && knowsMembers) else { return nil }
@@ -403,7 +403,7 @@ struct CatalogueState {
 }
 
 extension Array where Element: Comparable {
-    /// Puts an element where it belongs, unless it is there.
+    /// Inserts an element in sorted position unless it is already present.
     fileprivate mutating func insertInOrder(_ element: Element) {
         if let last, last < element { return append(element) }
         var (low, high) = (0, count)
@@ -416,7 +416,7 @@ extension Array where Element: Comparable {
 }
 
 extension Value {
-    /// What a text column should hold.
+    /// The value as text.
     var name: String {
         switch self {
         case .text(let bytes), .blob(let bytes): String(decoding: bytes, as: UTF8.self)

@@ -1,16 +1,16 @@
 import PatinaCore
 
-/// The tables that the catalogue is made of. Raw values are their names.
+/// The tables from which the service catalog is built. The raw values are the table names.
 enum CatalogueTable: String, CaseIterable, Hashable, Sendable {
-    // In the order in which they are best known: a service on a host that is not known yet would be taken for a dead one.
+    // In loading order: a service on a host that is not loaded yet would appear to be down.
     case members = "__patina_members"
     case nodes = "consul_nodes"
     case checks = "consul_checks"
     case services = "consul_services"
 
-    /// Whoever does not need it does without.
+    /// The catalog works without this table.
     var isOptional: Bool { self == .nodes }
-    /// Its rows are read one by one, by `(node, id)`.
+    /// Changed rows can be read individually, by `(node, id)`.
     var isKeyed: Bool { self == .services || self == .checks }
 
     var query: String {
@@ -24,7 +24,7 @@ enum CatalogueTable: String, CaseIterable, Hashable, Sendable {
 
     // MARK: Rows
 
-    /// For tables that are keyed.
+    /// Only for keyed tables.
     func put(_ row: [Value], into state: inout CatalogueState) {
         let place = Self.place(row)
         if self == .services {
@@ -46,7 +46,7 @@ enum CatalogueTable: String, CaseIterable, Hashable, Sendable {
         return cells
     }
 
-    /// By host name. Of several members with one name the one counts that is there, and of those the first.
+    /// Keyed by host name. If several members share a name, a live one is preferred, and then the lowest actor ID.
     static func members(_ rows: [[Value]]) -> [String: ServiceNode.MemberFacts] {
         var found: [String: ServiceNode.MemberFacts] = [:]
         for row in rows {

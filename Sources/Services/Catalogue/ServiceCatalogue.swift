@@ -1,28 +1,28 @@
 import PatinaCore
 import Synchronization
 
-/// A part of the catalogue that somebody may wait for. Names of services are in lower case.
+/// A part of the service catalog that a blocking query can wait on. Service names are in lower case.
 public enum CatalogueTopic: Hashable, Sendable {
     /// The instances of a service with their checks.
     case health(String)
     /// The instances alone.
     case instances(String)
-    /// Which services there are.
+    /// The list of services.
     case services
-    /// Which hosts there are.
+    /// The list of hosts.
     case nodes
     /// A host with its services.
     case node(String)
     /// All checks.
     case checks
-    /// What is never there.
+    /// A topic that never changes.
     case nothing
 }
 
-/// Which services run where, and how they are: the tables of `docs/guides/service-discovery.md` in memory, for doors that are asked many
-/// times a second.
+/// The service catalog: where each service runs and how healthy it is. It mirrors the tables of `docs/guides/service-discovery.md` in
+/// memory, so that DNS and the Consul API can respond without running SQL.
 ///
-/// Everything may be called from any thread. `CatalogueFeed` keeps it up to date.
+/// It is thread-safe. `CatalogueFeed` keeps it up to date.
 public final class ServiceCatalogue: Sendable {
     private struct Waiter {
         var number: UInt64
@@ -39,31 +39,31 @@ public final class ServiceCatalogue: Sendable {
     private let contents: Mutex<Contents>
     private let changes = Atomic<UInt64>(0)
 
-    /// Costs nothing but for what changes while it is looked at.
+    /// A copy-on-write snapshot, which is free unless the catalog changes while it is in use.
     private var snapshot: CatalogueState { contents.withLock { $0.state } }
 
-    /// - Parameter now: milliseconds since 1970. Indexes begin there, so that they are greater than those of the process before this one.
+    /// - Parameter now: milliseconds since 1970. Indexes start there, so that they keep increasing across restarts.
     public init(now: Int64) { contents = Mutex(Contents(state: CatalogueState(index: UInt64(max(1, now))))) }
 
-    /// Whether the tables were read. Until then there is nothing to answer with.
+    /// Whether the tables have been loaded. No query can be answered before that.
     public var isLoaded: Bool { contents.withLock { $0.isLoaded } }
 
-    /// Another number after every change: as long as it stays, every answer does.
+    /// Changes with every update. Cached responses are valid as long as it stays the same.
     public var version: UInt64 { changes.load(ordering: .acquiring) }
 
     // MARK: Questions
 
-    /// A service by its name, in any case; nil when it has no instance.
+    /// Looks up a service case-insensitively. Returns nil if it has no instance.
     public func service(_ name: String) -> ServiceView? {
         let key = name.lowercased()
         return contents.withLock { $0.state.view(of: key) }
     }
 
-    /// The names of all services, as their instances write them, each with all of its tags.
+    /// The names of all services, as their instances spell them, each with all of its tags.
     ///
-    /// - Parameter isWanted: tells the hosts whose services count; nil: all do.
+    /// - Parameter isWanted: selects the hosts to include; nil includes all.
     public func services(on isWanted: ((ServiceNode) -> Bool)? = nil) -> [(name: String, tags: [String])] {
-        // What takes long is done on a copy, which is gone when something is to be kept.
+        // The slow part runs on a snapshot, which is released before the cache is written so that no copy is triggered.
         let (found, made) = Self.summaries(snapshot, isWanted)
         if !made.isEmpty { contents.withLock { for each in made { $0.state.keep(each.tags, of: each.key, asOf: each.index) } } }
         return found.sorted { $0.name.utf8.lexicographicallyPrecedes($1.name.utf8) }
@@ -95,7 +95,7 @@ public final class ServiceCatalogue: Sendable {
         return state.hosts.filter { $0.value.isNode && $0.value.member?.hasLeft != true }.keys.sorted().map { state.node($0) }
     }
 
-    /// A host by its name, in any case; nil when there is none.
+    /// Looks up a host case-insensitively.
     public func node(_ name: String) -> ServiceNode? {
         contents.withLock { contents in
             guard let name = contents.state.hostName(name), contents.state.hosts[name]?.isNode == true else { return nil }
@@ -128,7 +128,7 @@ public final class ServiceCatalogue: Sendable {
         return checks.sorted { $0.id < $1.id }
     }
 
-    /// The host that has an address, or else a service that has it for its own.
+    /// The host with this address, or else a service that has it as its own address.
     public func owner(of address: Address) -> AddressOwner? {
         contents.withLock { $0.state.owner(of: Address(high: address.high, low: address.low, port: 0)) }
     }
@@ -140,12 +140,12 @@ public final class ServiceCatalogue: Sendable {
 
     // MARK: Waiting
 
-    /// Counts up whenever something of the topic changes, never back, and is never 0.
+    /// Increases whenever the topic changes. It is never 0.
     public func index(of topic: CatalogueTopic) -> UInt64 { contents.withLock { $0.state.index(of: topic) } }
 
-    /// Calls `wake`, once and on some thread, when the topic's index gets greater than `index`.
+    /// Calls `wake` once, on any thread, when the topic's index exceeds `index`.
     ///
-    /// - Returns: a number for `forget`; nil when it is greater already, and `wake` will not be called.
+    /// - Returns: a handle for `forget`, or nil if the index is already greater, in which case `wake` is not called.
     public func wait(for topic: CatalogueTopic, beyond index: UInt64, _ wake: @escaping @Sendable () -> Void) -> UInt64? {
         contents.withLock { contents in
             guard contents.state.index(of: topic) <= index else { return nil }
@@ -168,7 +168,7 @@ public final class ServiceCatalogue: Sendable {
 
     // MARK: Changes
 
-    /// Changes the rows, and wakes those who wait for what moved. `body` is to be short: answers wait meanwhile.
+    /// Applies changes and wakes the affected waiters. `body` must be fast, because it blocks all lookups.
     func update(_ body: (inout CatalogueState) -> Void) {
         let woken = contents.withLock { contents -> [Waiter] in
             body(&contents.state)
@@ -182,7 +182,7 @@ public final class ServiceCatalogue: Sendable {
         for waiter in woken { waiter.wake() }
     }
 
-    /// Where services, or checks, are known.
+    /// The keys of all known services or checks.
     func places(of table: CatalogueTable) -> [CatalogueState.Place] {
         snapshot.hosts.flatMap { name, host in
             (table == .services ? Array(host.services.keys) : Array(host.checks.keys)).map { .init(node: name, id: $0) }

@@ -1,17 +1,17 @@
 import PatinaCore
 import PatinaJSON
 
-/// An instance of a service, as its row in `consul_services` says.
+/// One instance of a service: a row of `consul_services`.
 public struct ServiceInstance: Hashable, Sendable {
     /// The host that it runs on.
     public var node: String
-    /// Tells the services of one host apart.
+    /// Unique among the services of one host.
     public var id: String
     public var name: String
     public var tags: [String]
     public var meta: [MetaEntry]
     public var port: Int64
-    /// Empty: that of the node.
+    /// Empty if the host's address applies.
     public var address: String
 
     public init(
@@ -27,7 +27,7 @@ public struct ServiceInstance: Hashable, Sendable {
     }
 }
 
-/// A check of a service, or of a whole host, as its row in `consul_checks` says.
+/// The current result of a health check of a service or host: a row of `consul_checks`.
 public struct HealthCheck: Hashable, Sendable {
     public var node: String
     public var id: String
@@ -60,7 +60,7 @@ public struct HealthCheck: Hashable, Sendable {
     }
 }
 
-/// How well something is, the worst last.
+/// The health status of a check or service, ordered from best to worst.
 public enum ServiceHealth: String, Hashable, Sendable, Comparable, CaseIterable {
     case passing, warning, critical, maintenance
 
@@ -76,7 +76,7 @@ public enum ServiceHealth: String, Hashable, Sendable, Comparable, CaseIterable 
     }
 }
 
-/// What is said of a service or a host beside its columns.
+/// One key-value pair of a service's or host's metadata.
 public struct MetaEntry: Hashable, Sendable {
     public var key: String
     public var value: String
@@ -86,9 +86,9 @@ public struct MetaEntry: Hashable, Sendable {
         self.value = value
     }
 
-    /// From a column that holds a JSON object. What is no text is written as JSON.
+    /// Parses a column that holds a JSON object. Values that are not strings are kept as JSON text.
     static func list(json: [UInt8]) -> [MetaEntry] {
-        // Most say nothing.
+        // Most rows have no metadata.
         guard json.count > 2, case .object(let members)? = try? JSONValue(json: json) else { return [] }
         return members.map { MetaEntry($0.key, $0.value.string ?? String(decoding: $0.value.json(), as: UTF8.self)) }
             .sorted { $0.key.utf8.lexicographicallyPrecedes($1.key.utf8) }
@@ -98,23 +98,22 @@ public struct MetaEntry: Hashable, Sendable {
 /// A host that services run on: a member of the cluster that advertises this name, a row of `consul_nodes`, or both.
 public struct ServiceNode: Hashable, Sendable {
     public var name: String
-    /// Without a port; empty when nobody says it.
+    /// Without a port; empty if unknown.
     public var address: String
     public var meta: [MetaEntry]
-    /// Of the member.
     public var member: MemberFacts?
 
     /// What the node knows of the member that advertises the name.
     public struct MemberFacts: Hashable, Sendable {
         public var actor: ActorID
-        /// Where it gossips.
+        /// The gossip address.
         public var address: Address
         public var region: String?
         /// Alive or suspected.
         public var isPresent: Bool
-        /// It said goodbye.
+        /// It left the cluster gracefully.
         public var hasLeft: Bool
-        /// Of its round-trip time, the nearest first; nil when that is not known.
+        /// The class of its round-trip time, lower being nearer; nil if unknown.
         public var distance: Int64?
 
         public init(actor: ActorID, address: Address, region: String?, isPresent: Bool, hasLeft: Bool, distance: Int64?) {
@@ -135,12 +134,12 @@ public struct ServiceNode: Hashable, Sendable {
     }
 }
 
-/// Where an instance can be reached.
+/// The parsed address of a service instance: an IP address or a host name.
 public enum ServiceAddress: Hashable, Sendable {
     /// The port is 0.
     case ip(Address)
     case hostName(String)
-    /// Nobody says it.
+    /// Neither the instance nor its host has an address.
     case unknown
 
     public init(_ text: String) {

@@ -1,11 +1,11 @@
 import PatinaCore
 
-/// All instances of a service at one moment, with everything that says how they are.
+/// An immutable snapshot of all instances of one service, with their hosts and health checks.
 public final class ServiceView: Sendable {
     public struct Instance: Sendable {
         public let service: ServiceInstance
         public let node: ServiceNode
-        /// Those of the host and those of the instance, in the order of their ids.
+        /// The checks of the host and of the instance, sorted by ID.
         public let checks: [HealthCheck]
         /// The worst of its checks.
         public let health: ServiceHealth
@@ -21,9 +21,9 @@ public final class ServiceView: Sendable {
         }
     }
 
-    /// As the first instance writes it.
+    /// As the first instance spells it.
     public let name: String
-    /// In the order of their hosts, then of their ids.
+    /// Sorted by host, then by ID.
     public let instances: [Instance]
 
     init(name: String, instances: [Instance]) {

@@ -5,16 +5,16 @@ import PatinaIO
 import PatinaLogging
 import PatinaStore
 
-/// Keeps a `ServiceCatalogue` as the tables are: it is told which rows change, and reads them.
+/// Keeps a `ServiceCatalogue` in step with the database: it subscribes to the service tables and reloads the rows that change.
 public struct CatalogueFeed: Sendable {
-    /// How often a table is looked for that is not there, or that could not be read.
+    /// The retry interval for a table that is missing or unreadable.
     static let pause: Duration = .seconds(1)
-    /// A table that was made a moment ago is not known everywhere: so often it is looked for again at once, with so long in between.
+    /// A newly created table is not visible to all connections at once, so the first retries are quick.
     static let quickLooks = 5
     static let quickPause: Duration = .milliseconds(50)
-    /// Rows that are read one by one; when more have changed the whole table is.
+    /// If more rows than this have changed, the whole table is reloaded.
     static let rowLimit = 5_000
-    /// Rows that are read, or taken over, in one go.
+    /// Rows per query and per catalog update.
     static let batch = 200
 
     private let backend: any NodeAccess
@@ -37,7 +37,7 @@ public struct CatalogueFeed: Sendable {
         }
     }
 
-    /// What a node knows of its members right after its start says nothing of those that it does not know.
+    /// Right after startup the member list is incomplete, so an unknown host must not count as down until the node has caught up.
     private func learnMembers() async {
         while !Task.isCancelled {
             if await backend.hasCaughtUp() { return catalogue.update { $0.membersAreKnown() } }
@@ -72,15 +72,15 @@ public struct CatalogueFeed: Sendable {
                     case .over: again(table)
                     case .again: listen(table)
                     case .asked(let keys, let done):
-                        // Who follows the table is told of what goes wrong.
+                        // Errors are reported through the table's subscription.
                         try? await read(keys, of: table)
                         done.complete(())
                         continue
                     }
                 } catch {
-                    // A table that comes later is found then.
+                    // Retry, so that a table that is created later is picked up.
                     if said.insert(error.reason).inserted, !Task.isCancelled {
-                        logger.warning("services cannot be read", metadata: ["table": table.rawValue, "reason": error.reason])
+                        logger.warning("failed to load the service catalog; retrying", metadata: ["table": table.rawValue, "reason": error.reason])
                     }
                     again(table)
                 }
@@ -91,7 +91,7 @@ public struct CatalogueFeed: Sendable {
         for end in streams.values { end() }
     }
 
-    /// Returns when the catalogue has these rows as they are now, or after a second. It would have them soon in any case.
+    /// Waits up to one second until the catalog reflects the current state of these rows. It would catch up shortly in any case.
     func refresh(_ rows: [(table: CatalogueTable, place: CatalogueState.Place)]) async {
         for table in CatalogueTable.allCases {
             let keys = rows.filter { $0.table == table }.map { [Value.text($0.place.node), .text($0.place.id)] }
@@ -143,9 +143,9 @@ public struct CatalogueFeed: Sendable {
         return rows
     }
 
-    /// Reads the rows with these keys again; those that are not found are gone.
+    /// Reloads the rows with these keys, and removes those that no longer exist.
     private func read(_ keys: [[Value]], of table: CatalogueTable) async throws(CatalogueFault) {
-        // Of members and hosts there are few, and each matters to others: it is simpler to read them all.
+        // Members and hosts are few and depend on each other, so it is simpler to reload them all.
         guard table.isKeyed, keys.count <= Self.rowLimit, keys.allSatisfy({ $0.count == 2 }) else { return try await read(table) }
         for part in keys.parts(of: Self.batch) {
             let places = Array(repeating: "(?, ?)", count: part.count).joined(separator: ", ")
@@ -154,7 +154,7 @@ public struct CatalogueFeed: Sendable {
         }
     }
 
-    /// Takes what a query finds in place of what was known, in parts, so that whoever asks meanwhile gets an answer.
+    /// Replaces the `known` rows with the query's result. It works in batches, so that lookups are not blocked for long.
     private func read(
         _ query: Statement, of table: CatalogueTable, insteadOf known: [CatalogueState.Place]
     ) async throws(CatalogueFault) {
@@ -180,14 +180,14 @@ public struct CatalogueFeed: Sendable {
     }
 }
 
-/// Why a table cannot be had.
+/// Why a table of the service catalog cannot be read.
 struct CatalogueFault: Error {
     let reason: String
     init(_ reason: String) { self.reason = reason }
 }
 
 extension Array {
-    /// One behind the other, each of so many elements, the last of fewer.
+    /// Splits the array into consecutive slices of at most `count` elements.
     func parts(of count: Int) -> [ArraySlice<Element>] {
         stride(from: 0, to: self.count, by: count).map { self[$0..<Swift.min($0 + count, self.count)] }
     }

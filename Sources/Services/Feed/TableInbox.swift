@@ -4,24 +4,24 @@ import PatinaIO
 import PatinaStore
 import Synchronization
 
-/// What is to be done about the tables, from the threads that know it to the task that does it.
+/// A queue that carries table events from the subscription thread to `CatalogueFeed`'s task, coalescing row changes.
 final class TableInbox: Sendable {
     enum News: Sendable {
         /// The rows with these keys changed.
         case rows([[Value]])
-        /// The table has to be read whole.
+        /// The whole table must be reloaded.
         case everything
-        /// There is no such table, in the words of whoever looked for it.
+        /// The table does not exist; the value is the error message.
         case missing(String)
-        /// Its changes are not told any more.
+        /// The subscription has ended.
         case over
-        /// It is time to ask for its changes again.
+        /// It is time to subscribe again.
         case again
-        /// Somebody waits until the catalogue has the rows with these keys as they are now.
+        /// A caller is waiting until the catalog reflects the rows with these keys.
         case asked([[Value]], OneShot<Void>)
     }
 
-    /// Rings when there is something to take.
+    /// Yields when events are waiting.
     let bell: AsyncStream<Void>
     private let ring: AsyncStream<Void>.Continuation
     private let news = Mutex<[(table: CatalogueTable, news: News)]>([])
@@ -32,7 +32,7 @@ final class TableInbox: Sendable {
         news.withLock { waiting in
             if case .rows(let keys) = item, let last = waiting.lastIndex(where: { $0.table == table }) {
                 switch waiting[last].news {
-                // It will be read whole anyway.
+                // The whole table will be reloaded anyway.
                 case .everything: return
                 case .rows(let known) where known.count + keys.count > CatalogueFeed.rowLimit:
                     waiting[last].news = .everything
@@ -57,7 +57,7 @@ final class TableInbox: Sendable {
     }
 }
 
-/// Passes on what is told of one table.
+/// Forwards the updates of one table to a `TableInbox`.
 final class TableBell: TableSink {
     private let table: CatalogueTable
     private let inbox: TableInbox
@@ -82,7 +82,7 @@ final class TableBell: TableSink {
     }
 
     func end(_ reason: SubscriptionEnd) {
-        // Else the node is on its way down.
+        // Any other reason means that the node is shutting down.
         if case .failed = reason { inbox.put(.over, of: table) }
     }
 }

@@ -1,20 +1,20 @@
 import PatinaCore
 import PatinaStore
 
-/// A check that says of a service, or a host, what the checks of that say.
+/// An alias check, which mirrors the health of another service or host.
 struct CheckAlias: Hashable, Sendable {
-    /// The name of the host; nil: this one.
+    /// The target host; nil for this host.
     var host: String?
-    /// The id of the service; empty: the host as a whole.
+    /// The target service's ID; empty for the host as a whole.
     var service: String
 
-    /// Asks for all that there is to know: whether the host and the service are there, and their checks.
+    /// The query for the target host, the target service and their checks.
     ///
     /// - Parameters:
     ///   - own: the name of this host.
-    ///   - id: of the alias itself, which does not count.
+    ///   - id: the alias check's own ID, which is excluded.
     func question(own: String, id: String) -> Statement {
-        // Names of other hosts are looked up in any letter case, which reads them all; services and checks by the names that were found.
+        // Other hosts are matched case-insensitively, which needs a scan. Services and checks are then looked up by the names found.
         let others =
             place(own) == own
             ? ""
@@ -33,10 +33,10 @@ struct CheckAlias: Hashable, Sendable {
             """, .positional([.text(place(own)), .text(service), .text(own), .text(id)]))
     }
 
-    /// The name of the host, as it is spelled here if it is this one.
+    /// The target host's name, in the local spelling if it is this host.
     private func place(_ own: String) -> String { host.flatMap { $0.lowercased() == own.lowercased() ? nil : $0 } ?? own }
 
-    /// - Parameter rows: the answer to the question.
+    /// - Parameter rows: the result of the query.
     func result(_ rows: [[Value]], own: String) -> CheckResult {
         let rows = rows.map { row in row.map(\.name) }
         let place = place(own)
@@ -55,7 +55,7 @@ struct CheckAlias: Hashable, Sendable {
         }
         guard let worst = checks.max(by: { $0.status < $1.status }) else { return CheckResult(.passing, "No checks found.") }
         guard worst.status != .passing else { return CheckResult(.passing, "All checks passing.") }
-        // Maintenance is a state of what is looked at, not of a check.
+        // Maintenance is a state of the target, not a valid check status.
         let status = min(worst.status, .critical)
         return CheckResult(status, "Aliased check \"\(worst.name)\" failing: \(worst.output)")
     }

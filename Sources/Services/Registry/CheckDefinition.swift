@@ -3,26 +3,26 @@ import PatinaIO
 import PatinaJSON
 import PatinaWeb
 
-/// How an agent finds out whether something works, in the form in which Consul's clients write it.
+/// A health check in Consul's registration format: what to probe, how often, and how to interpret the results.
 public struct CheckDefinition: Hashable, Sendable {
     public enum Probe: Hashable, Sendable {
         /// 2xx passes, 429 warns, everything else is critical.
         case http(url: String, method: String, fields: [MetaEntry], body: String)
-        /// Passes when somebody accepts a connection: `host:port`.
+        /// Passes if `host:port` accepts a connection.
         case tcp(String)
         /// Passes when the server answers a ping over HTTP/2: `host:port`.
         case ping(String)
-        /// Passes when the server says so in gRPC's health protocol: `host:port`, and one of its services or none.
+        /// Passes if `host:port` reports the service, or the whole server, as serving in gRPC's health protocol.
         case grpc(String, service: String)
-        /// As well as a service is, or a host where no service is named. Without a host it is this one.
+        /// Mirrors the health of a service, or of a host if no service is named. The host defaults to this one.
         case alias(host: String?, service: String)
         /// Exit code 0 passes, 1 warns, everything else is critical.
         case script([String])
-        /// Critical unless somebody reports in time.
+        /// A TTL check: critical unless the application reports in time.
         case heartbeat(within: Duration)
     }
 
-    /// What a check says goes to every host.
+    /// Output is limited because it is replicated to every host.
     static let outputBytes = 4_096
 
     public var id: String
@@ -30,45 +30,43 @@ public struct CheckDefinition: Hashable, Sendable {
     public var serviceID: String
     public var name: String
     public var probe: Probe
-    /// Between two probes.
     public var interval: Duration
-    /// Of one probe.
+    /// The timeout of one probe.
     public var timeout: Duration
-    /// Until something is known.
+    /// The status before the first result.
     public var status: ServiceHealth
-    /// Failures in a row that make it critical, those that make it a warning before that, and successes that make it pass again.
+    /// How many consecutive failures make the check critical or a warning, and how many successes make it pass again.
     public var failuresBeforeCritical: Int
     public var failuresBeforeWarning: Int
     public var successesBeforePassing: Int
-    /// Answers that lead elsewhere are followed.
     public var followsRedirects: Bool
-    /// Bytes of what it says that are kept: the last, where the reason of a failure stands.
+    /// How many bytes of output are kept. The end is kept, because that is where errors usually appear.
     public var outputLimit: Int
-    /// Nil where there is no TLS; a URL says for itself whether there is.
+    /// Nil without TLS. For HTTP checks the URL's scheme decides whether it is used.
     let tls: CheckTLS?
-    /// It has a command, whether that is what counts or not.
+    /// The definition includes a command, even if another probe takes precedence.
     let hasCommand: Bool
-    /// As it was given.
+    /// The definition as it was registered.
     private let source: JSONValue
 
-    /// What makes the same check again.
+    /// A definition that recreates this check.
     var document: JSONValue {
         guard case .object(let members) = source else { return source }
         let own: [JSONValue.Member] = [.init("CheckID", .string(id)), .init("Name", .string(name)), .init("ServiceID", .string(serviceID))]
         return .object(own + members.filter { member in !own.contains { $0.key == member.key } })
     }
 
-    /// One that is registered by itself, in the form in which Consul's clients write it.
+    /// Parses a standalone check in Consul's format.
     ///
-    /// - Throws: what is wrong, in Consul's words where it has some.
+    /// - Throws: a validation error, with Consul's message where there is one.
     public init(_ value: JSONValue) throws(RegistryFault) { try self.init(value, of: nil) }
 
-    /// One that was registered by itself before.
+    /// Parses a standalone check from the journal.
     init(stored value: JSONValue) throws(RegistryFault) { try self.init(value, of: nil, isStored: true) }
 
     /// - Parameters:
-    ///   - number: of several checks of one service; nil for the only one.
-    ///   - service: nil for a check that was registered by itself.
+    ///   - number: the check's position among several checks of one service; nil if it is the only one.
+    ///   - service: nil for a standalone check.
     ///   - isStored: see `DefinitionKeys.read`.
     init(
         _ value: JSONValue, of service: (id: String, name: String)?, number: Int? = nil, isStored: Bool = false
@@ -121,9 +119,9 @@ public struct CheckDefinition: Hashable, Sendable {
         tls = isSecure ? CheckTLS(isVerified: flag("TLSSkipVerify") != true, serverName: text("TLSServerName")) : nil
         interval = time("Interval") ?? (isAlias ? .seconds(1) : .seconds(10))
         if case .heartbeat = probe {} else if interval <= .zero { throw RegistryFault("Invalid check: Interval must be > 0") }
-        // As Consul does: whatever is asked for, nothing is probed more often.
+        // As in Consul, no check runs more than once a second.
         interval = max(interval, .seconds(1))
-        // Programs write 0 where nobody has set it.
+        // Client libraries send 0 for an unset timeout.
         let wanted = time("Timeout").flatMap { $0 > .zero ? $0 : nil } ?? (isScript ? .seconds(30) : .seconds(10))
         timeout = min(max(wanted, .milliseconds(10)), .seconds(3_600))
         let first = text("Status")
@@ -138,7 +136,7 @@ public struct CheckDefinition: Hashable, Sendable {
         outputLimit = times("OutputMaxSize") > 0 ? min(times("OutputMaxSize"), Self.outputBytes) : Self.outputBytes
     }
 
-    /// Judges it as it was understood, not as it was written: the one place where this is done before a check counts, whatever it came by.
+    /// Validates the parsed definition rather than its text. Every check passes through here before it is registered, whatever its source.
     public func validate(for registrar: ServiceRegistry.Registrar) throws(RegistryFault) {
         if registrar == .caller, hasCommand {
             throw RegistryFault(
@@ -151,9 +149,10 @@ public struct CheckDefinition: Hashable, Sendable {
                 if registrar == .owner { _ = try request.place() }
             case .tcp(let place), .ping(let place), .grpc(let place, _):
                 guard place.utf8.allSatisfy({ $0 > 0x20 && $0 != 0x7F }) else {
-                    throw .unsendable(reason: "what is checked must be a host and a port, not \(place.debugDescription)")
+                    throw .unsendable(reason: "the check's target must be a host and a port, not \(place.debugDescription)")
                 }
-                // Programs are told what Consul tells them: all is well, and the check fails. Who types it is there to read more.
+                // Like Consul, the API accepts a bad target and lets the check fail. An operator at the command line gets the error at
+                // once.
                 if registrar == .owner { _ = try CheckPlace(place) }
             case .script, .heartbeat, .alias: break
             }
@@ -166,10 +165,10 @@ public struct CheckDefinition: Hashable, Sendable {
 // MARK: - For those who show it
 
 extension CheckDefinition {
-    /// What a key was given as; nil when it was not.
+    /// The value that was registered for a key, if any.
     public func given(_ key: String) -> JSONValue? { source[key] }
 
-    /// After so long critical its service is deregistered; nil: never.
+    /// The service is deregistered once the check has been critical for this long; nil for never.
     var deregisterAfter: Duration? {
         let duration = source["DeregisterCriticalServiceAfter"]?.string.flatMap { GoDuration($0)?.value } ?? .zero
         return duration > .zero ? duration : nil

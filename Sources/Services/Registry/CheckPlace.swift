@@ -2,13 +2,13 @@ import PatinaClient
 import PatinaCore
 import PatinaWeb
 
-/// Where a check connects to: `10.0.0.1:80`, `[::1]:80`, `db.example:80`; without a host it is this one.
+/// The host and port that a check connects to, such as `10.0.0.1:80`, `[::1]:80` or `db.example:80`. The host defaults to localhost.
 struct CheckPlace: Hashable, Sendable {
     /// A name, or an address without brackets.
     let host: String
     let port: UInt16
 
-    /// - Parameter port: where none is named; nil: one has to be.
+    /// - Parameter port: the default port; if nil, the text must include one.
     init(_ text: String, port: UInt16? = nil) throws(HTTPClientError) {
         if let address = Address(text) ?? port.flatMap({ Address("\(text):\($0)") }) {
             (host, self.port) = (address.host, address.port)
@@ -18,14 +18,14 @@ struct CheckPlace: Hashable, Sendable {
                 let port = parts.count == 1 || parts[1].isEmpty ? port : UInt16(parts[1])
             else {
                 throw .unreachable(
-                    reason: "\(text.debugDescription) is no host with a port, such as 127.0.0.1:80, [::1]:80 or db.example:80")
+                    reason: "\(text.debugDescription) is not a host and port, such as 127.0.0.1:80, [::1]:80 or db.example:80")
             }
             (host, self.port) = (parts[0].isEmpty ? "localhost" : String(parts[0]), port)
         }
-        guard self.port != 0 else { throw .unreachable(reason: "nobody listens on port 0") }
+        guard self.port != 0 else { throw .unreachable(reason: "port 0 is not a valid target") }
     }
 
-    /// As requests name their host.
+    /// The value of the `Host` header.
     var authority: String { host.contains(":") ? "[\(host)]:\(port)" : "\(host):\(port)" }
 
     private static func isPartOfName(_ byte: UInt8) -> Bool {
@@ -37,7 +37,7 @@ struct CheckPlace: Hashable, Sendable {
         }
     }
 
-    /// Its addresses now, in the order in which they are to be tried.
+    /// Resolves the host and returns its endpoints in the order in which to try them.
     ///
     /// - Parameter tls: nil for a connection without TLS.
     func endpoints(_ tls: CheckTLS?) async throws(HTTPClientError) -> [WebEndpoint] {
@@ -54,10 +54,10 @@ struct CheckPlace: Hashable, Sendable {
     }
 }
 
-/// What a check demands of a server over TLS.
+/// The TLS settings of a health check.
 struct CheckTLS: Hashable, Sendable {
-    /// False: any certificate will do.
+    /// If false, any certificate is accepted.
     var isVerified = true
-    /// The name that the server is asked for, and that its certificate must have; empty: that of the place.
+    /// The name for SNI and certificate verification; empty for the target's host name.
     var serverName = ""
 }

@@ -4,7 +4,7 @@ import PatinaIO
 import PatinaStore
 import PatinaWeb
 
-/// What a check found.
+/// The outcome of one run of a health check.
 public struct CheckResult: Hashable, Sendable {
     public var status: ServiceHealth
     public var output: String
@@ -15,12 +15,12 @@ public struct CheckResult: Hashable, Sendable {
     }
 }
 
-/// Looks once whether something works, as those see it who come new.
+/// Runs a health check once. Every run uses a new connection, as a new client would.
 struct CheckProbe: Sendable {
     enum Limits {
         /// Redirects that are followed.
         static let redirects = 10
-        /// Bytes of an answer that are read; by then the status has said what there is to say.
+        /// The maximum number of response bytes to read. The status code alone decides the result.
         static let answerBytes = 64 << 20
     }
 
@@ -29,14 +29,14 @@ struct CheckProbe: Sendable {
     private let host: String
 
     /// - Parameters:
-    ///   - backend: knows the checks that aliases look at.
+    ///   - backend: provides the check results that alias checks mirror.
     ///   - host: the name of this host in the tables.
     init(_ backend: any NodeAccess, host: String) {
         self.backend = backend
         self.host = host
     }
 
-    /// - Returns: nil for a check that is not looked for.
+    /// - Returns: nil for a TTL check, which is not probed.
     func look(_ check: CheckDefinition) async -> CheckResult? {
         switch check.probe {
         case .heartbeat: return nil
@@ -73,9 +73,9 @@ struct CheckProbe: Sendable {
         }
     }
 
-    /// Ends what takes longer than the check may, all of it together: names, addresses, redirects, and the last byte of the answer.
+    /// Applies the check's timeout to the whole probe: name resolution, connecting, redirects and reading the response.
     ///
-    /// - Parameter body: gives up when its task is cancelled.
+    /// - Parameter body: must stop when its task is cancelled.
     private func inTime(
         _ check: CheckDefinition, _ title: String, _ body: @escaping @Sendable () async throws(HTTPClientError) -> CheckResult
     ) async -> CheckResult {
@@ -84,13 +84,13 @@ struct CheckProbe: Sendable {
             do throws(HTTPClientError) {
                 outcome.complete(try await body())
             } catch {
-                // The client's own time-out is the same one, and may be noticed first.
+                // The HTTP client has the same timeout and may notice it first.
                 guard error != .timedOut else { return }
                 outcome.complete(CheckResult(.critical, "\(title): \(error)"))
             }
         }
         defer { task.cancel() }
-        return await outcome.wait(atMost: check.timeout) ?? CheckResult(.critical, "\(title): no whole answer within \(check.timeout)")
+        return await outcome.wait(atMost: check.timeout) ?? CheckResult(.critical, "\(title): no complete response within \(check.timeout)")
     }
 
     // MARK: HTTP
@@ -112,7 +112,7 @@ struct CheckProbe: Sendable {
         return CheckResult(.critical, "\(title): more than \(Limits.redirects) redirects")
     }
 
-    /// The last bytes of an answer. One that breaks off has said how things are all the same.
+    /// Returns the last bytes of the response body. A truncated body is not an error, because the status code has already arrived.
     private func end(of answer: AsyncResponse, _ limit: Int) async throws(HTTPClientError) -> String {
         var end: [UInt8] = []
         var count = 0
@@ -138,13 +138,13 @@ struct CheckProbe: Sendable {
             do throws(StoreError) {
                 return alias.result(try await rows(question, check), own: host)
             } catch {
-                // A schema file may have some of them.
+                // Some of the service tables may be missing, if a schema file defines only the others.
                 guard ServiceTables.isMissing(error) else { throw error }
                 _ = try await ServiceTables.provide(backend)
                 return alias.result(try await rows(question, check), own: host)
             }
         } catch {
-            return CheckResult(.critical, "the tables cannot be read: \(error)")
+            return CheckResult(.critical, "failed to read the service tables: \(error)")
         }
     }
 

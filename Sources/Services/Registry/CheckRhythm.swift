@@ -1,19 +1,19 @@
 import PatinaCore
 
-/// When a check looks: soon for the first time, and from then on so that those which began together do not go on together.
+/// Schedules the runs of a health check. The first run comes soon, and jitter keeps checks that started together from staying in step.
 struct CheckRhythm {
     private let interval: Duration
-    /// Within it all of this host look for the first time.
+    /// All checks of this host have their first run within this time.
     private let beginning: Duration
     private var looks = 0
 
-    /// - Parameter count: of checks on this host: a thousand a second begin, so that names are resolved and programs answer in time.
+    /// - Parameter count: the number of checks on this host. About a thousand start per second, so that resolvers and services keep up.
     init(every interval: Duration, among count: Int) {
         self.interval = interval
         beginning = min(interval, .milliseconds(max(200, count)))
     }
 
-    /// Until the next look.
+    /// The delay before the next run.
     mutating func pause(_ random: inout some RandomNumberGenerator) -> Duration {
         looks += 1
         switch looks {

@@ -3,11 +3,11 @@ import Glibc
 import PatinaCore
 import PatinaIO
 
-/// Runs a program that says how something is.
+/// Runs the command of a script check.
 enum CheckScript {
-    /// Blocks until it ends, or is ended because it took too long.
+    /// Blocks until the command exits, or is killed at the time limit.
     ///
-    /// - Parameter outputLimit: bytes of its output that are kept, the last.
+    /// - Parameter outputLimit: how many bytes to keep from the end of its output.
     static func run(_ words: [String], limit: Duration, outputLimit: Int) -> CheckResult {
         guard let program = words.first else { return CheckResult(.critical, "there is no program to run") }
         var pipe: [CInt] = [-1, -1]
@@ -25,16 +25,16 @@ enum CheckScript {
         let ending = waitForProcess(process, atMost: limit, output: pipe[0]) { read(pipe[0], &output, outputLimit) }
         read(pipe[0], &output, outputLimit)
         let text = String(decoding: output, as: UTF8.self)
-        guard !ending.wasKilled else { return CheckResult(.critical, "it took longer than \(limit)\n\(text)") }
+        guard !ending.wasKilled else { return CheckResult(.critical, "timed out after \(limit)\n\(text)") }
         switch ending.status {
         case 0: return CheckResult(.passing, text)
         case 0x100: return CheckResult(.warning, text)
-        case nil: return CheckResult(.critical, "the system does not tell how it ended\n\(text)")
+        case nil: return CheckResult(.critical, "the command's exit status is not available\n\(text)")
         default: return CheckResult(.critical, text)
         }
     }
 
-    /// Takes what is there, so that the program never waits for us.
+    /// Drains the pipe, so that the command never blocks on its output.
     private static func read(_ descriptor: CInt, _ output: inout [UInt8], _ limit: Int) {
         var buffer = [UInt8](repeating: 0, count: 65_536)
         while true {

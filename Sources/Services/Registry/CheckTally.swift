@@ -1,9 +1,9 @@
-/// Counts how often in a row a check found the same, for those that are to change their mind slowly.
+/// Counts consecutive successes and failures, for checks whose status changes only after several results.
 struct CheckTally: Hashable, Sendable {
     private var failures = 0
     private var successes = 0
 
-    /// - Returns: what is to be told; nil while it is too early for that.
+    /// - Returns: the result to publish, or nil if the threshold has not been reached.
     mutating func count(_ result: CheckResult, of check: CheckDefinition) -> CheckResult? {
         guard result.status >= .critical else {
             successes += 1

@@ -1,15 +1,15 @@
 import PatinaJSON
 
-/// The keys of one kind of definition: what each holds, and what becomes of it.
+/// The schema of a service or check definition: the type of each key, and whether Patina supports it.
 ///
-/// They are read as Consul reads them: in any letter case, with or without underscores, the last one where a key is repeated.
+/// Keys are matched as in Consul: case-insensitively and ignoring underscores. If a key is repeated, the last value wins.
 struct DefinitionKeys: Sendable {
     enum Use: Hashable, Sendable {
-        /// It has its effect here.
+        /// The key takes effect.
         case obeyed
-        /// It has none here, and is shown again as it was given.
+        /// The key has no effect, but is stored and returned unchanged.
         case kept
-        /// What it asks for would be missed: nobody may believe that it has an effect. Says why, and what to do.
+        /// The key is rejected, because silently ignoring it would mislead. The value explains why and what to use instead.
         case refused(String)
     }
 
@@ -17,11 +17,11 @@ struct DefinitionKeys: Sendable {
         case text
         case number
         case flag
-        /// A duration as Go writes it, or a number of nanoseconds, as its older programs do.
+        /// A Go duration string, or a number of nanoseconds as older Go clients send it.
         case time
-        /// One element may stand for itself.
+        /// A single element is accepted in place of a list.
         case list(Content)
-        /// Keys that the user chooses.
+        /// A map with arbitrary keys.
         case entries(Content)
         case object(DefinitionKeys)
         case anything
@@ -31,7 +31,7 @@ struct DefinitionKeys: Sendable {
         let name: String
         let content: Content
         let use: Use
-        /// Another name of the same.
+        /// An alternative name.
         let alias: String?
 
         static func obeyed(_ name: String, _ content: Content = .text, alias: String? = nil) -> Key {
@@ -57,20 +57,19 @@ struct DefinitionKeys: Sendable {
         self.places = places
     }
 
-    /// The key that somebody means; nil when there is none.
+    /// Looks up a key by any accepted spelling.
     func key(_ spelling: String) -> Key? { places[Self.folded(spelling)].map { keys[$0] } }
 
     private static func folded(_ name: String) -> String { name.lowercased().replacing("_", with: "") }
 
     // MARK: Reading
 
-    /// An object with its keys as they are declared here, each once, and its values of the kind that they should be. Nulls are
-    /// left out.
+    /// Normalizes a definition: keys get their declared spelling and appear once, values get their declared type, and nulls are dropped.
     ///
-    /// - Parameter isStored: what was taken before is read again, maybe by an earlier build: a value of another kind, which had no effect
-    ///   then, has none now, and a key that is not known here stays.
+    /// - Parameter isStored: the definition comes from the journal, possibly written by another release. Values of the wrong type had no
+    ///   effect then and are ignored, and unknown keys are preserved.
     func read(_ value: JSONValue, isStored: Bool = false) throws(RegistryFault) -> JSONValue {
-        guard case .object(let members) = value else { throw RegistryFault("Request decode failed: an object is wanted") }
+        guard case .object(let members) = value else { throw RegistryFault("Request decode failed: expected an object") }
         var result: [JSONValue.Member] = []
         for member in members where !member.value.isNull {
             guard let key = key(member.key) else {
@@ -83,9 +82,9 @@ struct DefinitionKeys: Sendable {
             do throws(RegistryFault) {
                 let value = try Self.read(member.value, key.content, key.name, isStored)
                 if case .refused(let reason) = key.use {
-                    // Clients write empty values of what nobody asked for.
+                    // Client libraries send empty values for unset fields.
                     if Self.isEmpty(value) { continue }
-                    throw RegistryFault("\(key.name) cannot be obeyed here: \(reason)")
+                    throw RegistryFault("\(key.name) is not supported: \(reason)")
                 }
                 result.removeAll { $0.key == key.name }
                 result.append(.init(key.name, value))
@@ -114,7 +113,7 @@ struct DefinitionKeys: Sendable {
         case (.anything, _), (.text, .string), (.number, .integer), (.flag, .boolean): return value
         case (.text, .integer), (.text, .unsigned), (.text, .real), (.text, .boolean):
             return .string(String(decoding: value.json(), as: UTF8.self))
-        case (.text, _): throw refuse("a text")
+        case (.text, _): throw refuse("a string")
         case (.number, .string(let text)):
             guard let number = Int64(text) else { throw refuse("a number") }
             return .integer(number)
@@ -126,12 +125,12 @@ struct DefinitionKeys: Sendable {
         case (.flag, .string("false")), (.flag, .string("")): return .boolean(false)
         case (.flag, _): throw refuse("true or false")
         case (.time, .string(let text)):
-            guard text.isEmpty || GoDuration(text) != nil else { throw refuse("a time with its unit, such as \"10s\" or \"1m30s\"") }
+            guard text.isEmpty || GoDuration(text) != nil else { throw refuse("a duration with a unit, such as \"10s\" or \"1m30s\"") }
             return value
         case (.time, .integer(let nanoseconds)):
-            // Whoever writes 10 does not mean ten nanoseconds: the default is nearer to it.
+            // A small number such as 10 is not meant as nanoseconds, and the default is closer to the intent.
             return .string(nanoseconds < 1_000_000 ? "" : "\(nanoseconds)ns")
-        case (.time, _): throw refuse("a time with its unit, such as \"10s\" or \"1m30s\"")
+        case (.time, _): throw refuse("a duration with a unit, such as \"10s\" or \"1m30s\"")
         case (.list(let content), .array(let elements)):
             var result: [JSONValue] = []
             for element in elements where !element.isNull { result.append(try read(element, content, name, isStored)) }
@@ -153,7 +152,7 @@ struct DefinitionKeys: Sendable {
 // MARK: - The tables
 
 extension DefinitionKeys {
-    /// Of a service: those that Consul 1.12 documents, and those of its answers, which programs hand back.
+    /// The service keys that Consul 1.12 documents, plus those of its responses, which clients send back.
     static let service = DefinitionKeys([
         .obeyed("ID"), .obeyed("Name"), .obeyed("Service"), .obeyed("Tags", .list(.text)), .obeyed("Meta", .entries(.text)),
         .obeyed("Port", .number), .obeyed("Address"), .obeyed("Check", .anything), .obeyed("Checks", .list(.anything)),
@@ -162,11 +161,11 @@ extension DefinitionKeys {
         .kept("EnableTagOverride", .flag), .kept("SocketPath"), .kept("Proxy", .anything), .kept("Connect", .anything),
         .kept("Token"), .kept("Namespace"), .kept("Partition"), .kept("Datacenter"), .kept("CreateIndex", .number),
         .kept("ModifyIndex", .number),
-        .refused("Kind", "proxies and gateways belong to a mesh, which is not offered"),
-        .refused("ProxyDestination", "proxies belong to a mesh, which is not offered"),
+        .refused("Kind", "proxies and gateways require a service mesh, which Patina does not provide"),
+        .refused("ProxyDestination", "proxies require a service mesh, which Patina does not provide"),
     ])
 
-    /// Of a check: those that Consul 1.12 documents, and those of later releases by name.
+    /// The check keys that Consul 1.12 documents. Keys of later releases are known by name only.
     static let check = DefinitionKeys([
         .obeyed("ID"), .obeyed("CheckID"), .obeyed("ServiceID"), .obeyed("Name"), .obeyed("Status"),
         .obeyed("HTTP"), .obeyed("Method"), .obeyed("Header", .entries(.list(.text))), .obeyed("Body"), .obeyed("DisableRedirects", .flag),
@@ -178,11 +177,11 @@ extension DefinitionKeys {
         .obeyed("FailuresBeforeCritical", .number), .obeyed("FailuresBeforeWarning", .number), .obeyed("SuccessBeforePassing", .number),
         .obeyed("DeregisterCriticalServiceAfter", .time),
         .kept("Notes"), .kept("Token"), .kept("Namespace"), .kept("Partition"),
-        // It says by what a command is run in a container, and nothing without one.
+        // This only selects the shell of a Docker check.
         .kept("Shell"),
-        .refused("DockerContainerID", "no command is run in a container; have Args run `docker exec`"),
-        .refused("Script", "Consul 1.0 has replaced it; write \"Args\": [\"/bin/sh\", \"-c\", \"…\"]"),
-        .refused("OSService", "Consul knows services of Windows alone by it; have Args run `systemctl is-active`"),
-        .refused("UDP", "silence says nothing, and most servers are silent; have Args run a client of the service"),
+        .refused("DockerContainerID", "Patina does not run commands in containers; use Args to run `docker exec`"),
+        .refused("Script", "it was removed in Consul 1.0; use \"Args\": [\"/bin/sh\", \"-c\", \"…\"]"),
+        .refused("OSService", "Consul supports it only for Windows services; use Args to run `systemctl is-active`"),
+        .refused("UDP", "most UDP servers do not reply, so a probe proves nothing; use Args to run a client of the service"),
     ])
 }

@@ -2,9 +2,9 @@ import PatinaCore
 import PatinaJSON
 import PatinaStore
 
-/// What programs register for hosts on which no agent runs. Nobody checks it here: who registers it says how it is.
+/// External services: those on hosts that run no agent. Patina does not check them; the client that registers them reports their health.
 extension ServiceRegistry {
-    /// Writes a host, a service and checks, in the form of Consul's `/v1/catalog/register`.
+    /// Writes a host, a service and checks, given in the format of Consul's `/v1/catalog/register`.
     public func registerForeign(_ document: JSONValue) async throws(RegistryFault) {
         func text(_ value: JSONValue?, _ key: String) -> String { value?.member(like: key)?.string ?? "" }
         let node = text(document, "Node")
@@ -18,7 +18,7 @@ extension ServiceRegistry {
         let service = document.member(like: "Service")
         if let service, !service.isNull {
             guard !text(service, "Service").isEmpty else { throw RegistryFault("Must provide service name with ID", .failed) }
-            // Consul's Go library sends weights of 0 where nobody has set them, and nothing keeps them here.
+            // Consul's Go library sends 0 for unset weights, and weights are not stored for external services.
             changes.append(rows.put(try ServiceDefinition(service.without("Weights")), on: node))
         }
         var checks = document.member(like: "Checks")?.array ?? []
@@ -77,13 +77,13 @@ extension ServiceRegistry {
 }
 
 extension JSONValue {
-    /// An object but for one member, however its key is spelled.
+    /// The object without one member, in any accepted spelling of its key.
     fileprivate func without(_ key: String) -> JSONValue {
         guard case .object(let members) = self else { return self }
         return .object(members.filter { JSONValue.object([$0]).member(like: key) == nil })
     }
 
-    /// The member of an object that somebody means by a key: Consul's clients write `ServiceID`, `serviceid` and `service_id`.
+    /// Looks up a member as Consul does: `ServiceID`, `serviceid` and `service_id` are the same key.
     package func member(like key: String) -> JSONValue? {
         guard case .object(let members) = self else { return nil }
         let wanted = key.lowercased()

@@ -1,6 +1,7 @@
 import Synchronization
 
-/// What was registered at this host, for whoever shows it: the tables do not say everything of a definition.
+/// The full definitions of this host's services and checks, readable from any thread. The Consul API needs them because the tables store
+/// only some of their fields.
 public final class GivenDefinitions: Sendable {
     private struct Contents {
         var services: [String: ServiceDefinition] = [:]
@@ -10,11 +11,11 @@ public final class GivenDefinitions: Sendable {
 
     private let contents = Mutex(Contents())
 
-    /// By its id; nil when it was registered by other means, or nowhere.
+    /// Nil unless the service was registered with this agent.
     public func service(_ id: String) -> ServiceDefinition? { contents.withLock { $0.services[id] } }
     public func check(_ id: String) -> CheckDefinition? { contents.withLock { $0.checks[id] } }
 
-    /// What a check said last. The tables need not have it: as long as all is well nobody else wants to know.
+    /// The check's latest output. The table may have an older one, because new output of a passing check is not replicated.
     public func output(of check: String) -> String? { contents.withLock { $0.outputs[check] } }
 
     func note(_ result: CheckResult, of check: String) {

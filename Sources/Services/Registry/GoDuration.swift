@@ -1,4 +1,4 @@
-/// A duration as Go writes it: `30s`, `500ms`, `1m30s`.
+/// A duration in Go's syntax, such as `30s`, `500ms` or `1m30s`, as Consul's API uses it.
 public struct GoDuration: Hashable, Sendable {
     public let value: Duration
 

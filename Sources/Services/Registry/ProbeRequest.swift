@@ -1,35 +1,35 @@
 import PatinaJSON
 import PatinaWeb
 
-/// What a check of a URL sends.
+/// The request of an HTTP check, validated so that it cannot be mistaken for another protocol or request.
 struct ProbeRequest {
-    /// Others reach what is no web server at all: `SET /key HTTP/1.1` is a command to some.
+    /// Other methods could be commands to servers that do not speak HTTP, as in `SET /key HTTP/1.1`.
     private static let methods: Set = ["GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS", "TRACE"]
-    /// Those whose length is said also when there is no body (RFC 9110, section 8.6).
+    /// Methods that get a Content-Length even without a body (RFC 9110, section 8.6).
     private static let sending: Set = ["POST", "PUT", "PATCH"]
-    /// Headers that belong to the client, and are passed over as Consul does.
+    /// Headers that the HTTP client sets itself. As in Consul, the definition's values are ignored.
     private static let ownFields: Set = ["host", "content-length", "transfer-encoding", "connection", "trailer"]
-    /// Headers that are for one host alone.
+    /// Headers that must not follow a redirect to another host.
     private static let secrets: Set = ["authorization", "cookie", "cookie2", "www-authenticate"]
 
     private let url: URLParts
     let request: ClientRequest
 
-    /// - Throws: `unsendable`, when what would be sent could be read as something else than this request.
+    /// - Throws: `unsendable` if the bytes sent could be interpreted as a different request.
     init(_ url: String, _ method: String, _ fields: [MetaEntry], _ body: String) throws(HTTPClientError) {
         guard url.utf8.allSatisfy({ $0 >= 0x20 && $0 != 0x7F }) else {
             throw .unsendable(reason: "the URL has control characters: \(url.debugDescription)")
         }
         let name = method.uppercased()
         guard Self.methods.contains(name) else {
-            throw .unsendable(reason: "the method is none of \(Self.methods.sorted().joined(separator: ", ")): \(method.debugDescription)")
+            throw .unsendable(reason: "the method must be one of \(Self.methods.sorted().joined(separator: ", ")), not \(method.debugDescription)")
         }
         var request = ClientRequest(name, "/", body: body.isEmpty && !Self.sending.contains(name) ? nil : Array(body.utf8))
         request.host = fields.first { $0.key.lowercased() == "host" }?.value
         for field in fields where !Self.ownFields.contains(field.key.lowercased()) {
             request.fields.append(HeaderField(field.key.lowercased(), field.value))
         }
-        // Some servers turn away who does not say what it is.
+        // Some servers reject requests without these headers.
         for (name, value) in [("user-agent", "Patina Health Check"), ("accept", "text/plain, text/*, */*")]
         where !request.fields.contains(where: { $0.name == name }) {
             request.fields.append(HeaderField(name, value))
@@ -48,7 +48,7 @@ struct ProbeRequest {
         (self.url, self.request) = (url, request)
     }
 
-    /// - Throws: when the URL is none that can be asked.
+    /// - Throws: if the URL is not a valid HTTP or HTTPS URL.
     func place() throws(HTTPClientError) -> (place: CheckPlace, isSecure: Bool) {
         switch url.scheme {
         case "http": (try CheckPlace(url.place, port: 80), false)
@@ -57,12 +57,12 @@ struct ProbeRequest {
         }
     }
 
-    /// What is to be asked next; nil when an answer leads nowhere else.
+    /// The request that follows a redirect, or nil if the response is not one.
     func following(_ head: ClientResponseHead) throws(HTTPClientError) -> ProbeRequest? {
         guard [301, 302, 303, 307, 308].contains(head.status), let location = head.value(of: "location") else { return nil }
         let next = url.resolving(location)
         var request = request
-        // Names what was asked for, unless the check says otherwise, which holds for its own host.
+        // The Host header follows the URL. A value set by the check applies only to the check's own host.
         let isElsewhere = next.host.lowercased() != url.host.lowercased()
         if isElsewhere || request.host == url.place { request.host = nil }
         if isElsewhere { request.fields.removeAll { Self.secrets.contains($0.name) } }
@@ -72,15 +72,15 @@ struct ProbeRequest {
     }
 }
 
-/// A URL, taken apart at its marks.
+/// A URL split into the components that an HTTP check needs.
 struct URLParts: Hashable, Sendable {
-    /// In lower case; empty for a text without one.
+    /// In lower case; empty if the URL has none.
     var scheme: String
     /// `user:password`, decoded.
     var user: String?
     /// Host and port, as they are written.
     var place: String
-    /// Path and query, encoded as they stand in a request.
+    /// The path and query, percent-encoded for the request line.
     var target: String
 
     /// The host without its port.
@@ -95,7 +95,7 @@ struct URLParts: Hashable, Sendable {
         let rest = text[(mark?.upperBound ?? text.startIndex)...]
         let end = rest.firstIndex { "/?#".contains($0) } ?? rest.endIndex
         let at = rest[..<end].lastIndex(of: "@")
-        // The colon is there also without a password (RFC 7617, section 2).
+        // The colon is required even without a password (RFC 7617, section 2).
         user = at.map { QueryPairs.decoded(rest[..<$0]) + (rest[..<$0].contains(":") ? "" : ":") }
         let place = String(rest[(at.map { rest.index(after: $0) } ?? rest.startIndex)..<end])
         self.place = place.hasPrefix(":") ? "localhost" + place : place
@@ -103,7 +103,7 @@ struct URLParts: Hashable, Sendable {
         target = encoded.hasPrefix("/") ? encoded : "/" + encoded
     }
 
-    /// Where a link leads that stands on its page (RFC 3986, section 5.2).
+    /// Resolves a relative reference against this URL (RFC 3986, section 5.2).
     func resolving(_ link: String) -> URLParts {
         let scheme = link.prefix { $0.isASCII && ($0.isLetter || $0.isNumber || "+-.".contains($0)) }
         if !scheme.isEmpty, link[scheme.endIndex...].hasPrefix(":") { return URLParts(link) }
@@ -135,17 +135,17 @@ struct URLParts: Hashable, Sendable {
         return "/" + parts.joined(separator: "/") + target[path.endIndex...]
     }
 
-    /// A URL as others may read it: what a check finds goes to every host.
+    /// Masks the credentials in a URL, because check output is replicated to every host.
     static func withoutPassword(_ text: String) -> String {
         let start = text.firstRange(of: "://")?.upperBound ?? text.startIndex
         let end = text[start...].firstIndex { "/?#".contains($0) } ?? text.endIndex
         guard let at = text[start..<end].lastIndex(of: "@") else { return text }
-        // Without a password the user is a token.
+        // A user name without a password is usually a token.
         let secret = text[start..<at].firstIndex(of: ":").map { text.index(after: $0) } ?? start
         return text[..<secret] + "xxxxx" + text[at...]
     }
 
-    /// Blanks and what is not ASCII, as they stand in a request.
+    /// Percent-encodes spaces and non-ASCII bytes.
     private static func encoded(_ text: Substring) -> String {
         let digits = Array("0123456789ABCDEF".utf8)
         let bytes = text.utf8.flatMap { byte in

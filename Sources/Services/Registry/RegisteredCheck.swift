@@ -1,21 +1,21 @@
 import PatinaCore
 
-/// A check of this host, and how it went so far.
+/// A health check registered on this host, with its run-time state.
 struct RegisteredCheck {
     var definition: CheckDefinition
-    /// Whether its definition is kept with that of its service, or by itself.
+    /// Whether its definition is stored with its service or on its own.
     var kind: ServiceJournal.Kind
-    /// Looks again and again, or waits to be told.
+    /// Runs the probes, or waits for the TTL to expire.
     var task: Task<Void, Never>?
-    /// What was written into the tables, or found there; nil: nothing yet.
+    /// The result that the table holds; nil if there is none yet.
     var written: CheckResult?
-    /// What was to be written last.
+    /// The latest result, which may not have been written.
     var found: CheckResult?
     var writtenAt = Instant.zero
     var tally = CheckTally()
-    /// When somebody last said how it is, or wanted it.
+    /// When the check was last registered or received a TTL update.
     var heardAt = Instant.now
-    /// Since when it has been critical without a break; nil: it is not.
+    /// Since when it has been continuously critical; nil if it is not critical.
     var criticalSince: Instant?
 
     init(_ definition: CheckDefinition, _ kind: ServiceJournal.Kind) {
@@ -23,26 +23,26 @@ struct RegisteredCheck {
         self.kind = kind
     }
 
-    /// What the tables should say: a status that could not be written is still wanted there.
+    /// The result that the table should hold. A status change whose write failed is still pending.
     var result: CheckResult {
         if let found, found.status != written?.status { return found }
         return written ?? CheckResult(definition.status, "")
     }
 
-    /// Whether its service has been critical for as long as the check allows.
+    /// Whether the check has been critical for long enough to deregister its service.
     func isDead(at now: Instant) -> Bool {
         guard let patience = definition.deregisterAfter, let since = criticalSince, !definition.serviceID.isEmpty else { return false }
         return now - since >= max(patience, ServiceRegistry.Limits.leastPatience)
     }
 
-    /// Whether others should know a result: each write reaches every host.
+    /// Whether a result is worth writing, given that every write is replicated to every host.
     func isNews(_ result: CheckResult) -> Bool {
         guard let written, written.status == result.status else { return true }
         guard result.status != .passing, written.output != result.output else { return false }
         return written.output.isEmpty || .now - writtenAt >= ServiceRegistry.Limits.textPause
     }
 
-    /// - Parameter now: when it was found to be so.
+    /// - Parameter now: when the status was observed.
     mutating func note(_ status: ServiceHealth, at now: Instant) {
         criticalSince = status >= .critical ? criticalSince ?? now : nil
     }

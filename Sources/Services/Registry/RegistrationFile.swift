@@ -11,6 +11,6 @@ package struct RegistrationFile {
 
     package var exists: Bool { Files.exists(path) }
 
-    /// False also when the file cannot be read.
+    /// Also false if the file cannot be read.
     package var hasRegistrations: Bool { (try? ServiceJournal(path: path).load())?.isEmpty == false }
 }

@@ -1,9 +1,10 @@
 import PatinaAccess
 import PatinaStore
 
-/// The bearer of a named token at a door for services. The catalogue is made of all tables of services, so a right counts only for all.
+/// A client of the Consul API that has presented a named token. The catalog combines all service tables, so the token needs its right on
+/// all of them.
 package struct ServiceCaller: Sendable {
-    /// In whose name the registry writes for the present task; nil: in the agent's own.
+    /// The name under which the current task's writes are logged; nil for the agent itself.
     @TaskLocal static var writer: String?
 
     private static let tables = [CatalogueTable.services, .checks, .nodes].map(\.rawValue)
@@ -11,7 +12,7 @@ package struct ServiceCaller: Sendable {
 
     package init(_ bearer: TokenBearer) { self.bearer = bearer }
 
-    /// Why it may not read the catalogue, or change it; nil when it may.
+    /// Why the caller may not read or change the catalog, or nil if it may.
     package func refusal(isWriting: Bool) -> String? {
         let allowed = isWriting ? bearer.rights.write : bearer.rights.read
         let lacking = Self.tables.filter { !allowed.covers(table: $0) }
@@ -19,17 +20,17 @@ package struct ServiceCaller: Sendable {
         return "the token \(bearer.rights.name) lacks the right \(isWriting ? "write" : "read") for \(lacking.joined(separator: ", "))"
     }
 
-    /// As `TokenBearer.watch`.
+    /// See `TokenBearer.watch`.
     package func watch(_ body: @escaping @Sendable () -> Void) -> @Sendable () -> Void { bearer.watch(body) }
 
-    /// What the registry writes for `body` stands in the log of writes by the token's name.
+    /// Runs `body` so that the registry's writes are logged under the caller's token name.
     ///
-    /// - Parameter caller: nil: it has the token for everything.
+    /// - Parameter caller: nil for the shared token.
     package static func writing(for caller: ServiceCaller?, _ body: @Sendable () async throws -> Void) async throws {
         try await $writer.withValue((caller?.bearer.rights ?? .everything).name) { try await body() }
     }
 
-    /// For tasks that outlive the request which starts them: they would go on writing in its name.
+    /// Starts tasks that outlive the current request, without letting them inherit the caller's name.
     static func leavingBehind<Result>(_ start: () -> Result) -> Result { $writer.withValue(nil, operation: start) }
 }
 

@@ -1,7 +1,7 @@
 import PatinaCore
 import PatinaJSON
 
-/// A service of this host, in the form in which Consul's clients register it.
+/// A service of this host, parsed from Consul's registration format.
 public struct ServiceDefinition: Hashable, Sendable {
     public var id: String
     public var name: String
@@ -10,22 +10,22 @@ public struct ServiceDefinition: Hashable, Sendable {
     public var port: Int64
     public var address: String
     public var checks: [CheckDefinition]
-    /// As it was given, but for its checks.
+    /// The definition as it was registered, without its checks.
     private let source: JSONValue
 
-    /// What makes the same service again.
+    /// A definition that recreates this service.
     var document: JSONValue {
         guard case .object(let members) = source else { return source }
         return .object(members + [.init("Checks", .array(checks.map(\.document)))])
     }
 
-    /// What a key was given as; nil when it was not.
+    /// The value that was registered for a key, if any.
     public func given(_ key: String) -> JSONValue? { source[key] }
 
-    /// - Throws: what is wrong, in Consul's words where it has some.
+    /// - Throws: a validation error, with Consul's message where there is one.
     public init(_ value: JSONValue) throws(RegistryFault) { try self.init(value, isStored: false) }
 
-    /// One that was registered before.
+    /// Parses a service from the journal.
     init(stored value: JSONValue) throws(RegistryFault) { try self.init(value, isStored: true) }
 
     private init(_ value: JSONValue, isStored: Bool) throws(RegistryFault) {
@@ -43,10 +43,10 @@ public struct ServiceDefinition: Hashable, Sendable {
         if id.isEmpty { id = name }
         tags = value["Tags"]?.array?.compactMap(\.string) ?? []
         port = value["Port"]?.integer ?? 0
-        guard 0...65_535 ~= port else { throw RegistryFault("the port \(port) is none: it must be from 0 to 65535") }
+        guard 0...65_535 ~= port else { throw RegistryFault("invalid port \(port): it must be from 0 to 65535") }
         address = text("Address")
         if case .ip(let place) = ServiceAddress(address), place.isUnspecified {
-            // Where a program listens is no place to reach it at: each client would ask itself.
+            // A wildcard address is valid for listening, but every client would connect to itself.
             guard isStored else { throw RegistryFault("Invalid service address") }
             address = ""
         }
@@ -62,7 +62,7 @@ public struct ServiceDefinition: Hashable, Sendable {
         }
     }
 
-    /// Clients whose structures always have a check send one without any content.
+    /// Client libraries whose structs always include a check send an empty one.
     private static func saysNothing(_ value: JSONValue) -> Bool {
         switch value {
         case .null, .boolean(false), .integer(0), .string(""), .string("0s"): true
@@ -96,13 +96,13 @@ public struct ServiceDefinition: Hashable, Sendable {
     }
 }
 
-/// Why something cannot be registered, or is not there.
+/// Why a registration, deregistration or check update failed.
 public struct RegistryFault: Error, Hashable, Sendable, CustomStringConvertible {
     public enum Kind: Hashable, Sendable {
-        /// The request makes no sense.
+        /// The request is invalid.
         case refused
         case unknown
-        /// The node could not do it.
+        /// The node failed to carry it out.
         case failed
     }
 

@@ -2,24 +2,24 @@ import PatinaHCL
 import PatinaJSON
 import PatinaTOML
 
-/// A file with definitions, as hosts have them for Consul: JSON or HCL, with a service by itself, or with any number of them and of checks
-/// under `service`, `services`, `check` and `checks`.
+/// A Consul service definition file in JSON or HCL. It holds either one bare service, or any number of services and checks under the keys
+/// `service`, `services`, `check` and `checks`.
 public struct ServiceFile: Hashable, Sendable {
     public private(set) var services: [JSONValue] = []
-    /// Those that stand beside the services.
+    /// The standalone checks.
     public private(set) var checks: [JSONValue] = []
-    /// Other keys beside them: settings of Consul's agent, which are nothing to this one.
+    /// Other top-level keys: settings of Consul's agent, which Patina ignores.
     public private(set) var others: [String] = []
 
-    /// - Throws: what is wrong, with its place where the text cannot be read.
+    /// - Throws: a description of the error, with its position if it is a syntax error.
     public init(_ bytes: [UInt8]) throws(RegistryFault) {
         let text: String
         do throws(SavedText.Mistake) { text = try SavedText.decode(bytes) } catch { throw RegistryFault(error.description) }
         let document = try Self.document(text)
         guard case .object(let members) = document else {
-            throw RegistryFault("a service is an object: { \"name\": \"web\", \"port\": 80 }")
+            throw RegistryFault("a service must be an object, such as { \"name\": \"web\", \"port\": 80 }")
         }
-        // A definition by itself has checks as well.
+        // A bare service can have a `check` or `checks` key too.
         let isDefinition = ["ID", "Name", "Service"].contains { document.member(like: $0)?.string != nil }
         guard !isDefinition, members.contains(where: { Self.wrappers.contains($0.key.lowercased()) }) else {
             services = [Self.service(document)]
@@ -36,7 +36,8 @@ public struct ServiceFile: Hashable, Sendable {
         giveToServices()
     }
 
-    /// A check that names a service of the file belongs to its definition: by itself it would go whenever that is registered again.
+    /// Moves checks that name a service of this file into that service. A standalone check would be removed whenever the service is
+    /// registered again.
     private mutating func giveToServices() {
         var places: [String: Int] = [:]
         for (index, service) in services.enumerated().reversed() {
@@ -48,7 +49,7 @@ public struct ServiceFile: Hashable, Sendable {
             guard let owner = check.member(like: "ServiceID")?.string, let index = places[owner], case .object(var members) = check else {
                 return false
             }
-            // Its id by itself is its name, and within a service another one.
+            // Keep the ID of a standalone check, which defaults to its name. Inside a service the default is different.
             if check.member(like: "CheckID") == nil, let id = check.member(like: "ID") ?? check.member(like: "Name") {
                 members.append(.init("CheckID", id))
             }
@@ -66,22 +67,22 @@ public struct ServiceFile: Hashable, Sendable {
     private static let wrappers: Set = ["service", "services", "check", "checks"]
 
     private static func document(_ text: String) throws(RegistryFault) -> JSONValue {
-        // No HCL begins so, and every JSON that has something to say does.
+        // HCL never starts with these characters, and useful JSON always does.
         if let first = text.first(where: { !$0.isWhitespace }), first == "{" || first == "[" {
             do throws(JSONError) { return try JSONValue(json: Array(text.utf8)) } catch { throw RegistryFault(error.description) }
         }
         do throws(HCLError) { return try HCLParser.parse(text) } catch { throw RegistryFault(error.description) }
     }
 
-    /// `service "web" { … }` looks like other HCL, and is none of Consul's.
+    /// `service "web" { … }` is valid HCL, but not Consul's format.
     private static func named(_ value: JSONValue) throws(RegistryFault) -> JSONValue {
         if case .object(let members) = value, members.count == 1, case .object = members[0].value, members[0].key.lowercased() != "check" {
-            throw RegistryFault("a service has its name inside of its block: service { name = \"\(members[0].key)\" }")
+            throw RegistryFault("the service's name belongs inside its block: service { name = \"\(members[0].key)\" }")
         }
         return value
     }
 
-    /// Several blocks `check { … }` are what others write as `checks`.
+    /// Several `check { … }` blocks are equivalent to `checks`.
     private static func service(_ value: JSONValue) -> JSONValue {
         guard case .object(var members) = value, let single = members.firstIndex(where: { $0.key.lowercased() == "check" }),
             let checks = members[single].value.array

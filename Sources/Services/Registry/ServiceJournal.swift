@@ -3,25 +3,26 @@ import PatinaIO
 import PatinaJSON
 import Synchronization
 
-/// The definitions of a host's services and checks on its disk: a document with all of them, and behind it a line for each change since.
+/// Stores the definitions of this host's services and checks in a file: one JSON document with all of them, followed by one line for each
+/// later change.
 ///
-/// So a change costs what it has to say, however many others there are. A line is a document of the same form, with what is new and, as
-/// `gone`, the ids of what is not there any more. Everything may be called from any thread, and blocks.
+/// The cost of a change is therefore independent of the number of definitions. Each line is a document of the same form, with the new
+/// definitions and, under `gone`, the IDs of removed ones. All methods are thread-safe and block.
 final class ServiceJournal: Sendable {
     enum Limits {
-        /// Bytes of the file.
+        /// The maximum size of the file.
         static let fileBytes = 64 << 20
-        /// Lines may have so many bytes, or as many as the document in front of them; then that is written anew.
+        /// The file is compacted when the appended lines exceed both this size and that of the first document.
         static let lineBytes = 64 << 10
     }
 
-    /// What a definition is of. Raw values are the keys under which they stand.
+    /// The kind of a definition. The raw values are the keys in the file.
     enum Kind: String, CaseIterable {
-        /// With those of its checks that came with it.
+        /// A service with the checks that were registered as part of it.
         case service = "services"
-        /// Registered by itself, by whoever reaches a port.
+        /// A standalone check registered over HTTP.
         case check = "checks"
-        /// Registered by itself, by the agent's user: it may run programs.
+        /// A standalone check registered through the admin socket. It may run commands.
         case ownCheck = "own_checks"
     }
 
@@ -30,7 +31,7 @@ final class ServiceJournal: Sendable {
         var id: String
     }
 
-    /// A definition, or nil for one that is gone.
+    /// A definition, or nil for a removal.
     typealias Entry = (key: Key, value: JSONValue?)
 
     /// Why the file cannot be used.
@@ -39,15 +40,15 @@ final class ServiceJournal: Sendable {
     private struct Contents {
         /// As JSON.
         var entries: [Key: [UInt8]] = [:]
-        /// Names that this host has, or had, in the tables.
+        /// The current and former names of this host in the tables.
         var hosts: [String] = []
-        /// Whether rows of a Consul were copied under these.
+        /// Whether rows were synced from Consul under these names.
         var hasCopies = false
-        /// Whether another host had the last of the names, when that was known last.
+        /// Whether another host was using the current name at the last check.
         var isShared = false
-        /// Bytes of all of them.
+        /// The total size of `entries`.
         var entryBytes = 0
-        /// Bytes of the file as this process left it; nil when it has to be written whole.
+        /// The file's size after this process last wrote it; nil if it must be rewritten.
         var fileBytes: Int?
         var documentBytes = 0
     }
@@ -56,7 +57,7 @@ final class ServiceJournal: Sendable {
     private let fileBytes: Int
     private let contents = Mutex(Contents())
 
-    /// - Parameter fileBytes: that the file may have.
+    /// - Parameter fileBytes: the maximum size of the file.
     init(path: String, fileBytes: Int = Limits.fileBytes) {
         self.path = path
         self.fileBytes = fileBytes
@@ -64,7 +65,7 @@ final class ServiceJournal: Sendable {
 
     // MARK: Reading
 
-    /// To be called once, before anything is written. A change that a crash cut off is left out: nobody was told that it is kept.
+    /// Call once, before any write. A last line that a crash truncated is ignored, because it was never acknowledged.
     func load() throws(Damage) -> [(key: Key, value: JSONValue)] {
         guard Files.exists(path) else { return [] }
         let bytes: [UInt8]
@@ -99,7 +100,7 @@ final class ServiceJournal: Sendable {
         return found.sorted { ($0.key.kind.rawValue, $0.key.id) < ($1.key.kind.rawValue, $1.key.id) }.map { ($0.key, $0.value) }
     }
 
-    /// As definitions have it.
+    /// Derives the ID in the same way as the definition types.
     private static func id(of value: JSONValue, _ kind: Kind) -> String {
         let names = kind == .service ? ["ID", "Name", "Service"] : ["CheckID", "ID", "Name"]
         return names.lazy.compactMap { value[$0]?.string }.first { !$0.isEmpty } ?? ""
@@ -107,16 +108,16 @@ final class ServiceJournal: Sendable {
 
     private static func isSpace(_ byte: UInt8) -> Bool { byte == 0x20 || 0x09...0x0D ~= byte }
 
-    /// The names under which rows of this host may stand.
+    /// The names under which this host may have rows.
     var hosts: [String] { contents.withLock { $0.hosts } }
-    /// Whether rows of a Consul were copied under these.
+    /// Whether rows were synced from Consul under these names.
     var hasCopies: Bool { contents.withLock { $0.hasCopies } }
-    /// Whether another host had the last of the names, when that was known last.
+    /// Whether another host was using the current name at the last check.
     var isShared: Bool { contents.withLock { $0.isShared } }
 
     // MARK: Writing
 
-    /// Returns once the disk has the names, if there is a file, or anything stands under them.
+    /// Stores the names durably. No file is created unless rows exist under them.
     func write(hosts: [String], hasCopies: Bool, isShared: Bool) throws(SystemError) {
         try contents.withLock { contents throws(SystemError) in
             guard (contents.hosts, contents.hasCopies, contents.isShared) != (hosts, hasCopies, isShared) else { return }
@@ -125,10 +126,10 @@ final class ServiceJournal: Sendable {
         }
     }
 
-    /// Returns once the disk has the changes; what says nothing new is not written.
+    /// Stores the changes durably, skipping those that change nothing.
     ///
-    /// - Returns: what takes them back.
-    /// - Throws: when they cannot be kept; the file is as it was then.
+    /// - Returns: the entries that undo them.
+    /// - Throws: if they cannot be stored. The file is then unchanged.
     func write(_ entries: [Entry]) throws(SystemError) -> [Entry] {
         try contents.withLock { contents throws(SystemError) in
             var (former, changed): ([Entry], [Entry]) = ([], [])
@@ -142,9 +143,9 @@ final class ServiceJournal: Sendable {
             }
             guard !changed.isEmpty else { return [] }
             do throws(SystemError) {
-                // The document, and as many bytes of lines: what is too large could not be read again.
+                // Leave space for the document and as many bytes of lines: a file over the limit could not be read back.
                 let isNew = changed.contains { $0.value != nil }
-                // What is too deep could not either.
+                // Nor could JSON that is nested too deeply.
                 for (_, value) in changed where value.map({ JSONReader.mistake(in: JSONValue.array([.array([$0])]).json()) != nil }) == true
                 {
                     throw SystemError("write \(path)", code: EINVAL)
@@ -162,10 +163,10 @@ final class ServiceJournal: Sendable {
         }
     }
 
-    /// Writes one document in place of all lines, as every build reads it.
+    /// Compacts the file into a single document, which older releases can read too.
     func tidy() throws(SystemError) {
         try contents.withLock { contents throws(SystemError) in
-            // One whose last line was cut off by a crash has no size.
+            // The size is nil if a crash truncated the last line.
             let isThere = contents.documentBytes > 0 || !contents.entries.isEmpty
             if isThere, contents.fileBytes != contents.documentBytes { try replace(&contents) }
         }
@@ -174,12 +175,12 @@ final class ServiceJournal: Sendable {
     private func keep(_ changed: [Entry], _ contents: inout Contents) throws(SystemError) {
         let line = [UInt8(ascii: "\n")] + Self.line(changed).json()
         var status = stat()
-        // Somebody may have moved the file, or put another one in its place.
+        // The file may have been moved or replaced.
         guard let size = contents.fileBytes, size > 0, stat(path, &status) == 0, status.st_size == size,
             size + line.count - contents.documentBytes <= max(Limits.lineBytes, contents.documentBytes)
         else { return try replace(&contents) }
         do throws(SystemError) { try Files.append(line, to: path) } catch {
-            // A part of it may be there.
+            // Part of the line may have been written.
             if truncate(path, off_t(size)) != 0 { contents.fileBytes = nil }
             throw error
         }
@@ -209,7 +210,7 @@ final class ServiceJournal: Sendable {
         bytes += Array(",\n\"hosts\":".utf8) + JSONValue.array(contents.hosts.map { .string($0) }).json()
         if contents.isShared { bytes += Array(",\n\"shared\":true".utf8) }
         bytes += Array((contents.hasCopies ? ",\n\"copies\":true}" : "}").utf8)
-        // Scripts stand in it: nobody else may write it, and tokens in headers are nobody else's business.
+        // Only the owner has access: the file contains commands to run, and possibly tokens in headers.
         try Files.replace((try? Files.target(of: path)) ?? path, with: bytes, mode: 0o600)
         (contents.fileBytes, contents.documentBytes) = (bytes.count, bytes.count)
     }

@@ -1,11 +1,10 @@
 import PatinaCore
 
-/// Running checks, and what becomes of what they find.
+/// Runs health checks and publishes their results.
 extension ServiceRegistry {
     // MARK: Their life
 
-    /// Begins a check, or goes on with the one of its id: what is known of that stays, so that nobody loses a service that is registered
-    /// again.
+    /// Starts a check. If its ID is already registered, its state is kept, so that registering a service again does not make it unhealthy.
     func begin(_ check: CheckDefinition, _ kind: ServiceJournal.Kind) {
         var new = RegisteredCheck(check, kind)
         if let old = checks[check.id] {
@@ -15,7 +14,7 @@ extension ServiceRegistry {
         } else {
             new.written = CheckResult(check.status, "")
         }
-        // Whoever registers it wants it: its times begin anew.
+        // Registering again shows that the check is still wanted, so its timers restart.
         new.note(new.result.status, at: new.heardAt)
         checks[check.id] = new
         checkIDs[check.serviceID, default: []].insert(check.id)
@@ -53,9 +52,9 @@ extension ServiceRegistry {
 
     // MARK: Results
 
-    /// Says that nobody reported in time, if it is so.
+    /// Marks a TTL check as critical if it has expired.
     ///
-    /// - Returns: when to look again.
+    /// - Returns: the time until the next test.
     private func silence(of id: String, _ patience: Duration) async -> Duration {
         let rest = (checks[id]?.heardAt ?? .zero) + patience - .now
         if rest > .zero { return rest }
@@ -68,45 +67,45 @@ extension ServiceRegistry {
         await take(news, of: id)
     }
 
-    /// - Parameter isReported: somebody waits for it.
+    /// - Parameter isReported: a client is waiting for the result to become visible.
     func take(_ result: CheckResult, of id: String, isReported: Bool = false) async {
         checks[id]?.note(result.status, at: .now)
         checks[id]?.found = result
         given.note(result, of: id)
-        // While somebody writes the tables are about to say something else.
+        // A write in progress is about to change what the table holds.
         guard let service = checks[id]?.definition.serviceID, isBusy(service) || checks[id]?.isNews(result) == true else { return }
         await enter(service)
         defer { leave(service) }
-        // While it waited another check may have taken the place of this one, or something newer have been found: that counts, so that
-        // a time that was over before a report does not overrule it.
+        // During the wait, the check may have been replaced or produced a newer result. Use the latest, so that an earlier TTL expiry does
+        // not override a later update.
         guard let check = checks[id], let result = check.found, check.isNews(result), !Task.isCancelled else { return }
         do throws(RegistryFault) {
             try await write([rows.put(check.definition, of: services[check.definition.serviceID]?.name ?? "", result)], isShown: isReported)
             checks[id]?.written = result
             checks[id]?.writtenAt = .now
         } catch {
-            if !isEnding { logger.warning("what a check found cannot be written", metadata: ["check": id, "reason": "\(error)"]) }
+            if !isEnding { logger.warning("failed to write the result of a health check", metadata: ["check": id, "reason": "\(error)"]) }
         }
     }
 
     // MARK: Services that died
 
-    /// Deregisters the services that a check has found critical for as long as it allows.
+    /// Deregisters services whose check has been critical for longer than `DeregisterCriticalServiceAfter`.
     func reap(at now: Instant) async {
         for service in Set(checks.values.filter { $0.isDead(at: now) }.map(\.definition.serviceID)).sorted() {
             await enter(service)
             defer { leave(service) }
-            // While others went it may have come back, or have been registered anew.
+            // While earlier services were being removed, this one may have recovered or been registered again.
             guard services[service] != nil,
                 let check = (checkIDs[service] ?? []).sorted().first(where: { checks[$0]?.isDead(at: now) == true })
             else { continue }
             do throws(RegistryFault) {
                 try await remove(service)
                 logger.notice(
-                    "a service was deregistered: it has been critical for as long as its check allows",
+                    "deregistered a service that was critical for longer than DeregisterCriticalServiceAfter",
                     metadata: ["service": service, "check": check])
             } catch {
-                logger.warning("a service that is critical cannot be deregistered", metadata: ["service": service, "reason": "\(error)"])
+                logger.warning("failed to deregister a critical service", metadata: ["service": service, "reason": "\(error)"])
             }
         }
     }

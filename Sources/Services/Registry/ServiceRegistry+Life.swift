@@ -5,15 +5,15 @@ import PatinaIO
 import PatinaJSON
 import PatinaStore
 
-/// The beginning and the end.
+/// Startup and shutdown.
 extension ServiceRegistry {
-    /// Goes on with what was registered before.
+    /// Restores the stored registrations and starts their checks.
     public func start() async {
         await open()
         guard !isEnding else { return }
-        // Should this process be killed, the build before this one finds all that was registered until now.
+        // Compact now, so that an older release can read the file even if this process is killed.
         await tidy()
-        // The end may have come meanwhile, and would find nothing to end.
+        // `stop` may have run meanwhile, and would not cancel tasks that are started now.
         guard !isEnding else { return }
         for id in checks.keys.sorted() where checks[id]?.task == nil { run(id) }
         reaper = Task { [weak self, rounds] in
@@ -35,7 +35,7 @@ extension ServiceRegistry {
         await tidy()
     }
 
-    /// Has the build before this one read the file of definitions too.
+    /// Compacts the journal, so that an older release can read it.
     private func tidy() async {
         _ = await onThread { [journal] in Result { () throws(SystemError) in try journal.tidy() } }
     }
@@ -45,10 +45,10 @@ extension ServiceRegistry {
         do throws(ServiceJournal.Damage) { entries = try journal.load() } catch {
             knowsAll = false
             let kept = "\(journal.path)-unreadable"
-            // Else the next registration would write over it.
+            // Otherwise the next registration would overwrite it.
             let isKept = rename(journal.path, kept) == 0
             logger.error(
-                "registered services cannot be read, and are not checked: register them again",
+                "failed to read the registered services, so their checks are not running: register them again",
                 metadata: ["path": isKept ? kept : journal.path, "reason": error.reason])
             return
         }
@@ -69,7 +69,7 @@ extension ServiceRegistry {
             } catch {
                 knowsAll = false
                 logger.error(
-                    "what was registered cannot be used any more: register it again", metadata: ["id": key.id, "reason": "\(error)"])
+                    "a stored service or check definition is no longer valid: register it again", metadata: ["id": key.id, "reason": "\(error)"])
             }
         }
         await keepName()
@@ -79,29 +79,29 @@ extension ServiceRegistry {
     }
 
     private func remember(_ check: CheckDefinition, _ kind: ServiceJournal.Kind) {
-        // Files of earlier builds may have one check with two services: the last one has it.
+        // Files of older releases can list one check under two services. The last one wins.
         if let old = checks[check.id] { checkIDs[old.definition.serviceID]?.remove(check.id) }
         checks[check.id] = RegisteredCheck(check, kind)
         checkIDs[check.serviceID, default: []].insert(check.id)
         given.put(check)
     }
 
-    /// Only callers register checks by themselves, and agents before this one took commands of them that were spelled otherwise.
+    /// Removes script checks that were registered over HTTP. Older releases accepted them if the key was spelled differently.
     private func forget(_ foreignCommands: [String]) async {
         guard !foreignCommands.isEmpty else { return }
         for id in foreignCommands {
-            logger.warning("a check is taken away: somebody had registered a command to run over HTTP", metadata: ["check": "\(id)"])
+            logger.warning("removed a script check that was registered over HTTP, which is not allowed", metadata: ["check": "\(id)"])
         }
         do {
             try await write(foreignCommands.map(rows.deletion(ofCheck:)))
             try await forget(foreignCommands.map { (ServiceJournal.Key(kind: .check, id: $0), nil) })
         } catch {
-            logger.warning("what a removed check found stays in the tables", metadata: ["reason": "\(error)"])
+            logger.warning("failed to delete the rows of a removed check", metadata: ["reason": "\(error)"])
         }
     }
 }
 
-/// For what blocks.
+/// Runs blocking work on a thread of its own.
 func onThread<Result: Sendable>(_ body: @escaping @Sendable () -> Result) async -> Result {
     await withCheckedContinuation { continuation in startThread(named: "patina-services") { continuation.resume(returning: body()) } }
 }

@@ -2,14 +2,14 @@ import PatinaCore
 import PatinaIO
 import PatinaStore
 
-/// The name of this host, under which its rows stand: it may be a new one, and others may have it too.
+/// Handles the host name under which this host's rows are stored. It can change between runs, and other hosts may use it too.
 extension ServiceRegistry {
-    /// Remembers it, before anything is written under it, and goes on with what was known under the last one.
+    /// Records the name before any row is written under it, and carries over the state of the previous name.
     func keepName() async {
         let isSame = journal.hosts.last == rows.host
-        // Its namesake may be away just now, and this process has never heard of it.
+        // The other host with this name may be down right now, and so unknown to this process.
         if isSame, journal.isShared { seenNames[rows.host] = rounds.now() }
-        // Before the services are found under the new name. What fails here is tried again at each look.
+        // Do this before the services appear under the new name. A failure is retried in each round.
         nameInMaintenance = isSame ? nil : journal.hosts.last
         try? await carryMaintenance()
         let others = journal.hosts.filter { $0 != rows.host }
@@ -18,7 +18,7 @@ extension ServiceRegistry {
             isShared: isSame && journal.isShared)
     }
 
-    /// What is nil stays as it is.
+    /// Arguments that are nil stay unchanged.
     private func keep(names: [String]? = nil, hasCopies: Bool? = nil, isShared: Bool? = nil) async {
         let outcome = await onThread { [journal] in
             Result { () throws(SystemError) in
@@ -28,24 +28,24 @@ extension ServiceRegistry {
         }
         if case .failure(let error) = outcome {
             logger.warning(
-                "the name of this host cannot be kept with its services", metadata: ["path": journal.path, "reason": error.reason])
+                "failed to record the host name in the services file", metadata: ["path": journal.path, "reason": error.reason])
         }
     }
 
-    /// Takes back what stands under former names, and looks whether another host has the present one.
+    /// Deletes the rows under former names, and checks whether another host uses the current name.
     func lookAtNames() async {
-        // Before that little is known of the others.
+        // The member list is incomplete before that.
         guard !isEnding, await backend.hasCaughtUp() else { return }
         do {
             try await carryMaintenance()
             for name in journal.hosts where name != rows.host {
                 let members = try await members(called: name)
                 guard let isTaken = members.isTaken else { continue }
-                // Whoever has it now looks after its rows.
+                // If another host now has the name, the rows are its responsibility.
                 if !isTaken {
                     try await write(deletions(under: name, "source = 'patina'"))
                     if journal.hasCopies { try await write(deletions(under: name, "source IS NULL")) }
-                    logger.notice("services are found under the new name of this host alone", metadata: ["former": name, "new": rows.host])
+                    logger.notice("removed the services registered under this host's former name", metadata: ["former": name, "new": rows.host])
                 }
                 await keep(names: journal.hosts.filter { $0 != name })
             }
@@ -53,15 +53,15 @@ extension ServiceRegistry {
             hasNamesakes = members.isTaken
             if let isTaken = members.isTaken, isTaken != journal.isShared { await keep(isShared: isTaken) }
             if !copiesConsul, journal.hasCopies, members.isTaken == false {
-                // Nobody looks after it any more.
+                // Nothing keeps these rows up to date any more.
                 try await write(deletions(under: rows.host, "source IS NULL"))
                 await keep(hasCopies: false)
-                logger.notice("what was copied from Consul is taken back: consul.sync is off")
+                logger.notice("removed the services synced from Consul, because consul.sync is off")
             }
-            // Agents on one machine have one name rightly: their services are where it says.
+            // Agents on the same machine may share a name, because their services do run on that host.
             tell(services.isEmpty ? nil : members.elsewhere)
         } catch {
-            if !isEnding { logger.warning("the names of hosts cannot be looked at", metadata: ["reason": "\(error)"]) }
+            if !isEnding { logger.warning("failed to check for duplicate host names", metadata: ["reason": "\(error)"]) }
         }
     }
 
@@ -71,7 +71,7 @@ extension ServiceRegistry {
         }
     }
 
-    /// What an operator said of this host and its services goes on under its new name. Once, because an operator may end it.
+    /// Carries maintenance mode over to the new host name. This happens only once, because an operator may then end it.
     private func carryMaintenance() async throws {
         guard let name = nameInMaintenance else { return }
         let copy = Statement(
@@ -86,9 +86,9 @@ extension ServiceRegistry {
         nameInMaintenance = nil
     }
 
-    /// Whether other members have a name, nil while that is not certain; and the address of one that is there, on another machine.
+    /// Returns whether other members use a name (nil while that is uncertain), and the address of a live one on another machine.
     ///
-    /// One that restarts, or is cut off, has it still: what it registered is not ours to take back.
+    /// A member that is restarting or partitioned keeps its name, so its registrations must not be deleted.
     private func members(called name: String) async throws(StoreError) -> (isTaken: Bool?, elsewhere: Address?) {
         let own = Value.blob(backend.actor.bytes)
         let query = Statement(
@@ -119,7 +119,7 @@ extension ServiceRegistry {
             "SELECT count(*), count(host) FROM __patina_members WHERE state IN ('alive', 'suspect') AND actor IS NOT ?",
             .positional([own]))
         let counts = try await all(others).first ?? []
-        // Whoever had this address before is this host itself, set up anew.
+        // An earlier member with this address is this same host, before it was reinstalled.
         let isCertain = counts.first != .integer(0) && counts.first == counts.last && away.allSatisfy { $0.host == ownHost }
         return (isCertain ? false : nil, nil)
     }
@@ -133,8 +133,8 @@ extension ServiceRegistry {
 
     private func tell(_ namesake: Address?) {
         let news = namesake.map { address in
-            "another host is called \(rows.host) too, at \(address.host): the services of both are found as if they were on one. "
-                + "Give each host a name of its own (gossip.host_name)"
+            "another host, at \(address.host), is also named \(rows.host), so the services of both appear to be on one host. "
+                + "Give each host a unique name (gossip.host_name)"
         }
         let isNew = problems.withLock { problems in
             defer { problems = news.map { [$0] } ?? [] }

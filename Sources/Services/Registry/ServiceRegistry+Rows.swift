@@ -2,25 +2,24 @@ import PatinaAccess
 import PatinaCore
 import PatinaStore
 
-/// Keeps the rows of this host as it is registered here, whatever becomes of them: a crash between file and tables, a write that failed, a
-/// restored backup, or somebody else who changes them.
+/// Reconciles this host's rows with its registrations. They can diverge after a crash between the journal and the table write, a failed
+/// write, a restored backup, or a change by another client.
 extension ServiceRegistry {
-    /// A row that does not say what it should: that of a service, or of one of its checks.
+    /// A service or check row that differs from its registration.
     private struct Difference {
         var service: String
         var check: String?
-        /// Nobody registered it here.
+        /// The row has no registration on this host.
         var isLeftOver = false
     }
 
-    /// Rows that nobody registered here are nobody's.
+    /// Whether rows without a local registration can safely be deleted.
     private var takesBack: Bool { hasNamesakes == false && knowsAll }
 
-    /// Compares the rows as a whole, and writes those that differ: every write reaches every host.
+    /// Compares all rows and writes only those that differ, because every write is replicated to every host.
     ///
-    /// What nobody registered here goes, as with Consul: a host that was set up anew would be said to have the services of the one before
-    /// for ever, and nobody looks after them. While another host has the name of this one nothing is changed that is there: both would
-    /// write it anew for ever.
+    /// As in Consul, rows without a local registration are deleted; otherwise a reinstalled host would keep its predecessor's services
+    /// forever. While another host shares this host's name, existing rows are left alone, or the two would overwrite each other endlessly.
     func putRowsRight() async {
         let isEmpty = services.isEmpty && checks.isEmpty
         guard !isEnding, !isEmpty || takesBack else { return }
@@ -30,7 +29,7 @@ extension ServiceRegistry {
             for part in wrong.parts(of: Limits.statements) { try await write(part) }
         } catch {
             if isEmpty, let error = error as? StoreError, ServiceTables.isMissing(error) { return }
-            if !isEnding { logger.warning("registered services cannot be compared with the tables", metadata: ["reason": "\(error)"]) }
+            if !isEnding { logger.warning("failed to reconcile the registered services with their tables", metadata: ["reason": "\(error)"]) }
         }
     }
 
@@ -58,7 +57,7 @@ extension ServiceRegistry {
             for row in batch {
                 let id = row[1].name
                 missing.remove(id)
-                // What was found before a restart holds until somebody looks again.
+                // A result from before the restart stays valid until the check runs again.
                 if checks[id]?.written == nil, let status = ServiceHealth(rawValue: row[5].name) {
                     checks[id]?.written = CheckResult(status, row[6].name)
                 }
@@ -86,9 +85,9 @@ extension ServiceRegistry {
         return try await backend.sql(for: .anonymous).query(query, timeout: .seconds(30))
     }
 
-    /// Writes rows as they should be by now: somebody may have registered something else since they were read.
+    /// Writes the rows from the current registrations, which may have changed since the rows were read.
     private func write(_ wrong: ArraySlice<Difference>) async throws(RegistryFault) {
-        // Nobody else waits for a service while he has entered another.
+        // This cannot deadlock: no other code holds the lock of one service while it waits for another.
         let touched = Set(wrong.map(\.service)).sorted()
         for service in touched { await enter(service) }
         defer { for service in touched { leave(service) } }
@@ -100,7 +99,7 @@ extension ServiceRegistry {
                     if checks[id] == nil { changes.append(rows.deletion(ofCheck: id)) }
                 } else if services[difference.service] == nil {
                     changes.append(rows.deletion(ofService: difference.service))
-                    logger.notice("a service that nobody registered here is taken back", metadata: ["service": difference.service])
+                    logger.notice("removed a service that is not registered on this host", metadata: ["service": difference.service])
                 }
             } else if let id = difference.check {
                 guard let check = checks[id], check.definition.serviceID == difference.service else { continue }

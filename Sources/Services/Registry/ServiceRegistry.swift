@@ -5,39 +5,40 @@ import PatinaJSON
 import PatinaLogging
 import PatinaStore
 
-/// The services that were registered at this host, without any Consul: keeps their definitions in a file, runs their checks, and writes the
-/// rows by which all hosts find them.
+/// The services registered on this host. The registry stores their definitions in a file, runs their health checks, and writes the rows
+/// through which all hosts discover them. It needs no Consul agent.
 ///
-/// Definitions never come from the tables: a row that another host wrote must not make this one run a program.
+/// Definitions are never read from the tables: a row written by another host must not make this one run a command.
 public actor ServiceRegistry {
     enum Limits {
         static let services = 10_000
         static let checks = 10_000
-        /// A failing check whose text changes all the time is written this often.
+        /// The minimum interval between writes for a failing check whose output keeps changing.
         static let textPause: Duration = .seconds(15)
-        /// For how long a service may be critical at least before it is deregistered: as with Consul.
+        /// The minimum time that a service must be critical before it is deregistered, as in Consul.
         static let leastPatience: Duration = .seconds(60)
-        /// Former names of this host whose rows are still to be taken back.
+        /// Former host names whose rows have yet to be deleted.
         static let formerNames = 64
-        /// Statements of one transaction at the start.
+        /// Statements per transaction during reconciliation.
         static let statements = 500
     }
 
-    /// When it is looked whether a service has been critical for too long, and whether the tables say what they should.
+    /// The schedule of the background round that deregisters critical services and reconciles the tables.
     struct Rounds: Sendable {
-        /// Soon after the start comes what others have done to the rows meanwhile.
+        /// The first round comes early, because changes that others made to the rows arrive soon after startup.
         var first: Duration = .seconds(5)
         var pause: Duration = .seconds(30)
-        /// A host that is away for less than this is expected back, and what little is known after a start is not taken for all there is.
+        /// A host that has been down for less than this is expected to return. For the same time after startup, the member list is treated
+        /// as incomplete.
         var absence: Duration = .seconds(600)
         var now: @Sendable () -> Instant = { .now }
     }
 
-    /// Who registers something.
+    /// Where a registration comes from.
     public enum Registrar: Hashable, Sendable {
-        /// Somebody who is the agent's user anyway.
+        /// The admin socket, whose clients have the agent's privileges anyway.
         case owner
-        /// Whoever reaches a port: such a check runs no program here.
+        /// A network client, whose checks must not run commands.
         case caller
     }
 
@@ -47,39 +48,39 @@ public actor ServiceRegistry {
     let logger: Logger
     let probe: CheckProbe
     let rounds: Rounds
-    /// Whether this agent copies the services of a Consul beside it.
+    /// Whether this agent syncs services from a local Consul agent.
     let copiesConsul: Bool
-    /// What was registered, as it was given. May be read from any thread.
+    /// The full definitions. Readable from any thread.
     public nonisolated let given = GivenDefinitions()
-    /// What an operator should look at. May be read from any thread.
+    /// Health problems to report. Readable from any thread.
     public nonisolated let problems = Monitor<[String]>([])
-    /// Whether other members have the name of this host; nil: that is not known yet.
+    /// Whether other members use this host's name; nil while unknown.
     var hasNamesakes: Bool?
-    /// When other members had a name last, and when it was looked at first.
+    /// When each name was last seen on another member.
     var seenNames: [String: Instant] = [:]
-    /// The name of the last run, until its maintenance goes on under the present one.
+    /// The previous run's host name, until its maintenance mode has been carried over.
     var nameInMaintenance: String?
     var firstLook: Instant?
-    /// False once something that was registered could not be read: then a row may be of a service that nobody remembers.
+    /// False if a stored registration could not be read. A row without a registration may then still be valid.
     var knowsAll = true
     /// Without their checks.
     var services: [String: ServiceDefinition] = [:]
     var checks: [String: RegisteredCheck] = [:]
-    /// The ids of each service's checks, and under an empty id those of the host.
+    /// Check IDs by service ID. Host-level checks are under the empty ID.
     var checkIDs: [String: Set<String>] = [:]
-    /// Keeps the catalogue of this host, where a door for services is open.
+    /// Updates the local catalog. Nil unless DNS or the Consul API is enabled.
     private(set) var feed: CatalogueFeed?
     var isEnding = false
     var reaper: Task<Void, Never>?
-    /// Reads what was registered before; whatever comes first waits for it.
+    /// Loads the stored registrations. All operations wait for it.
     private var opening: Task<Void, Never>?
-    /// Services that somebody changes, and who waits until that is done. Each waits in a request, or in the task of a check.
+    /// The locked services and their waiters. Each waiter is a request or a check's task, which bounds their number.
     private var busy: [String: [CheckedContinuation<Void, Never>]] = [:]
 
     /// - Parameters:
     ///   - host: the name of this host in the tables.
-    ///   - path: of the file with the definitions.
-    ///   - copiesConsul: this agent copies the services of a Consul beside it. Once it does not any more, what it copied goes.
+    ///   - path: the file that stores the definitions.
+    ///   - copiesConsul: this agent syncs services from a local Consul agent. Once that is turned off, the synced rows are deleted.
     ///   - wallClock: milliseconds since 1970, for `updated_at`.
     package init(
         _ backend: any NodeAccess, host: String, path: String, copiesConsul: Bool, wallClock: @escaping @Sendable () -> Int64,
@@ -101,10 +102,10 @@ public actor ServiceRegistry {
         self.copiesConsul = copiesConsul
     }
 
-    /// Has what is registered shown by a catalogue before whoever registers it gets an answer.
+    /// Makes registrations visible in the feed's catalog before they are acknowledged.
     public func show(by feed: CatalogueFeed) { self.feed = feed }
 
-    /// Returns once what was registered before is known.
+    /// Waits until the stored registrations are loaded.
     func open() async {
         let opening = opening ?? ServiceCaller.leavingBehind { Task { await load() } }
         self.opening = opening
@@ -113,7 +114,7 @@ public actor ServiceRegistry {
 
     // MARK: Turns
 
-    /// Changes of one service, and of what the tables say of it, come one after the other; those of others do not wait.
+    /// Locks a service. Changes to one service and its rows are serialized, while different services proceed independently.
     func enter(_ service: String) async {
         guard busy[service] != nil else {
             busy[service] = []
@@ -134,10 +135,9 @@ public actor ServiceRegistry {
 
     // MARK: Services
 
-    /// Adds a service, or takes it in the place of the one with its id. What has not changed goes on as it is: checks that are there
-    /// already keep their status and output.
+    /// Adds a service, or replaces the one with the same ID. Existing checks keep their status and output.
     ///
-    /// - Parameter replacesChecks: checks of the service that the definition does not have end; else they stay.
+    /// - Parameter replacesChecks: also remove the service's checks that are not in this definition.
     public func register(
         _ service: ServiceDefinition, for registrar: Registrar, replacesChecks: Bool = false
     ) async throws(RegistryFault) {
@@ -163,11 +163,11 @@ public actor ServiceRegistry {
         try await remove(id)
     }
 
-    /// For whoever has entered the service.
+    /// The caller must hold the service's lock.
     func remove(_ id: String) async throws(RegistryFault) {
         let own = (checkIDs[id] ?? []).sorted()
         try await write([rows.deletion(ofService: id)] + (own + [Self.maintenance(of: id)]).map(rows.deletion(ofCheck:)))
-        // Those that came with the service go with its definition.
+        // Checks that were registered as part of the service are removed with its definition.
         let keys = own.compactMap { check in
             checks[check].flatMap { $0.kind == .service ? nil : ServiceJournal.Key(kind: $0.kind, id: check) }
         }
@@ -179,7 +179,7 @@ public actor ServiceRegistry {
 
     // MARK: Checks
 
-    /// Adds a check of a service that is here, or of the host, or takes it in the place of the one with its id.
+    /// Adds a check for a local service or for the host, or replaces the one with the same ID.
     public func register(_ check: CheckDefinition, for registrar: Registrar = .caller) async throws(RegistryFault) {
         try check.validate(for: registrar)
         await open()
@@ -201,7 +201,7 @@ public actor ServiceRegistry {
         try await drop([id])
     }
 
-    /// Whoever looks after a check that is not looked for says how it is.
+    /// Updates the status of a TTL check.
     public func report(_ id: String, _ result: CheckResult) async throws(RegistryFault) {
         await open()
         try known(id)
@@ -218,7 +218,7 @@ public actor ServiceRegistry {
         }
     }
 
-    /// Takes a service, or the whole host, out of what is healthy, until it is called again.
+    /// Turns maintenance mode on or off for a service, or for the whole host if `id` is nil.
     public func setMaintenance(of id: String?, _ isOn: Bool, reason: String) async throws(RegistryFault) {
         await open()
         await enter(id ?? "")
@@ -240,11 +240,11 @@ public actor ServiceRegistry {
     private struct Change {
         var service: ServiceDefinition?
         var checks: [CheckDefinition] = []
-        /// How the definitions of its checks are kept.
+        /// How its checks are stored in the journal.
         var kind: ServiceJournal.Kind
     }
 
-    /// First the file, so that no row is there of which nobody knows after a crash; then the tables; and then it counts.
+    /// Writes the journal first, so that a crash cannot leave a row without a registration; then the tables; then the in-memory state.
     private func carryOut(_ change: Change) async throws(RegistryFault) {
         guard checks.count + change.checks.count(where: { checks[$0.id] == nil }) <= Limits.checks else {
             throw RegistryFault("more than \(Limits.checks) checks are registered here")
@@ -266,7 +266,7 @@ public actor ServiceRegistry {
         var changed: [ServiceRowChange] = []
         if let service = change.service {
             changed.append(rows.put(service))
-            // The rows of those that stay name it too.
+            // The rows of its remaining checks contain the service name too.
             if let old = services[service.id], old.name != service.name {
                 let others = (checkIDs[service.id] ?? []).subtracting(change.checks.map(\.id)).sorted()
                 for check in others.compactMap({ checks[$0] }) {
@@ -281,7 +281,7 @@ public actor ServiceRegistry {
         return changed
     }
 
-    /// Ends checks: first the tables, so that no row is there of which nobody knows after a crash.
+    /// Removes checks. The rows go first, so that a crash cannot leave a row without a registration.
     private func drop(_ ids: [String]) async throws(RegistryFault) {
         try await write(ids.map(rows.deletion(ofCheck:)))
         let entries = entries(of: Change(kind: .service), without: ids)
@@ -289,9 +289,9 @@ public actor ServiceRegistry {
         try await forget(entries)
     }
 
-    /// What is to be kept of it. A check may have belonged to another service, or have been registered by itself.
+    /// The journal entries for a change. A check may previously have been standalone or part of another service.
     ///
-    /// - Parameter gone: ids of checks that end.
+    /// - Parameter gone: the IDs of removed checks.
     private func entries(of change: Change, without gone: [String] = []) -> [ServiceJournal.Entry] {
         let touched = Set(gone + change.checks.map(\.id))
         var entries: [ServiceJournal.Entry] = []
@@ -315,24 +315,24 @@ public actor ServiceRegistry {
         return entries + change.checks.map { (ServiceJournal.Key(kind: change.kind, id: $0.id), $0.document) }
     }
 
-    /// - Returns: what takes it back.
+    /// - Returns: the entries that undo the write.
     private func keep(_ entries: [ServiceJournal.Entry]) async throws(RegistryFault) -> [ServiceJournal.Entry] {
         let outcome = await onThread { [journal] in Result { () throws(SystemError) in try journal.write(entries) } }
         do throws(SystemError) { return try outcome.get() } catch {
-            throw RegistryFault("the definition cannot be kept in \(journal.path): \(error.reason)", .failed)
+            throw RegistryFault("failed to store the definition in \(journal.path): \(error.reason)", .failed)
         }
     }
 
-    /// Keeps that something has ended.
+    /// Records removals in the journal.
     func forget(_ entries: [ServiceJournal.Entry]) async throws(RegistryFault) {
         do throws(RegistryFault) { _ = try await keep(entries) } catch {
-            throw RegistryFault("it is gone until the agent starts again: \(error)", .failed)
+            throw RegistryFault("deregistered, but only until the agent restarts: \(error)", .failed)
         }
     }
 
     // MARK: Tables
 
-    /// - Parameter isShown: returns once the catalogue of this host has the rows, so that whoever wrote them finds them.
+    /// - Parameter isShown: wait until the local catalog has the rows, so that clients read their own writes.
     func write(_ changes: [ServiceRowChange], isShown: Bool = true) async throws(RegistryFault) {
         guard !changes.isEmpty else { return }
         try await write(changes.map(\.statement))
@@ -344,7 +344,7 @@ public actor ServiceRegistry {
             do throws(StoreError) {
                 _ = try await writingAccess.transact(statements, timeout: .seconds(30))
             } catch {
-                // Where no door of services stands open, the first service needs them.
+                // Without DNS or the Consul API, the tables are created for the first service.
                 guard ServiceTables.isMissing(error) else { throw error }
                 _ = try await ServiceTables.provide(backend)
                 _ = try await writingAccess.transact(statements, timeout: .seconds(30))

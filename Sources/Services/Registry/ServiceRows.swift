@@ -1,30 +1,31 @@
 import PatinaCore
 import PatinaJSON
 
-/// A row that is written or deleted.
+/// An upsert or deletion of one row in a service table.
 struct ServiceRowChange: Sendable {
     var statement: Statement
     var table: CatalogueTable
-    /// Its key.
+    /// The row's primary key.
     var place: CatalogueState.Place
 
-    /// Whether a row has all this already, but for the time of the write.
+    /// Whether a row already has these values, ignoring the timestamp.
     ///
-    /// - Parameter row: as the query of its table gives it. The statement's parameters stand in the same order.
+    /// - Parameter row: as returned by the table's query, whose columns are in the order of the statement's parameters.
     func says(_ row: [Value]) -> Bool {
         guard case .positional(let values) = statement.parameters else { return false }
         return values.count >= row.count && zip(values, row).allSatisfy { $0.name == $1.name }
     }
 }
 
-/// The statements that write what is registered into the tables. A row that says it already is not written: every write reaches every host.
+/// Builds the statements that write registrations to the service tables. They skip unchanged rows, because every write is replicated to
+/// every host.
 struct ServiceRows: Sendable {
     /// The name of this host in the tables.
     let host: String
     /// Milliseconds since 1970, for `updated_at`.
     let wallClock: @Sendable () -> Int64
 
-    /// - Parameter node: nil: this host.
+    /// - Parameter node: nil for this host.
     func put(_ service: ServiceDefinition, on node: String? = nil) -> ServiceRowChange {
         let tags = JSONValue.array(service.tags.map { .string($0) }).json()
         let meta = JSONValue.object(service.meta.map { .init($0.key, .string($0.value)) }).json()
@@ -50,8 +51,8 @@ struct ServiceRows: Sendable {
     }
 
     /// - Parameters:
-    ///   - node: nil: this host.
-    ///   - service: its id, empty for a check of the host, and its name; nil: the one that the tables have.
+    ///   - node: nil for this host.
+    ///   - service: the service's ID, which is empty for a host-level check, and its name, which is looked up in the table if nil.
     func put(
         _ id: String, on node: String? = nil, service: (id: String, name: String?), _ name: String, _ result: CheckResult
     ) -> ServiceRowChange {
@@ -72,7 +73,7 @@ struct ServiceRows: Sendable {
         return ServiceRowChange(statement: statement, table: .checks, place: .init(node: node ?? host, id: id))
     }
 
-    /// A host on which no agent runs.
+    /// Upserts an external host, which runs no agent.
     func put(_ node: String, address: String, meta: JSONValue) -> ServiceRowChange {
         let statement = Statement(
             """

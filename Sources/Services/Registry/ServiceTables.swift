@@ -2,7 +2,7 @@ import PatinaAccess
 import PatinaCore
 import PatinaStore
 
-/// The tables in which services are found.
+/// The schema of the built-in service discovery tables, which the agent creates when they are first needed.
 public enum ServiceTables {
     private static let definitions: [(name: String, sql: String)] = [
         (
@@ -59,7 +59,7 @@ public enum ServiceTables {
         ),
     ]
 
-    /// All of them as a schema file.
+    /// All tables as one schema file.
     public static let schema =
         """
         -- Services and checks of all hosts, as agents register them and as `patina consul sync` copies them.
@@ -67,12 +67,12 @@ public enum ServiceTables {
 
         """ + definitions.map(\.sql).joined(separator: "\n")
 
-    /// Each by itself, as agents make them.
+    /// One file per table, as the agent creates them.
     public static let files = definitions.map { SchemaFile(path: "the built-in table \($0.name)", text: $0.sql) }
 
-    /// Makes those that a node lacks. One that is there stays as it is, whichever schema file or program made it.
+    /// Creates the missing tables. An existing table is left unchanged, whatever created it.
     ///
-    /// - Returns: the names of the new ones.
+    /// - Returns: the names of the new tables.
     package static func provide(_ backend: any NodeAccess) async throws(StoreError) -> [String] {
         var present: Set<String> = []
         let batches = try await backend.sql(for: .anonymous).query(
@@ -82,6 +82,6 @@ public enum ServiceTables {
         return missing.isEmpty ? [] : try await backend.reloadSchema(missing, allowDestructive: false).createdTables
     }
 
-    /// Whether a statement failed because one of them is not there.
+    /// Whether SQLite reported that one of the tables does not exist.
     static func isMissing(_ error: StoreError) -> Bool { "\(error)".contains("no such table: consul_") }
 }

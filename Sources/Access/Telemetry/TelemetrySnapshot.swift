@@ -12,6 +12,8 @@ public struct TelemetrySnapshot: Hashable, Sendable {
     public var queueLength: Int
     /// Deferred versions: they need a table or column that the local schema lacks.
     public var waitingVersions: Int
+    /// The tables that those versions need and the local schema lacks.
+    public var missingTables: [String] = []
     /// Remote values and rows that the local schema rejects.
     public var heldValues: Int
     /// The 99th percentile of replication lag over the last two minutes; nil if no remote versions arrived.

@@ -64,7 +64,7 @@ enum ServiceTableMaintenance {
         while !Task.isCancelled {
             try? await Task.sleep(for: pause)
             guard let status = await node.snapshot() else { return }
-            guard status.waitingVersions > 0, status.problems.contains(where: { $0.contains("unknown table consul_") }) else { continue }
+            guard status.waitingVersions > 0, status.missingTables.contains(where: { $0.hasPrefix("consul_") }) else { continue }
             _ = await provideTables(node, log, isFirst: isFirst)
             isFirst = false
         }

@@ -83,5 +83,5 @@ public enum ServiceTables {
     }
 
     /// Whether SQLite reported that one of the tables does not exist.
-    static func isMissing(_ error: StoreError) -> Bool { "\(error)".contains("no such table: consul_") }
+    static func isMissing(_ error: StoreError) -> Bool { error.code == .noSuchTable }
 }

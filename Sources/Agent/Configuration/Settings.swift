@@ -141,7 +141,7 @@ public enum Settings {
         Setting(
             "api.allowed_origins", ours: true, "[]",
             "browser origins, such as `\"https://status.example.com\"`, that may read but not write; `\"*\"` for all ([HTTP "
-                + "API](http-api.md))"
+                + "API](http-api.md#browsers-and-cors))"
         ) { (reader, key, new) throws(ConfigurationError) in new.api.allowedOrigins = try reader.origins(key) ?? [] },
         Setting(
             "api.writing_origins", ours: true, "[]", "browser origins that may read and run transactions; `\"*\"` for all"
@@ -150,7 +150,7 @@ public enum Settings {
             "api.allowed_hosts", ours: true, "[]",
             "host names, such as `\"db.example.com\"`, that a local proxy uses for the HTTP and Consul APIs; `\"*\"` for all. "
                 + "Without a token, loopback requests are otherwise accepted only for IP addresses, names without a dot such as "
-                + "`localhost`, and this host's name ([HTTP API](http-api.md))"
+                + "`localhost`, and this host's name ([HTTP API](http-api.md#browsers-and-cors))"
         ) { (reader, key, new) throws(ConfigurationError) in new.api.allowedHosts = try reader.hosts(key) ?? [] },
         Setting(
             "api.cluster_page", ours: true, "false", "serve the [cluster page](../guides/cluster-status.md) at `/cluster`, and its data at `/v1/cluster`"

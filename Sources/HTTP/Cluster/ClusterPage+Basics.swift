@@ -1,14 +1,14 @@
 extension ClusterPage {
-    /// The first part of the script: how values become elements, and numbers words.
+    /// The first part of the script: a minimal virtual DOM, and formatting.
     static let basics = #"""
         const element = (id) => document.getElementById(id);
 
-        // What is to be shown, as a value. Children that are false or null are left out.
+        // Creates a virtual node. Children that are false or null are omitted.
         const h = (tag, attributes, ...children) =>
           ({ tag, attributes: attributes ?? {}, children: children.flat(Infinity).filter((child) => child || child === 0) });
         const isSelected = (node) => !getSelection().isCollapsed && getSelection().containsNode(node, true);
 
-        // Changes only what differs, so that focus and scrolling stay. Text that somebody has selected stays as it is until they let go.
+        // Updates only what changed, to preserve focus and scrolling. Selected text is not updated until it is deselected.
         function patch(parent, children) {
           const seen = new Map(), spare = new Map([...parent.childNodes].map((node) => [node.key, node]));
           const nodes = children.map((child) => {
@@ -45,7 +45,7 @@ extension ClusterPage {
         }
         const show = (id, ...children) => patch(element(id), h("", null, children).children);
 
-        // Control characters, and those that turn the direction of what follows, are shown and not obeyed.
+        // Escapes control characters and bidirectional overrides.
         const visible = (text) => String(text ?? "").replace(/[\0-\x08\x0b-\x1f\x7f-\x9f\u2028-\u202e\u2066-\u2069]/g,
           (character) => `\\u{${character.codePointAt(0).toString(16)}}`);
         const sentence = (text) => visible(text).split("`").map((part, place) => place % 2 ? h("code", null, part) : part);
@@ -67,7 +67,7 @@ extension ClusterPage {
           for (; bytes >= 1000 && units.length > 1; units.shift()) bytes /= 1024;
           return `${units[0] === "B" ? bytes : figure(bytes)} ${units[0]}`;
         });
-        // By the agent's clock: the browser's may be another.
+        // Uses the agent's clock, because the browser's may differ.
         const age = known((time) => span((state.cluster.time - time) / 1000));
         const ago = known((time) => `${age(time)} ago`);
         const days = new Intl.DateTimeFormat(undefined, { dateStyle: "medium" });
@@ -89,7 +89,7 @@ extension ClusterPage {
           ? h("td", { class: column.kind, "data-label": column.name }, column.cell(row))
           : h("th", { class: column.kind, scope: "row" }, column.cell(row)));
 
-        // A table that shows its first rows until all are asked for. A column with `by` can be sorted by.
+        // A table that shows only its first rows until it is expanded. Columns with `by` are sortable.
         function listing(name, columns, rows, keyOf) {
           const order = state.orders.get(name), sorted = columns.find((column) => column.name === order?.column);
           if (sorted) rows = rows.toSorted((a, b) => (sorted.by(a) < sorted.by(b) ? -1 : +(sorted.by(a) > sorted.by(b))) * order.direction);

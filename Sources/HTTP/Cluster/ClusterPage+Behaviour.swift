@@ -1,12 +1,12 @@
 extension ClusterPage {
-    /// The last part of the script: asking the agent again and again, the token, and queries.
+    /// The last part of the script: polling, authentication and the query form.
     static let behaviour = #"""
         const limits = {
-          // What is shown until more is asked for.
+          // How much is shown before the user expands a list.
           items: 3, rows: 12, openHosts: 30, foundHosts: 200,
-          // Milliseconds between two questions, for up to `manyHosts` and for more, and for an answer.
-          pause: 2500, longPause: 5000, manyHosts: 200, patience: 10000,
-          // Of a query: rows, characters of its answer and of one cell, bytes shown of a blob, seconds.
+          // In milliseconds: the polling interval for up to `manyHosts` hosts and for more, and the request timeout.
+          pause: 2500, longPause: 5000, manyHosts: 200, timeout: 10000,
+          // Limits for a query and its result.
           resultRows: 500, resultCharacters: 8e6, cellCharacters: 2000, blobBytes: 64, querySeconds: 30,
         };
         const state = {
@@ -14,7 +14,7 @@ extension ClusterPage {
           open: new Map(), whole: new Set(), orders: new Map(), chosen: null, cell: null,
         };
 
-        // A browser may refuse its storage; the token then lasts until the page is loaded again.
+        // If the browser denies access to session storage, the token lasts until the page is reloaded.
         const tokenKey = `patina token ${location.pathname}`;
         try { state.token = sessionStorage.getItem(tokenKey) ?? ""; } catch {}
         function keepToken(token) {
@@ -23,14 +23,14 @@ extension ClusterPage {
         }
         const authorization = () => state.token ? { authorization: `Bearer ${state.token}` } : {};
 
-        async function complaint(answer) {
+        async function errorText(answer) {
           const text = await answer.text();
           try { return String(JSON.parse(text).error ?? text); } catch {}
-          // What a proxy says is a page of its own.
+          // A proxy usually returns an HTML error page.
           return text && !text.trimStart().startsWith("<") ? text.trim().slice(0, 300) : `status ${answer.status}`;
         }
 
-        // The tab tells how things are, too.
+        // Shows the cluster's health in the tab's title and icon.
         function announce(words, health) {
           document.title = `${words} · Patina`;
           const colour = { ok: "4db3a0", warning: "e5a125", critical: "d9483e" }[health] ?? "999";
@@ -44,11 +44,11 @@ extension ClusterPage {
           element("forget").hidden = !state.token || !cluster;
           element("main").classList.toggle("stale", Boolean(fault));
           element("stale").hidden = !fault;
-          const shown = cluster ? ` What you see is from ${moment(cluster.time)}.` : "";
-          show("stale", fault && `No news from the agent: ${visible(fault)}.${shown} Trying again…`);
+          const shown = cluster ? ` The data shown is from ${moment(cluster.time)}.` : "";
+          show("stale", fault && `Update failed: ${visible(fault)}.${shown} Retrying…`);
           show("live", mark(isPaused ? "gone" : fault ? "warning" : "ok"), isPaused ? "Paused" : fault ? "Stale" : "Live");
           if (cluster) for (const view of [showOverview, showHosts, showLag, showDatabase, showChecks]) view(cluster);
-          if (fault || !cluster) announce(fault ? "No news" : "Cluster");
+          if (fault || !cluster) announce(fault ? "Disconnected" : "Cluster");
         }
 
         function askForToken(refusal) {
@@ -68,17 +68,17 @@ extension ClusterPage {
           if (document.hidden || state.isPaused || !element("login").hidden) return;
           const isFirst = !state.cluster;
           try {
-            const answer = await fetch("v1/cluster", { headers: authorization(), signal: AbortSignal.timeout(limits.patience) });
-            const content = answer.ok ? await answer.json() : await complaint(answer);
+            const answer = await fetch("v1/cluster", { headers: authorization(), signal: AbortSignal.timeout(limits.timeout) });
+            const content = answer.ok ? await answer.json() : await errorText(answer);
             if (own !== turn) return;
-            if (answer.status === 401) return askForToken(state.token && "The agent does not know this token.");
+            if (answer.status === 401) return askForToken(state.token && "The agent rejected this token.");
             if (answer.status === 403 && state.token) return askForToken(visible(content));
             if (!answer.ok) throw new Error(content);
             Object.assign(state, { cluster: content, hosts: new Map(content.hosts.map((host) => [host.id, host])), fault: null });
           } catch (error) {
             if (own !== turn) return;
-            const reasons = { TimeoutError: "it does not answer in time", TypeError: "it cannot be reached",
-              SyntaxError: "something else answers" };
+            const reasons = { TimeoutError: "the request timed out", TypeError: "the agent cannot be reached",
+              SyntaxError: "the response is not from the agent" };
             state.fault = reasons[error.name] ?? error.message;
           }
           timer = setTimeout(refresh, state.hosts.size > limits.manyHosts ? limits.longPause : limits.pause);
@@ -86,7 +86,7 @@ extension ClusterPage {
           if (isFirst && state.cluster) document.getElementById(location.hash.slice(1))?.scrollIntoView();
         }
 
-        // Narrows the hosts to one, or without one to all that have problems.
+        // Filters the list to one host or, without an ID, to all hosts with problems.
         function find(name, id) {
           element("search").value = name;
           element("troubled").checked = !id;
@@ -103,7 +103,7 @@ extension ClusterPage {
           element("ask").requestSubmit();
         }
 
-        // Numbers stay as the agent wrote them: JSON.parse would round those above 2^53.
+        // Numbers are kept as text, because JSON.parse would round those above 2^53.
         function rowCells(line) {
           const cells = line.slice(line.indexOf(",") + 2, line.lastIndexOf("]]")).match(/"[^"\\]*(?:\\.[^"\\]*)*"|\[[^\]]*\]|[^,]+/g) ?? [];
           return cells.map((cell) => {
@@ -129,11 +129,11 @@ extension ClusterPage {
               method: "POST", headers: { "content-type": "application/json", ...authorization() }, signal: own.signal,
               body: JSON.stringify(element("sql").value),
             });
-            if (!answer.ok) throw new Error(await complaint(answer));
+            if (!answer.ok) throw new Error(await errorText(answer));
             const reader = answer.body.pipeThrough(new TextDecoderStream()).getReader();
             for (let rest = "", characters = 0; !outcome;) {
               const { value, done } = await reader.read();
-              if (done) throw new Error("the answer broke off");
+              if (done) throw new Error("the response was cut off");
               const lines = value.split("\n");
               lines[0] = rest + lines[0];
               rest = lines.pop();
@@ -155,7 +155,7 @@ extension ClusterPage {
             outcome = own.signal.aborted ? "Stopped"
               : tinted("critical", error instanceof TypeError ? "The agent cannot be reached" : visible(error.message));
           }
-          // The agent ends a query whose client is gone.
+          // Disconnecting makes the agent cancel the query.
           own.abort();
           if (own !== running) return;
           element("stop").hidden = true;
@@ -178,7 +178,7 @@ extension ClusterPage {
         on("login", "submit", (event) => {
           event.preventDefault();
           const token = element("token").value.trim();
-          if (!/^[ -~]+$/.test(token)) return show("refusal", "A browser can send only tokens of ASCII letters, digits and signs.");
+          if (!/^[ -~]+$/.test(token)) return show("refusal", "A browser can send only tokens of printable ASCII characters.");
           keepToken(token);
           element("token").value = "";
           element("login").hidden = true;

@@ -1,5 +1,5 @@
 extension ClusterPage {
-    /// How the page looks: light and dark, on a desk and on a phone.
+    /// The style sheet, for light and dark themes on desktops and phones.
     static let style = #"""
         :root {
           color-scheme: light dark;
@@ -33,7 +33,7 @@ extension ClusterPage {
         .critical { --tone: var(--critical); --mark: var(--critical-mark); }
         .gone { --tone: var(--gone); --mark: var(--line); }
         span.warning, span.critical, p.critical, dd.warning, dd.critical { color: var(--tone); }
-        /* A shape for each health: colour alone does not tell everybody. */
+        /* Each health state has its own shape, for users who cannot tell the colours apart. */
         .mark {
           display: inline-block; flex: none; width: .6rem; height: .6rem; margin-right: .55rem; border-radius: 50%; background: var(--mark);
         }
@@ -193,7 +193,7 @@ extension ClusterPage {
           #login { margin-inline: 1rem; }
           #figures, .figures { grid-template-columns: 1fr 1fr; }
           .concern { grid-template-columns: minmax(0, 1fr); }
-          /* A row becomes a card, whose cells have their names with them. */
+          /* Each row becomes a card with labelled cells. */
           .stack table, .stack tbody { display: block; min-width: 0 !important; }
           .stack thead, .stack td:empty, .meter { display: none; }
           .stack tr { display: grid; grid-template-columns: repeat(3, minmax(0, 1fr)); gap: .4rem .7rem; padding: .75rem 1.15rem; }

@@ -1,20 +1,20 @@
 extension ClusterPage {
-    /// The second part of the script: what each section shows of the cluster.
+    /// The second part of the script: the views of the sections.
     static let views = #"""
         const label = (host) => visible(host.name ?? host.address);
         const isPresent = (host) => host.state === "alive" || host.state === "suspect";
-        const isTroubled = (host) => host.health === "warning" || host.health === "critical";
+        const hasProblems = (host) => host.health === "warning" || host.health === "critical";
         const regionName = (region) => visible(region) || "no region";
-        const lack = (host) => host.missing_versions > 0 && `lacks ${count(host.missing_versions, "version")}`;
+        const missing = (host) => host.missing_versions > 0 && `missing ${count(host.missing_versions, "version")}`;
         const lastHeard = (host) => isKnown(host.last_heard) && `last heard ${ago(host.last_heard)}`;
         const extreme = (hosts, key, sign) => hosts.filter((host) => isKnown(host[key]))
           .reduce((best, host) => best && sign * best[key] >= sign * host[key] ? best : host, null);
 
         function showOverview({ hosts, health, attention, time }) {
           const counted = hosts.filter((host) => host.health !== "gone"), present = counted.filter(isPresent);
-          const troubled = hosts.filter(isTroubled).length, self = hosts.find((host) => host.self);
-          const verdict = troubled ? `${whole(troubled)} of ${count(counted.length, "host")} need${troubled === 1 ? "s" : ""} attention`
-            : "All is well";
+          const unhealthy = hosts.filter(hasProblems).length, self = hosts.find((host) => host.self);
+          const verdict = unhealthy ? `${whole(unhealthy)} of ${count(counted.length, "host")} need${unhealthy === 1 ? "s" : ""} attention`
+            : "All hosts are healthy";
           show("verdict", mark(health), verdict);
           show("viewpoint", `Seen from ${self ? label(self) : "this host"} at ${moment(time)}`);
           announce(verdict, health);
@@ -24,11 +24,11 @@ extension ClusterPage {
           const regions = new Set(counted.map((host) => host.region).filter(Boolean)).size;
           show("figures",
             tile("Hosts up", `${whole(present.length)} of ${whole(counted.length)}`,
-              regions ? `in ${count(regions, "region")}` : "no region is named", has("down")),
+              regions ? `in ${count(regions, "region")}` : "no regions configured", has("down")),
             behind?.behind_seconds >= 1 ? tile("Furthest behind", span(behind.behind_seconds), label(behind), has("behind"))
-              : tile("Furthest behind", behind && "None", behind ? "as the hosts tell" : "not told yet"),
-            tile("Slowest writes, p99", delay(slow?.p99_lag), slow ? `to ${label(slow)}` : "none lately"),
-            tile("Least disk left", size(full?.disk_free_bytes), full ? label(full) : "not told yet", has("disk")));
+              : tile("Furthest behind", behind && "None", behind ? "as reported by the hosts" : "no data yet"),
+            tile("Highest lag, p99", delay(slow?.p99_lag), slow ? `to ${label(slow)}` : "no recent writes"),
+            tile("Lowest free disk", size(full?.disk_free_bytes), full ? label(full) : "no data yet", has("disk")));
           show("attention", attention.length > 0 && h("div", { class: "card" }, attention.map(concernView)));
         }
 
@@ -37,11 +37,11 @@ extension ClusterPage {
           const facts = (item, host = {}) => {
             const since = isKnown(item.since) && `for ${age(item.since)}, since ${moment(item.since)}`;
             if (kind === "down" || kind === "suspect") {
-              return [since || "not heard since this agent started", lastHeard(host), host.address];
+              return [since || "not seen since this agent started", lastHeard(host), host.address];
             }
             if (kind !== "behind") return [since];
-            const arrears = host.behind_seconds >= 1 && `${span(host.behind_seconds)} behind`;
-            return [arrears, lack(host), host.caught_up === false && "catching up after its start", since];
+            const delayed = host.behind_seconds >= 1 && `${span(host.behind_seconds)} behind`;
+            return [delayed, missing(host), host.caught_up === false && "catching up after startup", since];
           };
           const rest = all - shown.length;
           return h("article", { key: kind, class: `concern ${health}` },
@@ -62,9 +62,9 @@ extension ClusterPage {
             [tinted(host.state === "alive" ? "" : host.health, host.state), " ", dim(age(host.since))] },
           { name: "Behind", kind: "number", cell: (host) => isPresent(host) && isKnown(host.behind_seconds) &&
             (host.behind_seconds >= 1 ? tinted(host.health, span(host.behind_seconds)) : dim(host.caught_up ? "no" : "starting")) },
-          { name: "Writes, p99", kind: "number", cell: (host) => isPresent(host) && delay(host.p99_lag) },
+          { name: "Lag, p99", kind: "number", cell: (host) => isPresent(host) && delay(host.p99_lag) },
           { name: "Round trip", kind: "number", cell: (host) => isPresent(host) && isKnown(host.rtt_ms) && delay(host.rtt_ms / 1000) },
-          { name: "Disk left", kind: "number", cell: (host) =>
+          { name: "Free disk", kind: "number", cell: (host) =>
             isKnown(host.disk_free_bytes) &&
               tinted(host.problems.some(({ kind }) => kind === "disk") ? "warning" : "", size(host.disk_free_bytes)) },
           { name: "Build", cell: (host) => host.build && h("span", { title: visible(host.build) }, visible(host.build)) },
@@ -74,39 +74,39 @@ extension ClusterPage {
         function hostRows(host) {
           const remark = (...parts) => h("tr", { key: host.id, class: "remark" },
             h("td", { colspan: hostColumns.length, class: "prose" }, parts));
-          const notes = isPresent(host) ? [isTroubled(host) && lack(host)]
-            : [host.state === "down" && host.health === "gone" && "another member has its address now", lastHeard(host)];
+          const notes = isPresent(host) ? [hasProblems(host) && missing(host)]
+            : [host.state === "down" && host.health === "gone" && "replaced by a new member at the same address", lastHeard(host)];
           return [
             h("tr", { key: host.id, class: isPresent(host) ? "host" : "host absent" }, cellsOf(hostColumns, host)),
             notes.some(Boolean) && remark(notes.filter(Boolean).join(" · ")),
-            host.problems.map((problem) => remark(!isPresent(host) && "it said: ", sentence(problem.text))),
+            host.problems.map((problem) => remark(!isPresent(host) && "last reported: ", sentence(problem.text))),
           ];
         }
 
         function showHosts({ hosts }) {
-          const wanted = element("search").value.trim().toLowerCase(), onlyTroubled = element("troubled").checked;
+          const wanted = element("search").value.trim().toLowerCase(), onlyProblems = element("troubled").checked;
           const fits = (host) => state.chosen ? host.id === state.chosen
-            : (!onlyTroubled || isTroubled(host)) &&
+            : (!onlyProblems || hasProblems(host)) &&
               [host.name, host.region, host.address, host.build, host.state, host.id].some((text) => text?.toLowerCase().includes(wanted));
           const regions = new Map();
           for (const host of hosts) regions.has(host.region) ? regions.get(host.region).push(host) : regions.set(host.region, [host]);
-          const found = hosts.filter(fits).length, isNarrowed = wanted || onlyTroubled;
+          const found = hosts.filter(fits).length, isNarrowed = wanted || onlyProblems;
           const bodies = [...regions].map(([region, all]) => {
             const name = `region ${region}`, fitting = all.filter(fits);
             if (!fitting.length) return null;
             const isOpen = state.open.get(name) ?? (regions.size === 1 || found <= (isNarrowed ? limits.foundHosts : limits.openHosts));
-            const ordered = [...fitting.filter(isTroubled), ...fitting.filter((host) => !isTroubled(host))];
+            const ordered = [...fitting.filter(hasProblems), ...fitting.filter((host) => !hasProblems(host))];
             const isLong = fitting.length > limits.openHosts;
             const shown = !isOpen ? [] : !isLong ? fitting : state.whole.has(name) ? ordered : ordered.slice(0, limits.openHosts);
             const counted = all.filter((host) => host.health !== "gone"), down = counted.filter((host) => !isPresent(host)).length;
-            const troubled = counted.filter(isTroubled).length - down, slowest = extreme(counted.filter(isPresent), "p99_lag", 1);
+            const unhealthy = counted.filter(hasProblems).length - down, slowest = extreme(counted.filter(isPresent), "p99_lag", 1);
             return h("tbody", { key: name },
               h("tr", { class: "region" }, h("th", { colspan: hostColumns.length, scope: "rowgroup" },
                 action({ "aria-expanded": String(isOpen) }, () => state.open.set(name, !isOpen),
                   h("span", { class: "name" }, regionName(region)),
                   h("span", { class: "tally dim" }, count(counted.length, "host"), !isOpen && slowest && ` · p99 ${delay(slowest.p99_lag)}`,
                     down > 0 && tinted("critical", ` · ${whole(down)} down`),
-                    troubled > 0 && tinted("warning", ` · ${whole(troubled)} with problems`)),
+                    unhealthy > 0 && tinted("warning", ` · ${whole(unhealthy)} with problems`)),
                   hosts.length > limits.openHosts && h("span", { class: "strip" }, counted.map((host) => mark(host.health)))))),
               shown.map(hostRows),
               isOpen && isLong && h("tr", { key: "rest" },
@@ -116,10 +116,10 @@ extension ClusterPage {
           show("regions", h("div", { class: "card" }, found ? scroller("Hosts", "stack", h("table", null,
             h("thead", null, h("tr", null, hostColumns.map(({ name, kind }, place) =>
               h("th", { class: kind, scope: "col" }, hasRows ? name : !place && "Region")))), bodies))
-            : empty(wanted ? "No host fits." : "No host has a problem.")));
+            : empty(wanted ? "No host matches." : "No host has a problem.")));
         }
 
-        // The same colour means the same everywhere: from a millisecond to a second in green, and beyond in the colours of trouble.
+        // The scale is absolute: shades of green from a millisecond to a second, then the warning and critical colours.
         const shade = (seconds) => seconds >= 10 ? { class: "critical", share: 65 } : seconds >= 1 ? { class: "warning", share: 55 }
           : { class: "ok", share: Math.round(10 + 12 * Math.log10(Math.max(1, seconds * 1000)) ** 1.5) };
 
@@ -127,7 +127,7 @@ extension ClusterPage {
           const cells = lag[document.querySelector("[name=quantile]:checked").value], last = lag.places.length - 1;
           const names = lag.places.map(lag.by === "region" ? regionName : visible);
           if (!cells.flat().some(isKnown)) {
-            return show("matrix", empty("No host has told of another one's writes in the last two minutes."));
+            return show("matrix", empty("No host has reported remote writes in the last two minutes."));
           }
           const [from, to] = state.cell?.every((place) => place <= last) ? state.cell : [];
           const choose = (...cell) => {
@@ -147,7 +147,7 @@ extension ClusterPage {
           const density = last < 8 ? "" : last < 24 ? "medium" : "dense";
           const text = (seconds) => density === "medium" && seconds < 0.9995 ? figure(seconds * 1000) : delay(seconds);
           const head = (scope, name) => h("th", { scope }, h("span", { title: name }, name));
-          const table = scroller("How long writes take; arrow keys choose a cell", density, h("table", { onpointerover },
+          const table = scroller("Replication lag; use the arrow keys to select a cell", density, h("table", { onpointerover },
             h("thead", null, h("tr", null, head("col", "from ↓  to →"), names.map((name) => head("col", name)))),
             h("tbody", null, cells.map((row, source) => h("tr", null, head("row", names[source]), row.map((seconds, target) => {
               const look = isKnown(seconds) ? shade(seconds) : { class: "none" };
@@ -157,7 +157,7 @@ extension ClusterPage {
           Object.assign(table.attributes, { onkeydown });
           const reading = !isKnown(from) ? `By ${lag.by}, over the last two minutes${density === "medium" ? ", in milliseconds" : ""}`
             : `${names[from]} → ${names[to]}: ${isKnown(cells[from][to])
-              ? `median ${delay(lag.p50[from][to])}, 99th percentile ${delay(lag.p99[from][to])}` : "no writes lately"}`;
+              ? `median ${delay(lag.p50[from][to])}, 99th percentile ${delay(lag.p99[from][to])}` : "no recent writes"}`;
           show("matrix", table, h("p", { class: "rest" },
             h("span", { id: "reading", class: !isKnown(from) && "dim", role: "status" }, reading),
             h("span", { class: "legend" }, [0.001, 0.01, 0.1, 1, 10].map((seconds) =>
@@ -174,65 +174,66 @@ extension ClusterPage {
         function showDatabase({ database }) {
           if (!database) {
             for (const id of ["tables-note", "subscriptions-note"]) show(id);
-            for (const id of ["table-list", "subscription-list"]) show(id, empty("The database has not answered in time."));
+            for (const id of ["table-list", "subscription-list"]) show(id, empty("The database did not respond in time."));
             return;
           }
           const { tables, subscriptions } = database;
           const writer = ({ last_writer: id }) => state.hosts.has(id) ? label(state.hosts.get(id)) : id?.slice(0, 8) ?? "";
-          show("tables-note", `${count(database.table_count, "table")}, ${size(database.bytes + database.log_bytes)} on disk with the log`,
+          show("tables-note", `${count(database.table_count, "table")}, ${size(database.bytes + database.log_bytes)} on disk with the WAL`,
             part(tables, database.table_count, "largest"));
           show("table-list", tables.length ? listing("Tables", [
             { name: "Table", by: (table) => table.name, cell: (table) => action({ title: "Show its first rows", class: "mono link" },
               () => browse(table.name), visible(table.name)) },
             amount("Rows", "rows", whole), amount("Size", "bytes", meter(size, tables, "bytes")),
-            amount("Changes a second", "changes_per_second", (rate) => rate >= 0.1 ? figure(rate) : dim(rate ? "< 0.1" : "0")),
+            amount("Changes per second", "changes_per_second", (rate) => rate >= 0.1 ? figure(rate) : dim(rate ? "< 0.1" : "0")),
             { name: "Last writer", by: writer, cell: writer }, amount("Written", "last_written", ago),
           ], tables, (table) => table.name) : empty("No table is replicated yet."));
-          show("subscriptions-note", `${whole(database.subscription_count)} at this host`,
-            part(subscriptions, database.subscription_count, "dearest"));
+          show("subscriptions-note", `${whole(database.subscription_count)} on this host`,
+            part(subscriptions, database.subscription_count, "most expensive"));
           show("subscription-list", subscriptions.length ? listing("Subscriptions", [
             { name: "Query", kind: "prose", cell: ({ id, sql }) => h("span", { class: "mono", title: id }, permitted(sql)) },
-            amount("Listeners", "listeners", whole), amount("Rows", "rows", whole),
-            amount("Cost so far", "cost_seconds", meter(delay, subscriptions, "cost_seconds")),
+            amount("Subscribers", "listeners", whole), amount("Rows", "rows", whole),
+            amount("CPU time", "cost_seconds", meter(delay, subscriptions, "cost_seconds")),
             amount("Backlog", "backlog", (changes, { stalled_seconds: stalled }) =>
               stalled >= 1 ? tinted("warning", `${whole(changes)}, stalled for ${span(stalled)}`) : changes ? whole(changes) : dim("none")),
-          ], subscriptions, ({ id }) => id) : empty("Nobody follows a query here."));
+          ], subscriptions, ({ id }) => id) : empty("This host has no subscriptions."));
         }
 
         function permitted(text) { return text === null ? dim("hidden: the token may not read the table") : visible(text); }
 
         function showChecks({ unapplied, audit, certificates, problems, time }) {
           const { waiting_versions: waiting, refused, groups } = unapplied;
-          const sums = [waiting > 0 && `${count(waiting, "version")} waiting`, refused > 0 && `${count(refused, "value")} refused`];
+          const sums = [waiting > 0 && `${count(waiting, "version")} deferred`, refused > 0 && `${count(refused, "value")} rejected`];
           show("rows-note", sums.filter(Boolean).join(", "));
-          show("row-list", groups?.length ? listing("Waiting and refused rows", [
+          show("row-list", groups?.length ? listing("Unapplied changes", [
             { name: "Table", cell: ({ table, column }) =>
               table ? h("span", { class: "mono" }, visible(column ? `${table}.${column}` : table)) : "whole versions" },
-            { name: "Why", kind: "prose", cell: ({ reason }) => permitted(reason) },
+            { name: "Reason", kind: "prose", cell: ({ reason }) => permitted(reason) },
             { name: "First key", kind: "prose", cell: ({ first_key: key }) => key && h("span", { class: "mono" }, visible(key)) },
-            amount("How many", "count", whole), amount("Size", "bytes", size),
+            amount("Count", "count", whole), amount("Size", "bytes", size),
           ], groups, ({ table, column, reason }) => `${table} ${column} ${reason}`)
-            : empty(waiting + refused > 0 ? sentence("They could not be listed in time: `patina db waiting` does that.")
-              : "Nothing waits for a schema, and no row was refused."));
-          const causes = { differs: "nobody can tell who is right", dropped: "lost when it was dropped here",
-            forgotten: "perhaps deleted long ago" };
+            : empty(waiting + refused > 0 ? sentence("Listing them timed out: use `patina db waiting`.")
+              : "The local schema accepts all remote changes."));
+          const causes = { differs: "the correct value is unknown", dropped: "dropped on this host",
+            forgotten: "possibly deleted long ago" };
           const open = audit.open.length + audit.left + audit.not_mended;
           show("audit",
             h("dl", { class: "figures" },
               tile("Last pass", isKnown(audit.last_pass) ? ago(audit.last_pass) : "None yet"), tile("Passes", whole(audit.passes)),
-              tile("Rows compared", whole(audit.rows)), tile("Mended here", whole(audit.mended)),
-              tile("Others to mend", whole(audit.mended_elsewhere)), tile("Still differing", whole(open), null, open ? "warning" : "")),
-            audit.open.length > 0 && h("div", { class: "below" }, listing("Rows that differ", [
+              tile("Rows compared", whole(audit.rows)), tile("Repaired here", whole(audit.mended)),
+              tile("Divergent on peers", whole(audit.mended_elsewhere)), tile("Still divergent", whole(open), null, open ? "warning" : "")),
+            audit.open.length > 0 && h("div", { class: "below" }, listing("Divergent rows", [
               { name: "Table", cell: ({ table }) => h("span", { class: "mono" }, visible(table)) },
               { name: "Key", kind: "prose", cell: ({ key }) => h("span", { class: "mono" }, permitted(key)) },
-              { name: "Why", kind: "prose", cell: ({ cause }) => causes[cause] ?? cause },
+              { name: "Reason", kind: "prose", cell: ({ cause }) => causes[cause] ?? cause },
             ], audit.open, ({ table, key }) => `${table} ${key}`)));
-          const left = ({ ends, key }) => ends <= time ? tinted("critical", "ended")
-            : tinted(problems.some(({ text }) => text.includes(`(${key}) ends`)) ? "warning" : "", span((ends - time) / 1000));
+          const expiresSoon = (key) => problems.some(({ kind, text }) => kind === "certificate" && text.includes(`(${key}) expires`));
+          const left = ({ ends, key }) => ends <= time ? tinted("critical", "expired")
+            : tinted(expiresSoon(key) ? "warning" : "", span((ends - time) / 1000));
           show("certificate-list", certificates.length ? listing("Certificates", [
-            { name: "Of this host", kind: "prose", cell: ({ key, path }) =>
+            { name: "Certificate", kind: "prose", cell: ({ key, path }) =>
               [visible(key), h("div", { class: "mono dim" }, visible(path))] },
-            { name: "Ends", kind: "number", cell: ({ ends }) => day(ends) }, { name: "Left", kind: "number", cell: left },
+            { name: "Expires", kind: "number", cell: ({ ends }) => day(ends) }, { name: "Remaining", kind: "number", cell: left },
           ], certificates, ({ key }) => key) : empty("This host has no certificate files."));
         }
         """#

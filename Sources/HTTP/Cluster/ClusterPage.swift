@@ -1,14 +1,14 @@
 import PatinaProtocol
 import PatinaWeb
 
-/// What a browser sees at `/cluster`: one file that holds no data, and asks for `v1/cluster` and `v1/queries` like any client. Its
-/// addresses are relative, so a proxy may offer it below any path.
+/// The cluster page at `/cluster`. It is a single static file that fetches `v1/cluster` and `v1/queries` like any other client.
+/// Its URLs are relative, so a proxy can serve it under any path.
 enum ClusterPage {
     static let howToOpen =
-        "the page of the cluster and /v1/cluster are switched off: add cluster_page = true under [api] and restart the agent. "
-        + "`patina status` works without"
+        "the cluster page and /v1/cluster are disabled: add cluster_page = true under [api] and restart the agent, "
+        + "or use `patina status`"
 
-    /// Nothing runs or is fetched but the page's own script and style, and no text becomes markup: members are strangers.
+    /// The content security policy allows only the page's own script and style, because text from other members is untrusted.
     static func response() -> Response {
         let nonce = hexadecimalString((0..<16).map { _ in UInt8.random(in: .min ... .max) })
         let policy =
@@ -44,14 +44,14 @@ enum ClusterPage {
               <a href="#rows">Checks</a><a href="#query">Query</a>
             </nav>
             <button id="forget" class="quiet" hidden>Forget token</button>
-            <button id="live" class="quiet" title="Pause or go on" hidden>Live</button>
+            <button id="live" class="quiet" title="Pause or resume" hidden>Live</button>
           </div>
           <p id="stale" role="alert" hidden></p>
         </header>
-        <noscript><p class="card pad">This page needs JavaScript. <code>patina status</code> tells the same.</p></noscript>
+        <noscript><p class="card pad">This page needs JavaScript. <code>patina status</code> shows the same information.</p></noscript>
         <form id="login" class="card pad" hidden>
-          <h1>This agent wants a token</h1>
-          <p class="dim">One that may administer. It stays in this tab, and is sent to this agent alone.</p>
+          <h1>This agent requires a token</h1>
+          <p class="dim">The token needs the right to administer. It is kept in this tab and sent only to this agent.</p>
           <label>Token <input id="token" type="password" autocomplete="off" required></label>
           <p id="refusal" class="critical" role="alert"></p>
           <button class="primary">Open</button>
@@ -73,8 +73,8 @@ enum ClusterPage {
           </section>
           <section id="lag">
             <div class="heading">
-              <h2>How long writes take</h2>
-              <div id="quantile" class="choice" role="radiogroup" aria-label="Which writes">
+              <h2>Replication lag</h2>
+              <div id="quantile" class="choice" role="radiogroup" aria-label="Percentile">
                 <label><input type="radio" name="quantile" value="p50" checked> Median</label>
                 <label><input type="radio" name="quantile" value="p99"> 99th percentile</label>
               </div>
@@ -90,7 +90,7 @@ enum ClusterPage {
             <div id="subscription-list" class="card"></div>
           </section>
           <section id="rows">
-            <div class="heading"><h2>Waiting and refused rows</h2><p id="rows-note" class="dim"></p></div>
+            <div class="heading"><h2>Unapplied changes</h2><p id="rows-note" class="dim"></p></div>
             <div id="row-list" class="card"></div>
           </section>
           <div class="pair">
@@ -100,21 +100,21 @@ enum ClusterPage {
             </section>
           </div>
           <section id="query">
-            <div class="heading"><h2>Query</h2><p class="dim">Reads this host's database, and writes nothing</p></div>
+            <div class="heading"><h2>Query</h2><p class="dim">Runs read-only on this host's database</p></div>
             <div class="card">
               <form id="ask" class="pad">
-                <textarea id="sql" rows="3" spellcheck="false" autocapitalize="off" aria-label="A query" required
+                <textarea id="sql" rows="3" spellcheck="false" autocapitalize="off" aria-label="SQL query" required
                   placeholder="SELECT * FROM __patina_members"></textarea>
                 <div class="actions">
                   <button id="run" class="primary" aria-keyshortcuts="Control+Enter">Run</button>
                   <button id="stop" type="button" class="quiet" hidden>Stop</button>
-                  <span id="outcome" class="dim" role="status">Ctrl+Enter runs it</span>
+                  <span id="outcome" class="dim" role="status">Ctrl+Enter to run</span>
                 </div>
               </form>
               <div id="result"></div>
             </div>
           </section>
-          <footer class="dim">The same in a terminal: <code>patina status</code>. For programs: <code>GET /v1/cluster</code>.</footer>
+          <footer class="dim">In a terminal: <code>patina status</code>. As JSON: <code>GET /v1/cluster</code>.</footer>
         </main>
         """#
 }

@@ -15,7 +15,7 @@ public struct MemberFeatures: OptionSet, Hashable, Sendable {
     @inlinable package static var compression: MemberFeatures { MemberFeatures(rawValue: 1 << 3) }
     /// Sends and receives snapshots. The engine sets this, because its store has to carry out each `CopyTask`.
     @inlinable package static var copies: MemberFeatures { MemberFeatures(rawValue: 1 << 5) }
-    /// Tells how it is, and knows it of the others. For an engine that sends `Errand.report`.
+    /// Tells how it is, and knows it of the others. For an engine that sends `NodeCommand.report`.
     @inlinable package static var conditions: MemberFeatures { MemberFeatures(rawValue: 1 << 6) }
 
     /// What the machines of this build can do, whichever engine runs them.

@@ -58,5 +58,5 @@ extension FormatOptions {
 }
 
 extension GlobalOptions {
-    fileprivate func ask(_ order: QuarantineOrder) async throws -> JSONValue { try await document(for: .quarantine(order)) }
+    fileprivate func ask(_ order: AdminQuarantineCommand) async throws -> JSONValue { try await document(for: .quarantine(order)) }
 }

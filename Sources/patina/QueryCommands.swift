@@ -157,7 +157,7 @@ extension GlobalOptions {
             var api = try configuration().api
             // If the agent has a single configured token, the one in the environment must be for another agent.
             if api.tokensFile != nil, let given = Environment.variables[Environment.tokenVariable], !given.isEmpty {
-                api.bearerToken = try ShownToken.checked(given, of: Environment.tokenVariable)
+                api.bearerToken = try PresentedToken.checked(given, of: Environment.tokenVariable)
             }
             api.bearerToken = token ?? api.bearerToken
             return try api.client()

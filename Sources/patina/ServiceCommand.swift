@@ -70,7 +70,7 @@ struct ServiceRegister: ParsableCommand {
 
     func run() async throws {
         let wanted = try file.map(Self.read) ?? (services: [definition()], checks: [])
-        do throws(RegistryFault) {
+        do throws(RegistryError) {
             // Validate every definition before registering any.
             for service in wanted.services { for check in try ServiceDefinition(service).checks { try check.validate(for: .owner) } }
             for check in wanted.checks { try CheckDefinition(check).validate(for: .owner) }
@@ -233,7 +233,7 @@ struct ServiceList: ParsableCommand {
 
 extension GlobalOptions {
     /// Sends a service command to the local agent.
-    fileprivate func order(_ order: ServiceOrder) async throws {
+    fileprivate func order(_ order: AdminServiceCommand) async throws {
         do {
             _ = try await AdminClient(path: adminSocket()).send(.service(order)) { level, message in Output.error("\(level): \(message)") }
         } catch {

@@ -83,12 +83,12 @@ struct TableListCommand: ParsableCommand {
 
 struct TableSwitchOptions: ParsableArguments {
     @Option(help: ArgumentHelp("How long to wait for the other members to confirm, from 0 to 50 seconds.", valueName: "seconds"))
-    var wait = TableOrder.usualWait
+    var wait = AdminTableCommand.usualWait
 
     @OptionGroup var format: FormatOptions
 
     func validate() throws {
-        let limits = TableOrder.waitLimits
+        let limits = AdminTableCommand.waitLimits
         guard limits.contains(wait) else {
             throw ValidationError("--wait must be from \(limits.lowerBound) to \(limits.upperBound) seconds, not \(wait).")
         }
@@ -122,7 +122,7 @@ struct TableSwitchOptions: ParsableArguments {
 }
 
 extension GlobalOptions {
-    fileprivate func ask(_ order: TableOrder) async throws -> JSONValue { try await document(for: .table(order)) }
+    fileprivate func ask(_ order: AdminTableCommand) async throws -> JSONValue { try await document(for: .table(order)) }
 
     /// Sends a command whose response is a single JSON document.
     func document(for command: AdminCommand) async throws -> JSONValue {

@@ -200,7 +200,7 @@ struct ShownTokenOptions: ParsableArguments {
 
     /// Nil when none is given.
     func value() throws -> String? {
-        if let tokenFile { return try ShownToken.read(tokenFile) }
-        return try token.map { try ShownToken.checked($0, of: "--token") }
+        if let tokenFile { return try PresentedToken.read(tokenFile) }
+        return try token.map { try PresentedToken.checked($0, of: "--token") }
     }
 }

@@ -108,7 +108,7 @@ struct APILocationTests {
         try await withTemporaryDirectory { directory in
             let tls = try Self.makeCertificates(directory, validity: .seconds(5 * 86_400))
             let renewals = Mutex(0)
-            let keeper = CertificateKeeper(
+            let keeper = CertificateMonitor(
                 nil, .mutual(server: tls.server, authority: try #require(tls.authority), client: tls.server),
                 logger: quietLog.logger(label: "test")
             ) {
@@ -119,7 +119,7 @@ struct APILocationTests {
             #expect(keeper.reload() == .init() && renewals.withLock { $0 } == 0)
             #expect(keeper.problems(at: now).count == 1)
             try Files.write([1], to: tls.server.certificate)
-            let faults = keeper.reload().faults
+            let faults = keeper.reload().errors
             #expect(faults.count == 1 && faults[0].hasPrefix("the certificate files of [gossip.tls] cannot be used; the old ones stay: "))
             #expect(keeper.problems(at: now).count == 2 && keeper.problems(at: now).first == faults[0])
             _ = try Self.makeCertificates(directory, validity: .seconds(300 * 86_400))
@@ -147,10 +147,10 @@ struct APILocationTests {
                 (.server(old, authority: nil), []),
             ] as [(AgentConfiguration.Security, [String])] {
                 records.withLock { $0 = [] }
-                let keeper = CertificateKeeper(nil, security, logger: logger)
+                let keeper = CertificateMonitor(nil, security, logger: logger)
                 let problems = keeper.problems(at: 0)
                 #expect(problems.count == commands.count && zip(problems, commands).allSatisfy { $0.contains($1) }, "\(problems)")
-                for _ in 0..<2 { keeper.look(at: 0) }
+                for _ in 0..<2 { keeper.check(at: 0) }
                 #expect(records.withLock { $0.map(\.message) } == problems)
             }
         }
@@ -200,11 +200,11 @@ struct APILocationTests {
             let records = Mutex<[Logger.Record]>([])
             let logger = Logger(label: "test") { record in records.withLock { $0.append(record) } }
             let pair = TLSKeyFiles(certificate: tls.server.certificate, key: tls.server.key)
-            let keeper = CertificateKeeper(
+            let keeper = CertificateMonitor(
                 try ServerIdentity(.init(server: pair)), .server(tls.server, authority: nil), logger: logger)
             let day = 86_400
             let end = try X509Certificate(pem: try Files.read(tls.server.certificate)).expiration
-            for moment in [end - 15 * day, end - 13 * day, end - 13 * day + 3_600, end + 1] { keeper.look(at: moment) }
+            for moment in [end - 15 * day, end - 13 * day, end - 13 * day + 3_600, end + 1] { keeper.check(at: moment) }
             let messages = records.withLock { $0 }
             #expect(
                 messages.map(\.message) == [

@@ -101,7 +101,7 @@ struct AdminProtocolTests {
                         frames += 1
                         _ = try? AdminCommand(json: frame)
                         _ = try? AdminResponse(json: frame)
-                        _ = SerdeComplaint.of(frame)
+                        _ = SerdeErrorMessage.of(frame)
                     }
                 }
             } catch {

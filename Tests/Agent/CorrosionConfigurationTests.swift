@@ -134,11 +134,11 @@ struct CorrosionConfigurationTests {
     func usualSocket() async throws {
         try await withTemporaryDirectory { directory in
             let (database, beside) = ("\(directory)/state.db", "\(directory)/state.db-admin.sock")
-            let open = UsualAdminSocket(usual: "\(directory)/run/corrosion/admin.sock", database: database)
+            let open = DefaultAdminSocket(usual: "\(directory)/run/corrosion/admin.sock", database: database)
             #expect(open.toListen == open.usual && open.toAsk == open.usual)
             // Not even root makes a directory in a file.
             makeFile("\(directory)/file", [])
-            let closed = UsualAdminSocket(usual: "\(directory)/file/corrosion/admin.sock", database: database)
+            let closed = DefaultAdminSocket(usual: "\(directory)/file/corrosion/admin.sock", database: database)
             #expect(closed.toListen == beside)
             // Nobody's link counts: it may lead to any agent.
             try #require(symlink("\(directory)/file", beside) == 0)

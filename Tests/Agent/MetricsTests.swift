@@ -65,7 +65,7 @@ import Testing
 
     @Test("metrics: a sum over tables does not fall when one is dropped, or made anew")
     func lastingSum() {
-        var sum = LastingSum()
+        var sum = MonotonicSum()
         let looks: [[(name: String, value: UInt64)]] = [[("a", 5), ("b", 2)], [("b", 3)], [("a", 1), ("b", 3)], [("a", 1), ("b", 1)]]
         #expect(looks.map { sum.total($0) } == [7, 8, 9, 10])
     }
@@ -158,6 +158,6 @@ import Testing
             ("tokens_file = 't.toml'", "", false),
         ])
     func tables(api: String, metrics: String, isTold: Bool) throws {
-        #expect(try parse("\(api)\n[telemetry.prometheus]\naddr = '0.0.0.0:9090'\n\(metrics)").metricsTellTables == isTold)
+        #expect(try parse("\(api)\n[telemetry.prometheus]\naddr = '0.0.0.0:9090'\n\(metrics)").exportsTableMetrics == isTold)
     }
 }

@@ -24,11 +24,11 @@ import Testing
         + "wfPLwcE6nTWhTAmQ7tl2KeoiWGPlZqQxSrmfPwDl2dU="
     private static let web = "[token.web]\nverifier = \"\(verifier)\"\n"
 
-    private func withKeeper(_ text: String, _ body: (TokenKeeper, _ write: (String) throws -> Void) throws -> Void) async throws {
+    private func withKeeper(_ text: String, _ body: (TokenRegistry, _ write: (String) throws -> Void) throws -> Void) async throws {
         try await withTemporaryDirectory { folder in
             func write(_ text: String) throws { try Files.write(Array(text.utf8), to: "\(folder)/tokens.toml") }
             try write(text)
-            try body(try TokenKeeper(TokenFile(path: "\(folder)/tokens.toml")), write)
+            try body(try TokenRegistry(TokenFile(path: "\(folder)/tokens.toml")), write)
         }
     }
 
@@ -72,7 +72,7 @@ import Testing
     @Test("file of tokens: a mistake is refused with its line, and no secret is shown (mistake)", arguments: mistakes.indices)
     func mistake(index: Int) throws {
         let (text, line, words) = Self.mistakes[index]
-        let message = try #require(#expect(throws: TokenFault.self) { try TokenList(text, file: "t.toml") }).description
+        let message = try #require(#expect(throws: TokenError.self) { try TokenList(text, file: "t.toml") }).description
         #expect(message.hasPrefix("t.toml:\(line): ") && message.contains(words) && !message.contains("0123456789abcdef"), "\(message)")
     }
 
@@ -87,8 +87,8 @@ import Testing
                 #expect(try file.tokens().map(\.rights.read) == [.named(["notes", "Ä"])])
             }
             try Files.write(Array("# caf".utf8) + [0xE9], to: file.path)
-            #expect(#expect(throws: TokenFault.self) { try file.tokens() }?.description.contains("Windows-1252") == true)
-            #expect(#expect(throws: TokenFault.self) { try TokenFile(path: folder).tokens() }?.description.contains("no plain") == true)
+            #expect(#expect(throws: TokenError.self) { try file.tokens() }?.description.contains("Windows-1252") == true)
+            #expect(#expect(throws: TokenError.self) { try TokenFile(path: folder).tokens() }?.description.contains("no plain") == true)
         }
     }
 
@@ -98,8 +98,8 @@ import Testing
         let list = try TokenList("# Ours\n\n# The site\n\(Self.web)read = [\n  'a',\n]\n\n# Of Ann\n\(other)", file: "t")
         #expect(try list.removing("web").text == "# Ours\n\n# Of Ann\n\(other)")
         #expect(try list.adding(NamedToken.make(Rights(name: "new")).kept).removing("new").text == list.text)
-        #expect(throws: TokenFault.self) { try list.adding(list.tokens[0]) }
-        #expect(throws: TokenFault.self) { try list.removing("nobody") }
+        #expect(throws: TokenError.self) { try list.adding(list.tokens[0]) }
+        #expect(throws: TokenError.self) { try list.removing("nobody") }
         let inline = try TokenList("token = { a = { verifier = '\(Self.verifier)' }, b = { verifier = '\(Self.verifier)' } }", file: "t")
         #expect(try inline.removing("a").tokens.map(\.name) == ["b"])
         #expect(try inline.adding(list.tokens[0]).tokens.map(\.name) == ["a", "b", "web"])
@@ -170,8 +170,8 @@ import Testing
         try await withKeeper(Self.web) { keeper, write in
             for harm in [{ try Files.write(Array("[token".utf8), to: keeper.file.path) }, { try Files.remove(keeper.file.path) }] {
                 try harm()
-                #expect(throws: TokenFault.self) { try keeper.reload() }
-                #expect(throws: TokenFault.self) { try TokenKeeper(keeper.file) }
+                #expect(throws: TokenError.self) { try keeper.reload() }
+                #expect(throws: TokenError.self) { try TokenRegistry(keeper.file) }
                 #expect(keeper.bearer(of: Self.token) != nil && keeper.problems.count == 1)
             }
             try write(Self.web)

@@ -50,14 +50,14 @@ import Testing
             ("Colour == red", "Selector \"Colour\" is not valid"), ("Service.Colour == red", "Selector \"Service.Colour\" is not valid"),
         ])
     func mistakes(filter: String, reason: String) {
-        let mistake = #expect(throws: FilterMistake.self) { try FilterExpression(filter, for: .healthEntry) }
+        let mistake = #expect(throws: FilterError.self) { try FilterExpression(filter, for: .healthEntry) }
         #expect(mistake?.description == reason)
     }
 
     @Test("brackets, blanks and quotes without an end are refused")
     func bounds() {
         for filter in [String(repeating: "(", count: 5_000), String(repeating: "not ", count: 3_000), "Node.Node == \"x", "", " "] {
-            #expect(throws: FilterMistake.self) { try FilterExpression(filter, for: .healthEntry) }
+            #expect(throws: FilterError.self) { try FilterExpression(filter, for: .healthEntry) }
         }
     }
 }
@@ -73,7 +73,7 @@ import Testing
         let text = String(repeating: "a", count: 500)
         for pattern in ["(a*)*b", "(a|aa)+$b", "(a+)+$x", "((a?){30}){30}b"] { #expect(try !matches(pattern, text)) }
         for pattern in ["(((x{1000}){1000}){1000})", "(((){1000}){1000}){1000}", "a{2,1}", "[z-a]", "(", "*", "a)", "(?=a)", "\\q"] {
-            #expect(throws: TextPattern.Mistake.self) { try TextPattern(pattern) }
+            #expect(throws: TextPattern.ParseError.self) { try TextPattern(pattern) }
         }
     }
 

@@ -73,7 +73,7 @@ import Testing
     }
 
     /// Addresses, or a crowd of instances of which every `sharing` ones have one target.
-    static func crowd(_ count: Int, sharing: Int, _ type: DNSType = .srv) throws -> DNSAnswer {
+    static func packed(_ count: Int, sharing: Int, _ type: DNSType = .srv) throws -> DNSAnswer {
         var answer = DNSAnswer(isShuffled: true)
         for number in 0..<count {
             let address = DNSRecord.Content.address(Address(ipv4: UInt32(number / sharing), port: 0))
@@ -92,7 +92,7 @@ import Testing
     @Test("of many records those are put together that fit, and one more would not", arguments: [400, 1_232, 4_096] as [UInt16])
     func many(size: UInt16) throws {
         let query = try Self.parsed(Self.query("web.service.consul", .srv, size: size))
-        let answer = try Self.crowd(300, sharing: 1)
+        let answer = try Self.packed(300, sharing: 1)
         let packed = try #require(PackedRecords(answer, to: query.name))
         var random = Random(seed: 1)
         let transport = DNSReply.Transport.datagram
@@ -110,7 +110,7 @@ import Testing
     @Test("over TCP a whole message is put together, also where no pointer leads to a target")
     func large() throws {
         let query = try Self.parsed(Self.query("web.service.consul", .srv))
-        let packed = try #require(PackedRecords(try Self.crowd(2_000, sharing: 1), to: query.name))
+        let packed = try #require(PackedRecords(try Self.packed(2_000, sharing: 1), to: query.name))
         var random = Random(seed: 1)
         let bytes = packed.reply(to: query, .init(marksCut: true), over: .stream, addressLimit: 0, &random)
         #expect(bytes.count <= 65_535 && bytes.count > 65_400)
@@ -120,7 +120,7 @@ import Testing
     @Test("what comes with several records is there once when not all fit, and the message says how many there are", arguments: [3, 40])
     func companions(sharing: Int) throws {
         let query = try Self.parsed(Self.query("web.service.consul", .srv, size: 1_232))
-        let packed = try #require(PackedRecords(try Self.crowd(300, sharing: sharing), to: query.name))
+        let packed = try #require(PackedRecords(try Self.packed(300, sharing: sharing), to: query.name))
         var random = Random(seed: 1)
         let bytes = packed.reply(to: query, .init(), over: .datagram, addressLimit: 0, &random)
         let records = try Self.records(of: bytes)
@@ -142,7 +142,7 @@ import Testing
     @Test("the most answers are found that fit, also where they share their targets", arguments: [1, 3, 40])
     func fitting(sharing: Int) throws {
         let query = try Self.parsed(Self.query("web.service.consul", .srv, size: 1_232))
-        let answer = try Self.crowd(300, sharing: sharing)
+        let answer = try Self.packed(300, sharing: sharing)
         let limit = DNSReply.limit(of: query, over: .datagram)
         let bytes = DNSReply(to: query, answer, .init()).bytes(over: .datagram)
         let count = Int(bytes[6]) << 8 | Int(bytes[7])

@@ -97,7 +97,7 @@ import Testing
         var zone = DNSZone(catalogue, host: "hub", settings: DNSSettings(), now: { .zero }, clock: { 5 })
         let name = try #require(DNSName("web.service.consul"))
         let answer = zone?.answer(name, .srv)
-        #expect(answer.map { if case .crowd = $0 { true } else { false } } == true)
+        #expect(answer.map { if case .packed = $0 { true } else { false } } == true)
         let responder = try responder()
         for (size, share) in [(nil, 3), (1_232, 20)] as [(UInt16?, Int)] {
             var count = 0
@@ -191,13 +191,13 @@ import Testing
 
     @Test("of many instances each is in as many answers as the others", arguments: [DNSType.a, .srv])
     func fairness(type: DNSType) throws {
-        let answer = try MessageTests.crowd(100, sharing: 1, type)
+        let answer = try MessageTests.packed(100, sharing: 1, type)
         let query = try MessageTests.parsed(MessageTests.query("web.service.consul", type))
-        let crowd = try #require(PackedRecords(answer, to: query.name))
+        let packed = try #require(PackedRecords(answer, to: query.name))
         var random = Random(seed: 3)
         var counts: [UInt8: Int] = [:]
         for _ in 0..<10_000 {
-            let bytes = crowd.reply(to: query, .init(), over: .datagram, addressLimit: 0, &random)
+            let bytes = packed.reply(to: query, .init(), over: .datagram, addressLimit: 0, &random)
             // The number of each is the end of its data, or its port.
             for place in 0..<3 { counts[bytes[36 + place * (type == .a ? 16 : 46) + (type == .a ? 15 : 17)], default: 0] += 1 }
         }
@@ -209,10 +209,10 @@ import Testing
     @Test("no more instances are looked at than an answer has, and one by which it shows that there are others", arguments: [1, 40])
     func cost(sharing: Int) throws {
         let query = try MessageTests.parsed(MessageTests.query("web.service.consul", .srv, size: 1_232))
-        let crowd = try #require(PackedRecords(try MessageTests.crowd(20_000, sharing: sharing), to: query.name))
+        let packed = try #require(PackedRecords(try MessageTests.packed(20_000, sharing: sharing), to: query.name))
         var random = Random(seed: 9)
         var copy = random
-        let bytes = crowd.reply(to: query, .init(), over: .datagram, addressLimit: 0, &random)
+        let bytes = packed.reply(to: query, .init(), over: .datagram, addressLimit: 0, &random)
         let count = Int(bytes[6]) << 8 | Int(bytes[7])
         #expect(count > 15)
         for _ in 0...count { _ = copy.next() }

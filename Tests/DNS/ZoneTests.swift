@@ -85,7 +85,7 @@ import Testing
 
     @Test("a network gets so many bytes a second, this host as many as it asks for")
     func allowance() throws {
-        var allowance = AnswerAllowance(salt: 3)
+        var allowance = DNSRateLimiter(salt: 3)
         let (stranger, own) = (try #require(Address("198.51.100.7:53")), try #require(Address("127.0.0.1:5353")))
         let now = Instant(nanoseconds: 1_000_000_000_000)
         let answered = (0..<10_000).count { _ in allowance.take(1_000, to: stranger, now: now) }
@@ -98,7 +98,7 @@ import Testing
 
     @Test("beyond that a client is told to ask over TCP")
     func bounded() throws {
-        var allowance = AnswerAllowance(salt: 3)
+        var allowance = DNSRateLimiter(salt: 3)
         let packet = MessageTests.query("web.service.consul")
         let (query, client) = (try MessageTests.parsed(packet), try #require(Address("198.51.100.7:999")))
         let answer = [UInt8](repeating: 0, count: 1_000)

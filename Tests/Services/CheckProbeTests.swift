@@ -12,7 +12,7 @@ import Testing
 @Suite struct CheckProbeTests {
     private func look(_ json: String, backend: ScriptedBackend = ScriptedBackend()) async throws -> CheckResult {
         let check = try CheckDefinition(try JSONValue(json: Array("{\"Name\":\"c\",\(json)}".utf8)))
-        return try #require(await CheckProbe(backend, host: "here").look(check))
+        return try #require(await CheckProbe(backend, host: "here").run(check))
     }
 
     private static func always(_ answer: AnsweringServer.Answer) -> @Sendable (String) -> AnsweringServer.Answer { { _ in answer } }

@@ -55,7 +55,7 @@ import Testing
             }
             let shown = URLParts.withoutPassword("http://secret" + text)
             if URLParts("http://secret" + text).user != nil, !shown.contains("xxxxx@") { faults.append("\(text): \(shown)") }
-            if let place = try? CheckPlace(text, port: 80), place.host.isEmpty || place.port == 0 {
+            if let place = try? CheckTarget(text, port: 80), place.host.isEmpty || place.port == 0 {
                 faults.append("\(text): \(place)")
             }
         }
@@ -89,10 +89,10 @@ import Testing
 
     @Test("gRPC: the call, and what its answers mean")
     func grpc() {
-        let request = CheckHealthProtocol.request("ab", host: "a:1", patience: .seconds(2))
+        let request = CheckHealthProtocol.request("ab", host: "a:1", timeout: .seconds(2))
         #expect(request.body == [0, 0, 0, 0, 4, 0x0A, 2, 0x61, 0x62])
         #expect(request.fields.contains(HeaderField("grpc-timeout", "2000m")))
-        #expect(CheckHealthProtocol.request("", host: "a:1", patience: .seconds(2)).body == [0, 0, 0, 0, 0])
+        #expect(CheckHealthProtocol.request("", host: "a:1", timeout: .seconds(2)).body == [0, 0, 0, 0, 0])
         func status(_ body: [UInt8], _ code: String? = "0", status: Int = 200) -> ServiceHealth {
             let fields = code.map { [HeaderField("grpc-status", $0)] } ?? []
             return CheckHealthProtocol.result(HTTP2Answer(status: status, fields: fields, body: body)).status
@@ -108,7 +108,7 @@ import Testing
         var random = Random(seed: 1)
         var looks: [Duration] = []
         for _ in 0..<1_000 {
-            var rhythm = CheckRhythm(every: .seconds(10), among: 1_000)
+            var rhythm = CheckSchedule(every: .seconds(10), among: 1_000)
             let first = rhythm.pause(&random)
             #expect(first <= .seconds(1))
             let second = rhythm.pause(&random)
@@ -126,7 +126,7 @@ import Testing
         for json in [#""TCP":"10.0.0.1""#, #""H2PING":"a:0""#, #""GRPC":"a""#, #""HTTP":"localhost/health""#] {
             let check = try CheckDefinition(try JSONValue(json: Array("{\"Name\":\"c\",\(json)}".utf8)))
             try check.validate(for: .caller)
-            #expect(throws: RegistryFault.self) { try check.validate(for: .owner) }
+            #expect(throws: RegistryError.self) { try check.validate(for: .owner) }
         }
         for json in [#""TCP":"10.0.0.1:80""#, #""TCP":":80""#, #""HTTP":"http://localhost/health""#] {
             try CheckDefinition(try JSONValue(json: Array("{\"Name\":\"c\",\(json)}".utf8))).validate(for: .owner)
@@ -137,7 +137,7 @@ import Testing
     func tally() throws {
         func statuses(_ json: String, _ found: [ServiceHealth]) throws -> [ServiceHealth?] {
             let check = try CheckDefinition(try JSONValue(json: Array("{\"Name\":\"c\",\"TCP\":\"a:1\"\(json)}".utf8)))
-            var tally = CheckTally()
+            var tally = CheckStreak()
             return found.map { tally.count(CheckResult($0, ""), of: check)?.status }
         }
         #expect(try statuses("", [.critical, .passing, .warning]) == [.critical, .passing, .warning])

@@ -49,7 +49,7 @@ import Testing
             ("{\"Name\":\"x\",\"Port\":70000}", "the port 70000 is none: it must be from 0 to 65535"),
         ])
     func refusals(json: String, reason: String) {
-        let fault = #expect(throws: RegistryFault.self) { try service(json) }
+        let fault = #expect(throws: RegistryError.self) { try service(json) }
         #expect(fault?.description == reason)
     }
 
@@ -60,11 +60,11 @@ import Testing
             ("UDP", "Args"),
         ]
         for (key, hint) in reasons {
-            let fault = #expect(throws: RegistryFault.self) { try service("{\"Name\":\"x\",\"Check\":{\"TTL\":\"5s\",\"\(key)\":\"a\"}}") }
+            let fault = #expect(throws: RegistryError.self) { try service("{\"Name\":\"x\",\"Check\":{\"TTL\":\"5s\",\"\(key)\":\"a\"}}") }
             #expect(fault?.description.contains("cannot be obeyed here") == true && fault?.description.contains(hint) == true)
             #expect(try service("{\"Name\":\"x\",\"Check\":{\"TTL\":\"5s\",\"\(key)\":\"\"}}").checks.count == 1)
         }
-        let fault = #expect(throws: RegistryFault.self) { try service(#"{"Name":"x","Kind":"connect-proxy"}"#) }
+        let fault = #expect(throws: RegistryError.self) { try service(#"{"Name":"x","Kind":"connect-proxy"}"#) }
         #expect(fault?.description.contains("mesh") == true)
     }
 
@@ -88,7 +88,7 @@ import Testing
             (#""Check":{"HTTP":"http://a","TLSSkipVerify":"maybe"}"#, "TLSSkipVerify must be true or false"),
         ]
         for (member, reason) in faults {
-            let fault = #expect(throws: RegistryFault.self) { try service("{\"Name\":\"x\",\(member)}") }
+            let fault = #expect(throws: RegistryError.self) { try service("{\"Name\":\"x\",\(member)}") }
             #expect(fault?.description.contains(reason) == true, "\(fault?.description ?? "")")
         }
     }

@@ -31,11 +31,11 @@ import Testing
                 host = try RegisteredHost(path: path, tables: host.tables)
                 await host.registry.open()
             } else {
-                await host.registry.putRowsRight()
+                await host.registry.reconcileRows()
             }
             #expect(try host.tables.texts(all) == wanted)
             let version = try host.version()
-            await host.registry.putRowsRight()
+            await host.registry.reconcileRows()
             #expect(try host.version() == version)
         }
     }
@@ -48,13 +48,13 @@ import Testing
             try await host.registry.report("up", CheckResult(.passing, "fine"))
             // As after a restored backup: the last that this host had said.
             _ = try host.tables.transact([Statement("UPDATE consul_checks SET status = 'critical', output = 'then'")])
-            await host.registry.putRowsRight()
+            await host.registry.reconcileRows()
             #expect(try host.checks() == [["up", "passing", "fine"]])
             host.tables.isBroken = true
             try await host.registry.report("up", CheckResult(.critical, "gone"))
             host.tables.isBroken = false
             #expect(try host.checks() == [["up", "passing", "fine"]])
-            await host.registry.putRowsRight()
+            await host.registry.reconcileRows()
             #expect(try host.checks() == [["up", "critical", "gone"]])
             // Who has recovered before it could be written is well.
             host.tables.isBroken = true
@@ -62,7 +62,7 @@ import Testing
             try await host.registry.report("up", CheckResult(.critical, "gone"))
             host.tables.isBroken = false
             let version = try host.version()
-            await host.registry.putRowsRight()
+            await host.registry.reconcileRows()
             #expect(try host.checks() == [["up", "critical", "gone"]])
             #expect(try host.version() == version)
         }
@@ -83,10 +83,10 @@ import Testing
             func others() throws -> [[String]] {
                 try host.tables.texts("SELECT id FROM consul_services WHERE port = 0 ORDER BY node, id")
             }
-            await host.registry.putRowsRight()
+            await host.registry.reconcileRows()
             #expect(try others() == [["copied"], ["foreign"], ["own"], ["web"]])
-            await host.registry.lookAtNames()
-            await host.registry.putRowsRight()
+            await host.registry.checkHostNames()
+            await host.registry.reconcileRows()
             #expect(try others() == [["copied"], ["own"], ["web"]])
         }
     }
@@ -102,12 +102,12 @@ import Testing
             await again.registry.open()
             // Its twin is still there, or another agent on the same machine.
             try host.tables.show(ActorID(high: 1, low: 1), host: "h", address: "10.0.0.2:1")
-            await again.registry.lookAtNames()
-            await again.registry.putRowsRight()
+            await again.registry.checkHostNames()
+            await again.registry.reconcileRows()
             #expect(try host.tables.texts("SELECT id FROM consul_services") == [["web"]])
             try host.tables.show(ActorID(high: 1, low: 1), host: "h", address: "10.0.0.2:1", .down)
-            await again.registry.lookAtNames()
-            await again.registry.putRowsRight()
+            await again.registry.checkHostNames()
+            await again.registry.reconcileRows()
             #expect(try host.tables.texts("SELECT id FROM consul_services").isEmpty)
             #expect(try host.checks().map { $0[0] } == ["_node_maintenance"])
         }
@@ -145,16 +145,16 @@ import Testing
             let second = try RegisteredHost(path: path, host: "new", tables: first.tables)
             await second.registry.open()
             #expect(try hosts() == [["new"], ["old"]])
-            await second.registry.lookAtNames()
+            await second.registry.checkHostNames()
             #expect(try hosts() == [["new"]])
             // What an operator said of the service is true of it still.
-            await second.registry.putRowsRight()
+            await second.registry.reconcileRows()
             #expect(try first.checks().map { $0[0] } == ["_service_maintenance:web", "up"])
             // Its container is made anew again, and the name before is somebody else's.
             try first.tables.show(ActorID(high: 1, low: 1), host: "new", address: "10.0.0.2:1")
             let third = try RegisteredHost(path: path, host: "third", tables: first.tables)
             await third.registry.open()
-            await third.registry.lookAtNames()
+            await third.registry.checkHostNames()
             #expect(try hosts() == [["new"], ["third"]])
             #expect(third.registry.problems.withLock { $0 } == [])
         }
@@ -163,7 +163,7 @@ import Testing
     @Test("own rows: what was copied from Consul goes once it is not copied any more, also under a former name, and nothing else")
     func copies() async throws {
         try await withDefinitions { path in
-            let copying = try RegisteredHost(path: path, host: "old", copiesConsul: true)
+            let copying = try RegisteredHost(path: path, host: "old", syncsConsul: true)
             await copying.registry.open()
             func copy(_ node: String) throws {
                 _ = try copying.tables.transact([
@@ -176,22 +176,22 @@ import Testing
             }
             for node in ["old", "new", "other"] { try copy(node) }
             _ = try copying.tables.transact([Statement("INSERT INTO consul_services (node, id, source) VALUES ('new', 'own', 'mine')")])
-            await copying.registry.lookAtNames()
+            await copying.registry.checkHostNames()
             #expect(try hosts() == [["new"], ["old"], ["other"]])
-            let renamed = try RegisteredHost(path: path, host: "new", tables: copying.tables, copiesConsul: true)
+            let renamed = try RegisteredHost(path: path, host: "new", tables: copying.tables, syncsConsul: true)
             await renamed.registry.open()
-            await renamed.registry.lookAtNames()
+            await renamed.registry.checkHostNames()
             #expect(try hosts() == [["new"], ["other"]])
             let off = try RegisteredHost(path: path, host: "new", tables: copying.tables)
             await off.registry.open()
-            await off.registry.lookAtNames()
+            await off.registry.checkHostNames()
             #expect(try copying.tables.texts("SELECT node, id FROM consul_services ORDER BY node") == [["new", "own"], ["other", "web"]])
             #expect(try copying.tables.texts("SELECT node FROM consul_checks") == [["other"]])
             // Whoever copies by himself from now on is left alone.
             try copy("new")
             let later = try RegisteredHost(path: path, host: "new", tables: copying.tables)
             await later.registry.open()
-            await later.registry.lookAtNames()
+            await later.registry.checkHostNames()
             #expect(try copying.tables.texts("SELECT node FROM consul_checks ORDER BY node") == [["new"], ["other"]])
         }
     }
@@ -223,21 +223,21 @@ import Testing
             try host.tables.show(own, host: "h", address: "10.0.0.1:1")
             try host.tables.show(ActorID(high: 1, low: 1), host: "h", address: "10.0.0.1:2")
             try await host.register(Self.web)
-            await host.registry.lookAtNames()
+            await host.registry.checkHostNames()
             // On one machine both are where the name says.
             #expect(host.registry.problems.withLock { $0 } == [])
             try host.tables.show(ActorID(high: 1, low: 2), host: "h", address: "10.0.0.2:1")
-            await host.registry.lookAtNames()
+            await host.registry.checkHostNames()
             #expect(host.registry.problems.withLock { $0.first }?.contains("another host is called h too, at 10.0.0.2") == true)
             _ = try host.tables.transact([Statement("UPDATE consul_services SET port = 82")])
             let version = try host.version()
-            await host.registry.putRowsRight()
+            await host.registry.reconcileRows()
             #expect(try host.version() == version)
             for (number, port) in [(1, 1), (2, 2)] as [(UInt64, Int)] {
                 try host.tables.show(ActorID(high: 1, low: number), host: "h", address: "10.0.0.\(port):1", .down)
             }
-            await host.registry.lookAtNames()
-            await host.registry.putRowsRight()
+            await host.registry.checkHostNames()
+            await host.registry.reconcileRows()
             #expect(host.registry.problems.withLock { $0 } == [])
             #expect(try host.tables.texts("SELECT port FROM consul_services") == [["81"]])
         }
@@ -254,8 +254,8 @@ import Testing
             try await host.register(Self.web)
             _ = try host.tables.transact([Statement("INSERT INTO consul_services (node, id, source) VALUES ('h', 'theirs', 'patina')")])
             func look(_ host: RegisteredHost) async throws -> [[String]] {
-                await host.registry.lookAtNames()
-                await host.registry.putRowsRight()
+                await host.registry.checkHostNames()
+                await host.registry.reconcileRows()
                 return try host.tables.texts("SELECT id FROM consul_services ORDER BY id")
             }
             #expect(try await look(host) == [["theirs"], ["web"]])
@@ -283,7 +283,7 @@ import Testing
             let query = "SELECT node FROM consul_checks WHERE id = '_service_maintenance:web' ORDER BY node"
             #expect(try first.tables.texts(query) == [["new"], ["old"]])
             try await second.registry.setMaintenance(of: "web", false, reason: "")
-            await second.registry.lookAtNames()
+            await second.registry.checkHostNames()
             #expect(try first.tables.texts(query) == [["old"]])
         }
     }
@@ -296,8 +296,8 @@ import Testing
             try Files.replace(path, with: Array("{\"services\":".utf8))
             let again = try RegisteredHost(path: path, tables: host.tables)
             await again.registry.open()
-            await again.registry.lookAtNames()
-            await again.registry.putRowsRight()
+            await again.registry.checkHostNames()
+            await again.registry.reconcileRows()
             #expect(try host.tables.texts("SELECT id FROM consul_services") == [["web"]])
         }
     }
@@ -314,7 +314,7 @@ import Testing
             ])
             func look(_ json: String) async throws -> CheckResult? {
                 let check = try CheckDefinition(try JSONValue(json: Array("{\"Name\":\"c\",\"AliasService\":\"db\",\(json)}".utf8)))
-                return await host.registry.probe.look(check)
+                return await host.registry.probe.run(check)
             }
             #expect(try await look(#""AliasNode":"db-1""#)?.output == "no host has the name db-1")
             _ = try host.tables.transact([Statement("INSERT INTO consul_nodes (node) VALUES ('DB-1')")])

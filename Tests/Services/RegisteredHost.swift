@@ -73,7 +73,7 @@ struct RegisteredHost {
 
     /// - Parameter hasTables: else the first service makes them.
     init(
-        path: String, host: String = "h", tables: Tables? = nil, hasTables: Bool = true, copiesConsul: Bool = false,
+        path: String, host: String = "h", tables: Tables? = nil, hasTables: Bool = true, syncsConsul: Bool = false,
         rounds: ServiceRegistry.Rounds = .init(absence: .zero)
     ) throws {
         let tables = try tables ?? Tables(isEmpty: !hasTables)
@@ -89,7 +89,7 @@ struct RegisteredHost {
             return rows.isEmpty ? ScriptedBackend.rows(columns: []) : ScriptedBackend.rows(columns: [], rows)
         }
         registry = ServiceRegistry(
-            backend, host: host, path: path, copiesConsul: copiesConsul, rounds: rounds, wallClock: { 1 }, logger: .silent)
+            backend, host: host, path: path, syncsConsul: syncsConsul, rounds: rounds, wallClock: { 1 }, logger: .silent)
     }
 
     func register(_ json: String, for registrar: ServiceRegistry.Registrar = .caller, replacesChecks: Bool = false) async throws {

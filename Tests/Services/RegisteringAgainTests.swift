@@ -66,7 +66,7 @@ import Testing
             #expect(await again.registry.checks["c"]?.definition.serviceID == "two")
             try await again.registry.deregister("two")
             #expect(try host.checks().isEmpty)
-            await #expect(throws: RegistryFault.self) { try await again.registry.deregisterCheck("c") }
+            await #expect(throws: RegistryError.self) { try await again.registry.deregisterCheck("c") }
         }
     }
 
@@ -76,8 +76,8 @@ import Testing
             let host = try RegisteredHost(path: path)
             try await host.register(Self.web)
             host.tables.isBroken = true
-            await #expect(throws: RegistryFault.self) { try await host.register(#"{"Name":"web","Port":81}"#) }
-            await #expect(throws: RegistryFault.self) { try await host.register(#"{"Name":"other"}"#) }
+            await #expect(throws: RegistryError.self) { try await host.register(#"{"Name":"web","Port":81}"#) }
+            await #expect(throws: RegistryError.self) { try await host.register(#"{"Name":"other"}"#) }
             host.tables.isBroken = false
             let again = try RegisteredHost(path: path, tables: host.tables)
             await again.registry.open()

@@ -65,7 +65,7 @@ import Testing
                 default: bytes.insert(contentsOf: bytes[place...].prefix(Int(random.next() % 20)), at: place)
                 }
             }
-            do throws(RegistryFault) {
+            do throws(RegistryError) {
                 let file = try ServiceFile(bytes)
                 for service in file.services { _ = try ServiceDefinition(service) }
                 for check in file.checks { _ = try CheckDefinition(check) }

@@ -4,7 +4,7 @@ import PatinaJSON
 /// `SCRAM-SHA-256$iterations:salt$StoredKey:ServerKey`, with the last three fields in Base64.
 package struct ScramVerifier: Hashable, Sendable, CustomStringConvertible {
     /// PostgreSQL's default, and the lowest count that all of its clients accept.
-    package static let usualIterations: UInt32 = 4_096
+    package static let defaultIterations: UInt32 = 4_096
     private static let mechanism = "SCRAM-SHA-256"
 
     package let iterations: UInt32
@@ -15,7 +15,7 @@ package struct ScramVerifier: Hashable, Sendable, CustomStringConvertible {
     /// Runs PBKDF2, so it is deliberately slow.
     ///
     /// - Parameter password: the password after SASLprep, which leaves printable ASCII unchanged.
-    package init(password: [UInt8], salt: [UInt8], iterations: UInt32 = usualIterations) {
+    package init(password: [UInt8], salt: [UInt8], iterations: UInt32 = defaultIterations) {
         let salted = Crypto.pbkdf2(password, salt: salt, iterations: iterations)
         self.iterations = iterations
         self.salt = salt

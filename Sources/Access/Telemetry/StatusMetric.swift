@@ -64,16 +64,16 @@ public struct StatusMetric: Sendable {
 }
 
 extension StatusMetric {
-    public static let all = status + [auditMendedElsewhere, auditLeft]
+    public static let all = status + [auditRepairedElsewhere, auditLeft]
 
     /// The fields of `/v1/status`, in order.
     public static let status = [
-        members, caughtUp, gaps, partial, queue, unapplied, waitingForSchema, lag, auditRows, auditPasses, auditMended, auditNotMended,
+        members, caughtUp, gaps, partial, queue, unapplied, waitingForSchema, lag, auditRows, auditPasses, auditRepaired, auditNotRepaired,
         auditOpen, diskFree, rawBytes, sentBytes, dictionaries, unread,
     ]
 
     /// The fields of `patina cluster audit`.
-    public static let audit = [members, auditRows, auditPasses, auditMended, auditNotMended, auditMendedElsewhere, auditLeft]
+    public static let audit = [members, auditRows, auditPasses, auditRepaired, auditNotRepaired, auditRepairedElsewhere, auditLeft]
 
     /// The fields of `/v1/health`, starting with Corrosion's.
     public static let health = [gaps, members, lag, queue, unapplied, waitingForSchema]
@@ -108,11 +108,11 @@ extension StatusMetric {
         $0.audit.rows
     }
     static let auditPasses = StatusMetric("audit.passes", .counter, "completed audit passes") { $0.audit.passes }
-    static let auditMended = StatusMetric("audit.mended", .counter, "divergent rows repaired on this node") { $0.audit.repaired }
-    static let auditNotMended = StatusMetric("audit.not_mended", .counter, "divergent rows that could not be repaired on this node") {
+    static let auditRepaired = StatusMetric("audit.mended", .counter, "divergent rows repaired on this node") { $0.audit.repaired }
+    static let auditNotRepaired = StatusMetric("audit.not_mended", .counter, "divergent rows that could not be repaired on this node") {
         $0.audit.refused
     }
-    static let auditMendedElsewhere = StatusMetric("audit.mended_elsewhere", .counter, "rows in which another node differs from the majority") {
+    static let auditRepairedElsewhere = StatusMetric("audit.mended_elsewhere", .counter, "rows in which another node differs from the majority") {
         $0.audit.elsewhere
     }
     static let auditLeft = StatusMetric("audit.left", .gauge, "divergent rows left for the next audit pass") { $0.audit.left }
@@ -139,8 +139,8 @@ extension StatusMetric {
     package static var table: String {
         let rows = all.map { measure in
             let places = [("status", status), ("health", health), ("audit", audit)].filter { $0.1.contains { $0.name == measure.name } }
-            let told = places.map(\.0).joined(separator: ", ")
-            return "| `\(measure.name)` | \(measure.kind) | \(measure.unit.rawValue) | \(told) | \(measure.meaning) |\n"
+            let reported = places.map(\.0).joined(separator: ", ")
+            return "| `\(measure.name)` | \(measure.kind) | \(measure.unit.rawValue) | \(reported) | \(measure.meaning) |\n"
         }
         return "| name | kind | unit | reported by | meaning |\n|---|---|---|---|---|\n" + rows.joined()
     }

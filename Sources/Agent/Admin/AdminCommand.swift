@@ -44,9 +44,9 @@ public enum AdminCommand: Hashable, Sendable {
     case reloadDictionaries
     /// Streams a snapshot of the database, without its identity. `AdminSnapshots` describes the format.
     case snapshot
-    case service(ServiceOrder)
-    case table(TableOrder)
-    case quarantine(QuarantineOrder)
+    case service(AdminServiceCommand)
+    case table(AdminTableCommand)
+    case quarantine(AdminQuarantineCommand)
     case setLogFilter(String)
     case resetLogFilter
 
@@ -118,17 +118,17 @@ public enum AdminCommand: Hashable, Sendable {
         case ("Plumtree.Stats", .null): self = .treeStatistics
         case ("Snapshot", .null): self = .snapshot
         case (let name, let content) where name.hasPrefix("Service."):
-            guard let order = ServiceOrder(tag: String(name.dropFirst(8)), content) else {
+            guard let order = AdminServiceCommand(tag: String(name.dropFirst(8)), content) else {
                 throw Malformed(description: "\(name.replacing(".", with: " ")) is not a known command, or an argument is missing")
             }
             self = .service(order)
         case (let name, let content) where name.hasPrefix("Table."):
-            guard let order = TableOrder(tag: String(name.dropFirst(6)), content) else {
+            guard let order = AdminTableCommand(tag: String(name.dropFirst(6)), content) else {
                 throw Malformed(description: "Table takes \"List\", or Pause or Resume with a name, and wait_secs from 0 to 50")
             }
             self = .table(order)
         case (let name, let content) where name.hasPrefix("Quarantine."):
-            guard let order = QuarantineOrder(tag: String(name.dropFirst(11)), content) else {
+            guard let order = AdminQuarantineCommand(tag: String(name.dropFirst(11)), content) else {
                 throw Malformed(description: "Quarantine takes \"List\", \"Retry\", or Retry with an id")
             }
             self = .quarantine(order)

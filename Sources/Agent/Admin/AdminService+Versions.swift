@@ -7,9 +7,9 @@ import PatinaStore
 /// The admin commands that inspect and repair the version bookkeeping.
 extension AdminService {
     /// The timeout of a query for one version, including the wait for a reader.
-    private static let patience = Duration.seconds(30)
+    private static let timeout = Duration.seconds(30)
 
-    // MARK: What is here
+    // MARK: Lookups
 
     func syncState(in dialect: Dialect) async -> [AdminResponse] {
         guard let status = await backend.snapshot() else { return [.shuttingDown] }
@@ -75,7 +75,7 @@ extension AdminService {
         let statement = Statement(
             "SELECT \(selection) WHERE site_id = ?1 AND db_version = ?2",
             .positional([.blob(actor.bytes), .integer(Int64(clamping: version))]))
-        let batches = try await backend.sql(for: .anonymous).query(statement, timeout: Self.patience)
+        let batches = try await backend.sql(for: .anonymous).query(statement, timeout: Self.timeout)
         var rows: [[Value]] = []
         while let batch = try await batches.next() { rows += batch }
         return rows

@@ -20,9 +20,9 @@ struct AdminService: Sendable {
     var member: UInt16?
     /// The configuration has `[gossip.broadcast.plumtree]`. Corrosion reports tree statistics only then.
     var asksForPlumtree = false
-    var certificates: CertificateKeeper?
+    var certificates: CertificateMonitor?
     var configuration: ConfigurationReload?
-    var tokens: TokenKeeper?
+    var tokens: TokenRegistry?
 
     func answer(_ command: AdminCommand, in dialect: Dialect) async -> [AdminResponse] {
         let frames = await carryOut(command, in: dialect)
@@ -129,9 +129,9 @@ struct AdminService: Sendable {
         }
     }
 
-    private func perform(_ order: ServiceOrder) async -> [AdminResponse] {
+    private func perform(_ order: AdminServiceCommand) async -> [AdminResponse] {
         guard let registry else { return [.failure("this agent cannot register services")] }
-        do throws(RegistryFault) {
+        do throws(RegistryError) {
             try await order.perform(at: registry)
             return [.success]
         } catch {
@@ -141,10 +141,10 @@ struct AdminService: Sendable {
 
     /// Also reloads the certificates, even if the schema reload failed.
     private func reloadCertificates(_ schema: [AdminResponse]) -> [AdminResponse] {
-        guard let news = certificates?.reload() else { return schema }
-        let notes = news.changes.map { AdminResponse.log(level: "info", message: $0) } + schema
-        guard !news.faults.isEmpty else { return notes }
-        let message = news.faults.joined(separator: "; ")
+        guard let result = certificates?.reload() else { return schema }
+        let notes = result.changes.map { AdminResponse.log(level: "info", message: $0) } + schema
+        guard !result.errors.isEmpty else { return notes }
+        let message = result.errors.joined(separator: "; ")
         return notes.last == .success ? notes.dropLast() + [.failure(message)] : [.log(level: "error", message: message)] + notes
     }
 

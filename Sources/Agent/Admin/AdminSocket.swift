@@ -44,7 +44,7 @@ public final class AdminSocket: Sendable {
         path: String, backend: any NodeAccess, registry: ServiceRegistry? = nil, log: AgentLog, databasePath: String? = nil,
         schemaPaths: [String],
         allowDestructiveSchema: Bool = false, member: UInt16? = nil, asksForPlumtree: Bool = false,
-        certificates: CertificateKeeper? = nil, configuration: ConfigurationReload? = nil, tokens: TokenKeeper? = nil, logger: Logger
+        certificates: CertificateMonitor? = nil, configuration: ConfigurationReload? = nil, tokens: TokenRegistry? = nil, logger: Logger
     ) {
         self.path = path
         snapshots = databasePath.map { AdminSnapshots(database: $0) }
@@ -112,7 +112,7 @@ public final class AdminSocket: Sendable {
                 serve(AdminConnection(descriptor))
             } else if errno == EMFILE || errno == ENFILE {
                 // The next accept can use the freed descriptor, unless another thread takes it first.
-                if !giveReserve() { pause() }
+                if !releaseReserve() { pause() }
             } else if errno == ENOBUFS || errno == ENOMEM {
                 pause()
             }
@@ -126,7 +126,7 @@ public final class AdminSocket: Sendable {
 
     private func pause() { usleep(UInt32(Limits.rest.nanoseconds / 1_000)) }
 
-    private func giveReserve() -> Bool {
+    private func releaseReserve() -> Bool {
         state.withLock { state in
             guard state.reserve.count > 1 else { return false }
             close(state.reserve.removeLast())
@@ -189,7 +189,7 @@ public final class AdminSocket: Sendable {
                     command = try AdminCommand(json: frame)
                 } catch {
                     // Corrosion closes the connection after a malformed command.
-                    guard dialect == .patina else { return try refuse(SerdeComplaint.of(frame) ?? error.description) }
+                    guard dialect == .patina else { return try refuse(SerdeErrorMessage.of(frame) ?? error.description) }
                     try refuse(error.description)
                     continue
                 }

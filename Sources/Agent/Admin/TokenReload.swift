@@ -51,7 +51,7 @@ extension AdminService {
     func reloadTokensAlone() -> [AdminResponse] {
         guard let tokens else { return [.failure("the agent was started without api.tokens_file: restart it")] }
         let logger = log.logger(label: "patina.admin")
-        do throws(TokenFault) {
+        do throws(TokenError) {
             let sentence = try tokens.reload()
             logger.notice("\(sentence)")
             let names = JSONValue.array(tokens.names.map { .string($0) })
@@ -65,7 +65,7 @@ extension AdminService {
     /// Reloads the tokens first, whatever happens to the other files, so that a revocation is never delayed.
     func reloadTokens(before others: () async -> [AdminResponse]) async -> [AdminResponse] {
         guard let tokens else { return await others() }
-        do throws(TokenFault) {
+        do throws(TokenError) {
             let sentence = try tokens.reload()
             let frames = await others()
             guard frames.last == .success else { return [.info(sentence)] + frames }

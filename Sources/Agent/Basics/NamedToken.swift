@@ -29,7 +29,7 @@ struct NamedToken: Hashable, Sendable {
 
     /// Returns nil for a verifier that Patina did not create.
     init?(_ rights: Rights, verifier: ScramVerifier) {
-        guard verifier.iterations == ScramVerifier.usualIterations, verifier.salt.starts(with: Self.saltMark),
+        guard verifier.iterations == ScramVerifier.defaultIterations, verifier.salt.starts(with: Self.saltMark),
             verifier.salt.count == Self.saltMark.count + Self.printBytes
         else { return nil }
         self.rights = rights
@@ -55,7 +55,7 @@ struct NamedToken: Hashable, Sendable {
 
     static func salt(of token: [UInt8]) -> [UInt8] { saltMark + Crypto.sha256(token).prefix(printBytes) }
 
-    // MARK: What people write
+    // MARK: Parsing values
 
     /// Why a token name is invalid, or nil if it is valid.
     static func mistake(inName name: String) -> String? {

@@ -110,7 +110,7 @@ public enum Certificates {
         return (try makeLeaf(leaf, by: Signer(authority, dialect: dialect), validity: validity, dialect: dialect), authority.certificate)
     }
 
-    // MARK: Making
+    // MARK: Creating
 
     /// A certificate and its private key, as PEM.
     struct Issued: Hashable {

@@ -91,8 +91,8 @@ public struct AgentConfiguration: Sendable {
         /// The file of named tokens. If set, every request must present one of them or `bearerToken`.
         package var tokensFile: String?
         /// The maximum size of a request body.
-        public var maximumBodyBytes = usualBodyBytes
-        static let usualBodyBytes = 64 * 1_024 * 1_024
+        public var maximumBodyBytes = defaultBodyBytes
+        static let defaultBodyBytes = 64 * 1_024 * 1_024
         /// The browser origins (`https://host`) that may read; `*` for all.
         public var allowedOrigins: [String] = []
         /// The origins that may also run transactions; nil if the key is not set.

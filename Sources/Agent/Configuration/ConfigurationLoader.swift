@@ -27,7 +27,7 @@ extension AgentConfiguration {
     ) throws(ConfigurationError) -> AgentConfiguration {
         var configuration = try parse(text(of: file), file: file, environment: environment, for: purpose)
         if configuration.given[["admin", "uds_path"]] == nil {
-            let socket = UsualAdminSocket(database: configuration.database.path)
+            let socket = DefaultAdminSocket(database: configuration.database.path)
             configuration.admin.socketPath = purpose == .agent ? socket.toListen : socket.toAsk
         }
         configuration.warnings += configuration.exposedFiles(file) + TemplateRule.sharedDestinations(of: configuration.templates)
@@ -47,7 +47,7 @@ extension AgentConfiguration {
             override(&tree, with: environment, warnings: &warnings)
             let reader = ConfigurationReader(tree: tree, file: file)
             if let named = try reader.string("admin.uds_path") { return named }
-            return (try? reader.string("db.path")).map { UsualAdminSocket(database: $0).toAsk } ?? Admin.defaultSocketPath
+            return (try? reader.string("db.path")).map { DefaultAdminSocket(database: $0).toAsk } ?? Admin.defaultSocketPath
         } catch {
             guard text.firstRange(of: "admin") == nil else { throw error }
             return Admin.defaultSocketPath
@@ -78,7 +78,7 @@ extension AgentConfiguration {
     ) throws(ConfigurationError) -> AgentConfiguration {
         var warnings: [String] = []
         var tree = try canonical(ConfigurationTable(toml: text, file: file), under: [], file: file)
-        let hasSecrets = GuardKeys.secrets.contains { tree[KnownKeys.parts($0)] != nil }
+        let hasSecrets = SecurityKeys.secrets.contains { tree[KnownKeys.parts($0)] != nil }
         override(&tree, with: environment, warnings: &warnings)
         try report(tree, under: [], file: file, into: &warnings)
         let reader = ConfigurationReader(tree: tree, file: file, dialect: dialect)
@@ -93,7 +93,7 @@ extension AgentConfiguration {
         guard let gossipBind = try reader.address("gossip.bind_addr") else {
             throw reader.missing("gossip.bind_addr", example: "bind_addr = \"10.0.0.1:4001\"")
         }
-        if dialect == .corrosion { try CorrosionRefusals.check(reader) }
+        if dialect == .corrosion { try CorrosionValidation.check(reader) }
         let security: Security
         do throws(ConfigurationError) {
             security = try Self.security(reader, &warnings)
@@ -114,7 +114,7 @@ extension AgentConfiguration {
         configuration.templates = try templates(reader, memory: MemoryBudget(configuration).available.bytes)
         configuration.hasSecretsInFile = hasSecrets
         configuration.given = tree
-        configuration.warnings = warnings + configuration.warnings + configuration.openDoors
+        configuration.warnings = warnings + configuration.warnings + configuration.securityWarnings
         return configuration
     }
 
@@ -244,7 +244,7 @@ extension AgentConfiguration {
             }
             guard isSection || KnownKeys.find(path) != nil else {
                 let variable = entry.value.variable
-                if let meant = GuardKeys.meant(by: path, entry.value) {
+                if let meant = SecurityKeys.meant(by: path, entry.value) {
                     throw .unknownGuard(key: name, meant: meant, origin: variable.map { "environment variable \($0)" } ?? file)
                 }
                 let hint = KnownKeys.nearest(to: path).map { "; did you mean \($0)?" } ?? ""

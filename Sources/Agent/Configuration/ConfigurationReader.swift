@@ -15,7 +15,7 @@ struct ConfigurationReader {
         guard let value = value(key) else { return nil }
         // A token must be used exactly as written, which a number such as 1_000 or 1.50 would not be. Corrosion converts numbers, and its
         // clients rely on that.
-        let isExact = GuardKeys.isSecret(key) && (dialect == .patina || key == "api.consul.token")
+        let isExact = SecurityKeys.isSecret(key) && (dialect == .patina || key == "api.consul.token")
         guard let text = isExact ? value.writtenText : value.asText else { throw invalid(key, value, "a quoted string") }
         guard !text.isEmpty else { throw invalid(key, value, "a non-empty string") }
         return text
@@ -61,24 +61,24 @@ struct ConfigurationReader {
     }
 
     func integer(_ key: String, in range: ClosedRange<Int64>) throws(ConfigurationError) -> Int64? {
-        try integer(key, in: range, told: range)
+        try integer(key, in: range, documented: range)
     }
 
     /// For keys where Corrosion accepts a wider range: any value from `least` upward is clamped to `range`, with a warning.
     func integer(
         _ key: String, nearestIn range: ClosedRange<Int64>, least: Int64 = 0, _ warnings: inout [String]
     ) throws(ConfigurationError) -> Int64? {
-        guard let number = try integer(key, in: least...Int64.max, told: range) else { return nil }
+        guard let number = try integer(key, in: least...Int64.max, documented: range) else { return nil }
         let nearest = min(max(number, range.lowerBound), range.upperBound)
         if nearest != number { warnings.append("\(key) is \(number), and is treated as \(nearest)") }
         return nearest
     }
 
     /// - Parameter told: the range that an error message states.
-    func integer(_ key: String, in range: ClosedRange<Int64>, told: ClosedRange<Int64>) throws(ConfigurationError) -> Int64? {
+    func integer(_ key: String, in range: ClosedRange<Int64>, documented: ClosedRange<Int64>) throws(ConfigurationError) -> Int64? {
         guard let value = value(key) else { return nil }
         guard let number = value.asInteger, range.contains(number) else {
-            throw invalid(key, value, "an integer from \(told.lowerBound) \(told.upperBound == .max ? "upward" : "to \(told.upperBound)")")
+            throw invalid(key, value, "an integer from \(documented.lowerBound) \(documented.upperBound == .max ? "upward" : "to \(documented.upperBound)")")
         }
         return number
     }
@@ -161,7 +161,7 @@ struct ConfigurationReader {
     }
 
     func invalid(_ key: String, _ value: ConfigurationValue, _ allowed: String) -> ConfigurationError {
-        .invalid(key: key, value: GuardKeys.isSecret(key) ? "invalid (value hidden)" : value.display, allowed: allowed, origin: origin(of: key))
+        .invalid(key: key, value: SecurityKeys.isSecret(key) ? "invalid (value hidden)" : value.display, allowed: allowed, origin: origin(of: key))
     }
 
     /// - Parameter reason: the error from the component that would use the value.

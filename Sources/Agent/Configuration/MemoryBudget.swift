@@ -36,7 +36,7 @@ struct MemoryBudget: Hashable, Sendable {
         let all = available.bytes
         cacheKiB = configuration.database.cacheKiB ?? min(1 << 20, (all / 8) >> 10)
         requestBytes = configuration.requestBytes ?? min(256 << 20, max(16 << 20, all / 4))
-        let isRaised = configuration.api.maximumBodyBytes > AgentConfiguration.API.usualBodyBytes
+        let isRaised = configuration.api.maximumBodyBytes > AgentConfiguration.API.defaultBodyBytes
         bodiesBytes = max(requestBytes / 4, isRaised ? configuration.api.maximumBodyBytes : 0)
         // 64 read connections together get an eighth of the memory, and so do 1,024 slow clients.
         readerCacheKiB = min(16 << 10, max(256, (all / 512) >> 10))

@@ -6,15 +6,15 @@ struct MetricsConfiguration: Hashable, Sendable {
     var address: Address?
     /// If set, every scrape must present it.
     var token: String?
-    /// If nil, `metricsTellTables` decides.
-    var tellsTables: Bool?
+    /// If nil, `exportsTableMetrics` decides.
+    var exportsTables: Bool?
 }
 
 extension AgentConfiguration {
     /// If the HTTP API requires authentication, an open metrics port does not reveal table names unless that is configured.
-    var metricsTellTables: Bool {
+    var exportsTableMetrics: Bool {
         let isGuarded = api.bearerToken != nil || api.tokensFile != nil || api.tls?.verifiesClients == true
-        return metrics.tellsTables ?? (metrics.token != nil || !isGuarded)
+        return metrics.exportsTables ?? (metrics.token != nil || !isGuarded)
     }
 }
 
@@ -41,6 +41,6 @@ extension Settings {
             "telemetry.prometheus.tables", ours: true, "true",
             fallback: "`true`, unless the HTTP API requires authentication and this port has no `token`",
             "whether to export per-table metrics: names, rows, sizes and changes"
-        ) { (reader, key, new) throws(ConfigurationError) in new.metrics.tellsTables = try reader.boolean(key) },
+        ) { (reader, key, new) throws(ConfigurationError) in new.metrics.exportsTables = try reader.boolean(key) },
     ]
 }

@@ -211,7 +211,7 @@ public enum Settings {
         Setting(
             "gossip.member_id", "7", fallback: "none", "0 to 65535; subdivides a cluster. Nodes with a different member ID, or none, are ignored"
         ) { (reader, key, new) throws(ConfigurationError) in
-            guard let number = try reader.integer(key, in: 0...Int64.max, told: 0...65_535) else { return }
+            guard let number = try reader.integer(key, in: 0...Int64.max, documented: 0...65_535) else { return }
             // Truncate as Corrosion does, so that existing groups stay together.
             let member = UInt16(truncatingIfNeeded: number)
             if member != number { new.warnings.append("\(key) is \(number), and is treated as \(member): only its low 16 bits are used") }

@@ -33,7 +33,7 @@ extension AgentConfiguration {
     }
 
     /// Starts the sync if `consul.sync` is set. It runs until the returned task is cancelled.
-    func copyConsul(_ addresses: AgentAddresses, _ logger: Logger) throws(AgentError) -> Task<Void, Never>? {
+    func startConsulSync(_ addresses: AgentAddresses, _ logger: Logger) throws(AgentError) -> Task<Void, Never>? {
         guard consul.isCopied else { return nil }
         if consul.address.hasSuffix(":0") {
             // Port 0 is unreachable, but that should not keep the agent from starting.

@@ -8,7 +8,7 @@ struct AgentTemplates: Sendable {
 
     /// - Throws: `AgentError` when the agent's own API cannot be used with this configuration.
     static func start(
-        _ configuration: AgentConfiguration, _ addresses: AgentAddresses, _ tokens: TokenKeeper?, _ quarantine: Quarantine?,
+        _ configuration: AgentConfiguration, _ addresses: AgentAddresses, _ tokens: TokenRegistry?, _ quarantine: Quarantine?,
         _ logger: Logger
     ) throws(AgentError) -> AgentTemplates {
         guard !configuration.templates.isEmpty else { return AgentTemplates(workers: []) }

@@ -34,7 +34,7 @@ let startRuntime: NodeStarter = { configuration, logger in
     // Each reader needs two descriptors, and one more for a sort.
     runtime.readers.connections = max(4, min(runtime.readers.connections, (OpenFiles.spared - 32) / 3))
     runtime.allowDestructiveSchema = configuration.database.allowDestructiveSchema
-    let schema = StartSchema(database: configuration.database, logger: logger)
+    let schema = StartupSchema(database: configuration.database, logger: logger)
     runtime.schema = try schema.files()
     runtime.store.takeOver = .logging(to: logger, for: runtime)
     runtime.sync = configuration.gossip.sync
@@ -60,7 +60,7 @@ let startRuntime: NodeStarter = { configuration, logger in
     if let file = configuration.clockOffsetFile { runtime.store.wallClock = try OffsetClock(file: file).wallClock }
     do {
         try configuration.database.makeDirectory(logger)
-        let spare = SpareRoom(database: configuration.database.path)
+        let spare = DiskBallast(database: configuration.database.path)
         return try await spare.start(logger) { [runtime] in try await schema.start(runtime) }
     } catch let error as StoreError {
         switch error {

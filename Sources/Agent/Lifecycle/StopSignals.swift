@@ -15,17 +15,17 @@ public enum StopSignals {
 
     /// Calls `handler` with the number of each of these signals, until the result is cancelled; nil when there are none.
     @discardableResult
-    static func watch(_ signals: [CInt], _ handler: @escaping @Sendable (CInt) -> Void) async throws -> StopWatch? {
+    static func watch(_ signals: [CInt], _ handler: @escaping @Sendable (CInt) -> Void) async throws -> StopSignalWatch? {
         guard !signals.isEmpty else { return nil }
         let loop = EventLoop.shared
-        return try await loop.submit { StopWatch(try SignalWatch(signals, on: loop, handler), on: loop) }
+        return try await loop.submit { StopSignalWatch(try SignalWatch(signals, on: loop, handler), on: loop) }
     }
 }
 
 /// A signal watch that any task can cancel.
 ///
 /// `Sendable` is unchecked because the watch is accessed only on its event loop.
-final class StopWatch: @unchecked Sendable {
+final class StopSignalWatch: @unchecked Sendable {
     private let watch: SignalWatch
     private let loop: EventLoop
 

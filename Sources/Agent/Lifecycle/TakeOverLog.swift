@@ -5,14 +5,14 @@ import PatinaStore
 
 extension TakeOverSettings {
     /// The startup extension requested from systemd. Sorting a large table reports no progress for a long time.
-    private static let patienceMicroseconds = 600_000_000
+    private static let timeoutMicroseconds = 600_000_000
 
     /// Reports the progress of migrating a Corrosion database to the log and to systemd, which would otherwise time out the start.
     static func logging(to logger: Logger, for runtime: RuntimeConfiguration) -> TakeOverSettings {
         TakeOverSettings(schema: runtime.schema, allowsDestruction: runtime.allowDestructiveSchema) { sentence in
             logger.notice("\(sentence)")
             SystemdNotifier(environment: Environment.variables)
-                .send("STATUS=taking over the database of Corrosion\nEXTEND_TIMEOUT_USEC=\(patienceMicroseconds)")
+                .send("STATUS=taking over the database of Corrosion\nEXTEND_TIMEOUT_USEC=\(timeoutMicroseconds)")
         }
     }
 }

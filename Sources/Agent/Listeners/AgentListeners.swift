@@ -14,7 +14,7 @@ struct AgentListeners: Sendable {
     ]
 
     /// The timeouts of the shutdown steps.
-    enum Patience {
+    enum Grace {
         /// For running requests, before the node cancels their work.
         static let requests = Duration.milliseconds(500)
         /// For sending the responses of committed or rolled-back requests, counted from the start of the shutdown. It exceeds the node's
@@ -32,26 +32,26 @@ struct AgentListeners: Sendable {
     private let context: ListenerContext
     private let listeners: [any FrontEndListener]
     private let services: Task<Void, Never>
-    private let certificates: CertificateKeeper
+    private let certificates: CertificateMonitor
     private let templates: Monitor<AgentTemplates?>
 
-    var tokens: TokenKeeper? { context.tokens }
+    var tokens: TokenRegistry? { context.tokens }
 
     /// - Parameter file: the configuration file for reloads, if there is one.
     /// - Throws: `AgentError` for an address that cannot be bound or a file that cannot be read. Nothing is left open then.
     static func open(
         _ node: any AgentNode, _ configuration: AgentConfiguration, file: String?, _ log: AgentLog
     ) async throws -> AgentListeners {
-        let tokens = try TokenKeeper.open(configuration)
+        let tokens = try TokenRegistry.open(configuration)
         let identity = try identity(configuration.api.tls)
-        let certificates = CertificateKeeper(
+        let certificates = CertificateMonitor(
             identity, configuration.gossip.security, noticeDays: configuration.certificateDays, logger: log.logger(label: "patina.agent")
         ) {
             try QUICSecurity(configuration.gossip.security).renew()
         }
         let registry = ServiceRegistry(
             node, host: configuration.gossip.knownName, path: RegistrationFile(database: configuration.database.path).path,
-            copiesConsul: configuration.consul.isCopied, wallClock: { unixMilliseconds() }, logger: log.logger(label: "patina.services"))
+            syncsConsul: configuration.consul.isCopied, wallClock: { unixMilliseconds() }, logger: log.logger(label: "patina.services"))
         let reload = ConfigurationReload(file: file, configuration, node: node)
         let socket = AdminSocket(
             path: configuration.admin.socketPath, backend: node, registry: registry, log: log, databasePath: configuration.database.path,
@@ -64,7 +64,7 @@ struct AgentListeners: Sendable {
         do {
             loop = try EventLoop.start(named: "patina-http")
         } catch {
-            await socket.stop(atMost: Patience.commands)
+            await socket.stop(atMost: Grace.commands)
             throw error
         }
         let failed = FailedListeners()
@@ -86,7 +86,7 @@ struct AgentListeners: Sendable {
         } catch {
             for listener in listeners.reversed() { await listener.close(grace: .zero) }
             await loop.stop()
-            await socket.stop(atMost: Patience.commands)
+            await socket.stop(atMost: Grace.commands)
             throw error
         }
         let services = await ServiceTableMaintenance.start(context)
@@ -138,15 +138,15 @@ struct AgentListeners: Sendable {
         let answered = OneShot<Void>()
         Task { [listeners, loop = context.loop] in
             await withDiscardingTaskGroup { group in
-                for listener in listeners { group.addTask { await listener.close(grace: Patience.answers) } }
+                for listener in listeners { group.addTask { await listener.close(grace: Grace.answers) } }
             }
             answered.complete(())
             await loop.stop()
         }
-        _ = await answered.wait(atMost: Patience.requests)
-        await socket.stop(atMost: Patience.commands)
+        _ = await answered.wait(atMost: Grace.requests)
+        await socket.stop(atMost: Grace.commands)
         await context.node.shutdown()
         // Connections that are still open end with the process, or when their server's grace period expires.
-        _ = await answered.wait(atMost: Patience.readers)
+        _ = await answered.wait(atMost: Grace.readers)
     }
 }

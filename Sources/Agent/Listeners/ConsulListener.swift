@@ -31,5 +31,5 @@ struct ConsulListener: FrontEndListener {
     func addAddresses(to addresses: inout AgentAddresses) { addresses.others["consul"] = address }
 
     /// Blocking queries last for minutes and are safe to drop, so the grace period is short.
-    func close(grace: Duration) async { await server.shutdown(grace: min(grace, AgentListeners.Patience.readers)) }
+    func close(grace: Duration) async { await server.shutdown(grace: min(grace, AgentListeners.Grace.readers)) }
 }

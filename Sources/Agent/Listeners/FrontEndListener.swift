@@ -33,11 +33,11 @@ struct ListenerContext: Sendable {
     let identity: ServerIdentity?
     let statusCollector: ClusterStatusCollector
     /// Nil without named tokens.
-    let tokens: TokenKeeper?
+    let tokens: TokenRegistry?
     /// This host's registrations, and the catalog of all hosts.
     let registry: ServiceRegistry
     let catalogue: ServiceCatalogue
-    let certificates: CertificateKeeper
+    let certificates: CertificateMonitor
     let failedListeners: FailedListeners
 }
 

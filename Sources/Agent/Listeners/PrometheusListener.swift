@@ -25,7 +25,7 @@ struct PrometheusListener: FrontEndListener {
             limits: limits, handler: handler, names: configuration.metrics.token == nil ? names : nil, loop: context.loop, logger: logger)
         do throws(SystemError) {
             let opened = PrometheusListener(server: server, address: try server.start(on: address))
-            if configuration.metrics.tellsTables == nil, !configuration.metricsTellTables {
+            if configuration.metrics.exportsTables == nil, !configuration.exportsTableMetrics {
                 logger.notice(
                     """
                     per-table metrics are disabled, because the HTTP API requires authentication and the metrics port does not: add token \
@@ -46,5 +46,5 @@ struct PrometheusListener: FrontEndListener {
     func addAddresses(to addresses: inout AgentAddresses) { addresses.others["metrics"] = address }
 
     /// A dropped scrape is harmless, so the grace period is short.
-    func close(grace: Duration) async { await server.shutdown(grace: min(grace, AgentListeners.Patience.readers)) }
+    func close(grace: Duration) async { await server.shutdown(grace: min(grace, AgentListeners.Grace.readers)) }
 }

@@ -17,7 +17,7 @@ struct Scrape: Sendable {
     var certificates: [(use: String, seconds: Int)] = []
     /// Bytes, by the name of the budget.
     var memoryLimits: [(budget: String, bytes: Int)] = []
-    var process: ProcessFigures?
+    var process: ProcessMetrics?
 
     var metrics: NodeMetrics { status.metrics ?? NodeMetrics() }
     var database: DatabaseStatistics { status.database ?? DatabaseStatistics() }
@@ -62,7 +62,7 @@ struct BoundedLabel: Sendable {
 }
 
 /// A monotonic sum of counters that can disappear. Prometheus would treat a decrease as a restart, and count the whole sum again.
-struct LastingSum: Sendable {
+struct MonotonicSum: Sendable {
     private var last: [String: UInt64] = [:]
     private var sum: UInt64 = 0
 
@@ -116,7 +116,7 @@ struct ScrapeLabels: Sendable {
 }
 
 /// The CPU, memory and descriptor usage of this process, read from `/proc`.
-struct ProcessFigures: Sendable {
+struct ProcessMetrics: Sendable {
     var processorSeconds = 0.0
     var residentBytes = 0
     var virtualBytes = 0
@@ -145,12 +145,12 @@ struct ProcessFigures: Sendable {
     private static func field(_ number: Int, of fields: [Substring]) -> Int? { fields.dropFirst(number - 3).first.flatMap { Int($0) } }
 
     /// Nil without `/proc`.
-    static func read() -> ProcessFigures? {
+    static func read() -> ProcessMetrics? {
         let fields = fields
         guard let user = field(14, of: fields), let system = field(15, of: fields), let threads = field(20, of: fields),
             let virtual = field(23, of: fields), let pages = field(24, of: fields), let start
         else { return nil }
-        return ProcessFigures(
+        return ProcessMetrics(
             processorSeconds: Double(user + system) / Double(sysconf(Int32(_SC_CLK_TCK))),
             residentBytes: pages * sysconf(Int32(_SC_PAGESIZE)), virtualBytes: virtual, threads: threads, descriptorLimit: OpenFiles.limit,
             // The listing includes the descriptor used to read it.

@@ -7,11 +7,11 @@ import Synchronization
 /// Collects the data for a Prometheus scrape. It never waits for the database's writer.
 final class ScrapeCollector: Sendable {
     private let node: any Telemetry
-    private let tellsTables: Bool
+    private let exportsTables: Bool
     private let certificates: @Sendable () -> [CertificateExpiry]
     private let memoryLimits: [(budget: String, bytes: Int)]
     private let labels = Mutex(ScrapeLabels())
-    private let conflicts = Mutex(LastingSum())
+    private let conflicts = Mutex(MonotonicSum())
 
     init(
         _ node: any Telemetry, _ configuration: AgentConfiguration,
@@ -19,7 +19,7 @@ final class ScrapeCollector: Sendable {
     ) {
         self.node = node
         self.certificates = certificates
-        tellsTables = configuration.metricsTellTables
+        exportsTables = configuration.exportsTableMetrics
         let memory = MemoryBudget(configuration)
         let limits = memory.bounding(Limits())
         memoryLimits = [
@@ -31,10 +31,10 @@ final class ScrapeCollector: Sendable {
     /// Nil once the node was shut down.
     func facts() async -> Scrape? {
         guard let status = await node.snapshot(including: [.members, .metrics, .database, .hosts]) else { return nil }
-        var facts = Scrape(status: status, memoryLimits: memoryLimits, process: ProcessFigures.read())
+        var facts = Scrape(status: status, memoryLimits: memoryLimits, process: ProcessMetrics.read())
         let tables = facts.database.tables
         facts.conflicts = conflicts.withLock { $0.total(tables.map { ($0.name, $0.conflicts) }) }
-        if tellsTables { facts.tables = labels.withLock { $0.bounded(tables) } }
+        if exportsTables { facts.tables = labels.withLock { $0.bounded(tables) } }
         if let own = facts.ownHost { (facts.lagTotals, facts.lags) = labels.withLock { ($0.bounded(own.lagTotals), $0.bounded(own.lags)) } }
         let now = time(nil)
         facts.certificates = certificates().map { (Self.use(of: $0.key), Int($0.end) - now) }

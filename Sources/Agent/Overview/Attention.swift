@@ -27,7 +27,7 @@ struct Attention: Sendable {
     /// The most urgent first; empty if the cluster is healthy.
     static func all(_ hosts: [OverviewHost]) -> [Attention] {
         let present = hosts.filter(\.member.state.isPresent)
-        func told(_ kind: HealthProblem.Kind) -> Attention {
+        func reported(_ kind: HealthProblem.Kind) -> Attention {
             let items = present.flatMap { host in
                 host.healthProblems.filter { $0.kind == kind }.map { Item(host: host, since: $0.since, text: $0.text) }
             }
@@ -51,8 +51,8 @@ struct Attention: Sendable {
             advice: "This host was a member before the agent restarted. If it should be running, check its agent and that UDP reaches "
                 + "its address. If it was removed, no action is needed: it is forgotten after two days.",
             items: latestFirst(hosts.filter(\.isUnheard)))
-        let others = HealthProblem.Kind.allCases.filter { $0 != .cutOff && $0 != .behind }.map(told)
-        return ([told(.cutOff), down, behind(present), suspect, unheard] + others).filter { !$0.items.isEmpty }
+        let others = HealthProblem.Kind.allCases.filter { $0 != .cutOff && $0 != .behind }.map(reported)
+        return ([reported(.cutOff), down, behind(present), suspect, unheard] + others).filter { !$0.items.isEmpty }
     }
 
     private static func behind(_ hosts: [OverviewHost]) -> Attention {
@@ -60,12 +60,12 @@ struct Attention: Sendable {
             let healthProblem = host.healthProblems.first { $0.kind == .behind }
             return Item(host: host, since: healthProblem?.since, text: healthProblem?.text)
         }
-        func arrears(_ item: Item) -> Duration { item.host.report.condition?.behind ?? .zero }
+        func lag(_ item: Item) -> Duration { item.host.report.condition?.behind ?? .zero }
         return Attention(
             kind: HealthProblem.Kind.behind.rawValue, title: title(of: .behind),
             advice: "Its data is stale: route readers elsewhere until it has caught up, which is automatic. If its backlog does not "
                 + "shrink, check its disk, load and network.",
-            items: items.sorted { arrears($0) > arrears($1) })
+            items: items.sorted { lag($0) > lag($1) })
     }
 
     private static func title(of kind: HealthProblem.Kind) -> String {

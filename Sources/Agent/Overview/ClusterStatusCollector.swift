@@ -10,7 +10,7 @@ struct ClusterStatusCollector: Sendable {
         /// The maximum number of groups (table, column, reason) of unapplied rows.
         static let unappliedGroups = 50
         /// The timeout for parts that need the database. An overloaded node reports the rest without them.
-        static let patience = Duration.seconds(3)
+        static let timeout = Duration.seconds(3)
     }
 
     let backend: any ClientAccess
@@ -21,11 +21,11 @@ struct ClusterStatusCollector: Sendable {
     /// - Parameter withLags: see `TelemetrySections.peerLags`.
     func overview(withLags: Bool) async -> ClusterOverview? {
         // The database section is requested separately, so that an overloaded node still reports everything else.
-        async let database = Self.patiently { await backend.snapshot(including: .database)?.database }
+        async let database = Self.withTimeLimit { await backend.snapshot(including: .database)?.database }
         guard var status = await backend.snapshot(including: withLags ? [.hosts, .peerLags] : .hosts) else { return nil }
         let time = unixMilliseconds()
         let lastAudit = status.audit.lastPass.map { time - (Instant.now - $0).milliseconds }
-        let unapplied = status.heldValues + status.waitingVersions == 0 ? [] : await Self.patiently { await unappliedGroups() }
+        let unapplied = status.heldValues + status.waitingVersions == 0 ? [] : await Self.withTimeLimit { await unappliedGroups() }
         status.database = await database
         return ClusterOverview(time: time, status: status, unapplied: unapplied, certificates: certificates(), lastAudit: lastAudit)
     }
@@ -43,7 +43,7 @@ struct ClusterStatusCollector: Sendable {
             FROM __patina_unapplied GROUP BY 1, 2, 3 ORDER BY 4 DESC, 1, 2, 3 LIMIT \(Limits.unappliedGroups)
             """)
         do throws(StoreError) {
-            let rows = try await backend.sql(for: .anonymous).query(statement, timeout: Limits.patience)
+            let rows = try await backend.sql(for: .anonymous).query(statement, timeout: Limits.timeout)
             var groups: [JSONValue] = []
             while let batch = try await rows.next() {
                 groups += batch.map { row in .object(zip(rows.columns, row).map { JSONValue.Member($0, Self.json($1)) }) }
@@ -62,10 +62,10 @@ struct ClusterStatusCollector: Sendable {
         }
     }
 
-    private static func patiently<Found: Sendable>(_ work: @escaping @Sendable () async -> Found?) async -> Found? {
+    private static func withTimeLimit<Found: Sendable>(_ work: @escaping @Sendable () async -> Found?) async -> Found? {
         let found = OneShot<Found?>()
         let task = Task { found.complete(await work()) }
         defer { task.cancel() }
-        return await found.wait(atMost: Limits.patience) ?? nil
+        return await found.wait(atMost: Limits.timeout) ?? nil
     }
 }

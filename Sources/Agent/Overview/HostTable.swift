@@ -6,20 +6,20 @@ package struct HostTable {
     private struct Column {
         let title: String
         var alignment = TextTable.Alignment.left
-        let cell: (ShownHost) -> String
+        let cell: (OverviewRecord) -> String
     }
 
     /// The columns to drop, in this order, when the terminal is too narrow.
     private static let dispensable = ["actor", "build", "disk", "RTT ms", "region", "address", "since"]
 
-    private let hosts: [ShownHost]
+    private let hosts: [OverviewRecord]
     private let width: Int?
 
     /// - Parameters:
     ///   - now: milliseconds since 1970.
     ///   - width: the terminal's width; nil for no limit.
     package init(_ hosts: [JSONValue], now: Int64, width: Int?) {
-        self.hosts = hosts.map { ShownHost($0, now: now) }
+        self.hosts = hosts.map { OverviewRecord($0, now: now) }
         self.width = width
     }
 
@@ -51,7 +51,7 @@ package struct HostTable {
         for (row, host) in hosts.enumerated() {
             var notes = moved.filter { !$0.cells[row].isEmpty }.map { "\($0.column.title) \($0.cells[row])" }
             if !host.isPresent, let age = host.age("last_heard") { notes.insert("last heard \(age) ago", at: 0) }
-            if host.isPresent, let lack = host.lack { notes.insert(lack, at: 0) }
+            if host.isPresent, let missing = host.missingText { notes.insert(missing, at: 0) }
             all.append(lines[row + 2])
             if !notes.isEmpty { all += StatusText.wrap(notes.joined(separator: ", "), after: "  ", width: width) }
             for problem in host.problems { all += StatusText.wrap(problem, after: "  ! ", width: width) }
@@ -61,7 +61,7 @@ package struct HostTable {
 }
 
 /// Terminal-safe access to an object of the `ClusterOverview` document, usually a host. The document may come from another release.
-struct ShownHost {
+struct OverviewRecord {
     private let json: JSONValue
     private let now: Int64
 
@@ -85,6 +85,6 @@ struct ShownHost {
         return seconds < 1 && isStarting ? "start" : Amount.span(seconds: seconds)
     }
 
-    var arrears: String? { number("behind_seconds").flatMap { $0 >= 1 ? "\(Amount.span(seconds: $0)) behind" : nil } }
-    var lack: String? { number("missing_versions").flatMap { $0 > 0 ? "missing \(Amount.count($0, "version"))" : nil } }
+    var lagText: String? { number("behind_seconds").flatMap { $0 >= 1 ? "\(Amount.span(seconds: $0)) behind" : nil } }
+    var missingText: String? { number("missing_versions").flatMap { $0 > 0 ? "missing \(Amount.count($0, "version"))" : nil } }
 }

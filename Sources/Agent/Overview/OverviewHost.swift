@@ -48,9 +48,9 @@ struct OverviewHost: Sendable {
         let taken = Set(reports.lazy.map(\.member.member).filter(\.state.isPresent).map(\.record.address))
         // A replaced member stays replaced when its successor leaves, as that does on every restart.
         let left = reports.map(\.member).filter { $0.member.state == .left }
-        let goodbyes = Dictionary(left.map { ($0.member.record.address, $0.since ?? 0) }, uniquingKeysWith: max)
+        let departures = Dictionary(left.map { ($0.member.record.address, $0.since ?? 0) }, uniquingKeysWith: max)
         let succeeded = Set(
-            reports.map(\.member).filter { ($0.since ?? .max) < goodbyes[$0.member.record.address] ?? 0 }.map(\.member.record.actor))
+            reports.map(\.member).filter { ($0.since ?? .max) < departures[$0.member.record.address] ?? 0 }.map(\.member.record.actor))
         func isGone(_ member: Member) -> Bool {
             guard member.state == .down else { return member.state == .left }
             return taken.contains(member.record.address) || succeeded.contains(member.record.actor)

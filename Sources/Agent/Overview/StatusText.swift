@@ -11,7 +11,7 @@ package struct StatusText {
 
     private let overview: JSONValue
     private let documents: [JSONValue]
-    private let hosts: [ShownHost]
+    private let hosts: [OverviewRecord]
     private let now: Int64
     private let width: Int?
     private let showsAll: Bool
@@ -24,7 +24,7 @@ package struct StatusText {
         self.width = width
         self.showsAll = showsAll
         documents = overview["hosts"]?.array ?? []
-        hosts = documents.map { ShownHost($0, now: now) }
+        hosts = documents.map { OverviewRecord($0, now: now) }
     }
 
     package var lines: [String] {
@@ -32,32 +32,32 @@ package struct StatusText {
         let attention = (overview["attention"]?.array ?? []).map { lines(of: $0, byID) }
         let table =
             showsAll || hosts.count <= Limits.hosts ? HostTable(documents, now: now, width: width).lines(isComplete: showsAll) : regions
-        return Array(([verdict, copying] + attention + [table, footer]).filter { !$0.isEmpty }.joined(separator: [""]))
+        return Array(([verdict, snapshotProgress] + attention + [table, footer]).filter { !$0.isEmpty }.joined(separator: [""]))
     }
 
     private var verdict: [String] {
         let counted = hosts.count { $0.text("health") != "gone" }
-        let troubled = hosts.count { $0.text("health") == "warning" || $0.text("health") == "critical" }
+        let unhealthy = hosts.count { $0.text("health") == "warning" || $0.text("health") == "critical" }
         let all = Amount.count(Double(counted), "host")
-        let words = troubled == 0 ? "All is well: \(all)." : "\(troubled) of \(all) need\(troubled == 1 ? "s" : "") attention."
+        let words = unhealthy == 0 ? "All is well: \(all)." : "\(unhealthy) of \(all) need\(unhealthy == 1 ? "s" : "") attention."
         let name = hosts.first(where: \.isSelf)?.text("name") ?? ""
         return wrap(words) + wrap("Seen from \(name.isEmpty ? "this host" : name) at \(utcText(unixMilliseconds: now)).")
     }
 
-    private var copying: [String] {
+    private var snapshotProgress: [String] {
         guard let copy = overview["copy"], let address = copy["from"]?.string else { return [] }
         let name = hosts.first { $0.isPresent && $0.text("address") == address }?.text("name") ?? ""
-        let giver = name.isEmpty ? address : name
+        let senderName = name.isEmpty ? address : name
         let (come, whole) = (Amount.size(bytes: copy["bytes"]?.number ?? 0), Amount.size(bytes: copy["database_bytes"]?.number ?? 0))
         return wrap(
             copy["installing"] == .boolean(true)
-                ? "This host is installing a snapshot from \(giver) (\(come)). Local transactions wait until that is done."
-                : "This host is receiving a snapshot from \(giver): \(come) so far, of a database of \(whole).")
+                ? "This host is installing a snapshot from \(senderName) (\(come)). Local transactions wait until that is done."
+                : "This host is receiving a snapshot from \(senderName): \(come) so far, of a database of \(whole).")
     }
 
-    private func lines(of attention: JSONValue, _ byID: [String: ShownHost]) -> [String] {
-        let group = ShownHost(attention, now: now)
-        let items = (attention["items"]?.array ?? []).prefix(showsAll ? .max : Limits.items).map { ShownHost($0, now: now) }
+    private func lines(of attention: JSONValue, _ byID: [String: OverviewRecord]) -> [String] {
+        let group = OverviewRecord(attention, now: now)
+        let items = (attention["items"]?.array ?? []).prefix(showsAll ? .max : Limits.items).map { OverviewRecord($0, now: now) }
         let count = attention["count"]?.integer ?? 0
         var lines = wrap("\(group.text("title").uppercased()) (\(count))")
         for item in items {
@@ -72,7 +72,7 @@ package struct StatusText {
         return lines
     }
 
-    private func facts(of host: ShownHost, _ item: ShownHost, kind: String) -> [String] {
+    private func facts(of host: OverviewRecord, _ item: OverviewRecord, kind: String) -> [String] {
         let since = item.number("since").map { since -> String in
             let time = utcText(unixMilliseconds: Int64(max(0, min(since, 1e14))))
             return "for \(item.age("since") ?? "") (since \(Double(now) - since < 43_200_000 ? String(time.suffix(9)) : time))"
@@ -84,7 +84,7 @@ package struct StatusText {
                     since ?? "not seen since this agent started", host.age("last_heard").map { "last heard \($0) ago" },
                     host.text("address"),
                 ]
-            case "behind": [host.arrears, host.lack, host.isStarting ? "catching up after startup" : nil, since]
+            case "behind": [host.lagText, host.missingText, host.isStarting ? "catching up after startup" : nil, since]
             default: [since]
             }
         return facts.compactMap(\.self)
@@ -120,7 +120,7 @@ package struct StatusText {
                 Amount.count(database["subscription_count"]?.number ?? 0, "subscription"),
             ]
         }
-        if let age = ShownHost(overview["audit"] ?? .null, now: now).age("last_pass") { here.append("last audit \(age) ago") }
+        if let age = OverviewRecord(overview["audit"] ?? .null, now: now).age("last_pass") { here.append("last audit \(age) ago") }
         if let end = overview["certificates"]?.array?.compactMap({ $0["ends"]?.number }).min() {
             let left = (end - Double(now)) / 1_000
             here.append(left > 0 ? "certificates valid for \(Amount.span(seconds: left))" : "a certificate has expired")

@@ -8,7 +8,7 @@ struct Account: Hashable {
     let group: gid_t
 
     /// How long `useradd` may take.
-    private static let patience = Duration.seconds(60)
+    private static let timeout = Duration.seconds(60)
 
     /// The current user, who may have no name in a container.
     static var current: Account { Account(getpwuid(geteuid())) ?? Account(name: "\(geteuid())", user: geteuid(), group: getegid()) }
@@ -27,7 +27,7 @@ struct Account: Hashable {
         // After `su`, the sbin directories may not be in PATH.
         let program = ["/usr/sbin/useradd", "/sbin/useradd"].first(where: Files.exists) ?? "useradd"
         if let process = try? spawnProcess(program, arguments, environment: Environment.variables, output: STDERR_FILENO) {
-            _ = waitForProcess(process, atMost: patience)
+            _ = waitForProcess(process, atMost: timeout)
         }
         guard let made = named(name) else {
             throw SetupError("useradd failed to create the user \(name): create it manually, or choose another with --user")

@@ -14,7 +14,7 @@ package struct HostSetup {
     package static let usualPort: UInt16 = 4_001
     private static let systemDatabase = "/var/lib/patina/state.db"
     private static let systemUser = "patina"
-    private static let usualAPI = Address(ipv4: 0x7F00_0001, port: 8_080)
+    private static let defaultAPI = Address(ipv4: 0x7F00_0001, port: 8_080)
 
     /// The file that commands read without `--config`. Corrosion's file wins if it may exist, so that a migrated host keeps working.
     package static var usualConfiguration: String {
@@ -66,7 +66,7 @@ package struct HostSetup {
         return outcome
     }
 
-    // MARK: Looking
+    // MARK: Lookups
 
     /// The existing configuration, if it is that of a standalone agent as the package installs it. Throws for any other.
     private func formerConfiguration() throws -> (bytes: [UInt8], text: String)? {
@@ -92,7 +92,7 @@ package struct HostSetup {
             guard socket.utf8.count <= SocketAddress.unixPathLimit else {
                 throw SetupError("\(socket) is too long for a socket (\(SocketAddress.unixPathLimit) bytes): choose another path with --admin-path")
             }
-            let text = member.text(database: database, schema: "\(folder)/schema", api: api ?? Self.usualAPI, adminSocket: socket)
+            let text = member.text(database: database, schema: "\(folder)/schema", api: api ?? Self.defaultAPI, adminSocket: socket)
             return (text, try AgentConfiguration.parse(text, file: configurationFile))
         }
         guard let text = member.text(changing: former), let changed = try? AgentConfiguration.parse(text, file: configurationFile) else {
@@ -190,7 +190,7 @@ package struct HostSetup {
                 try files.file(configurationFile, Array(text.utf8))
             }
         } catch {
-            files.takeBack()
+            files.rollBack()
             let advice =
                 error.code == EACCES && geteuid() != 0 ? "; run this as root, or use --config with a file in a directory that you own" : ""
             throw SetupError("\(error)\(advice)")

@@ -34,7 +34,7 @@ struct NewFiles {
         guard fsync(descriptor) == 0 else { throw SystemError("cannot write \(path)") }
     }
 
-    mutating func takeBack() {
+    mutating func rollBack() {
         while let path = paths.popLast() { _ = remove(path) }
     }
 

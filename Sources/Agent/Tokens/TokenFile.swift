@@ -16,21 +16,21 @@ package struct TokenFile: Sendable {
         self.database = database
     }
 
-    func tokens() throws(TokenFault) -> [NamedToken] { try read().tokens }
+    func tokens() throws(TokenError) -> [NamedToken] { try read().tokens }
 
-    package func grants() throws(TokenFault) -> [TokenGrant] { try tokens().map { TokenGrant($0.rights) } }
+    package func grants() throws(TokenError) -> [TokenGrant] { try tokens().map { TokenGrant($0.rights) } }
 
     /// Adds a token, creating the file if needed.
     ///
     /// - Returns: the token, which is not stored anywhere.
-    package func create(_ grant: TokenGrant) throws(TokenFault) -> String {
+    package func create(_ grant: TokenGrant) throws(TokenError) -> String {
         let (token, kept) = NamedToken.make(grant.rights)
-        try change(makes: true) { (list) throws(TokenFault) in try list.adding(kept) }
+        try change(makes: true) { (list) throws(TokenError) in try list.adding(kept) }
         return token
     }
 
-    package func revoke(_ name: String) throws(TokenFault) {
-        try change(makes: false) { (list) throws(TokenFault) in try list.removing(name) }
+    package func revoke(_ name: String) throws(TokenError) {
+        try change(makes: false) { (list) throws(TokenError) in try list.removing(name) }
     }
 
     /// Whether the file is world-writable.
@@ -39,7 +39,7 @@ package struct TokenFile: Sendable {
         return stat(path, &status) == 0 && status.st_mode & S_IWOTH != 0
     }
 
-    private func read() throws(TokenFault) -> TokenList {
+    private func read() throws(TokenError) -> TokenList {
         let bytes: [UInt8]
         do throws(SystemError) {
             // Reading from a pipe could block forever.
@@ -54,18 +54,18 @@ package struct TokenFile: Sendable {
                 case ENOTSUP: "it is not a regular file"
                 default: error.reason
                 }
-            throw TokenFault("cannot read the tokens in \(path): \(reason)")
+            throw TokenError("cannot read the tokens in \(path): \(reason)")
         }
         let text: String
-        do throws(SavedText.Mistake) { text = try SavedText.decode(bytes) } catch { throw TokenFault("\(path): \(error)") }
+        do throws(SavedText.Mistake) { text = try SavedText.decode(bytes) } catch { throw TokenError("\(path): \(error)") }
         return try TokenList(text, file: path)
     }
 
-    private func change(makes: Bool, _ edit: (TokenList) throws(TokenFault) -> TokenList) throws(TokenFault) {
+    private func change(makes: Bool, _ edit: (TokenList) throws(TokenError) -> TokenList) throws(TokenError) {
         // Edit the target, so that a symbolic link is preserved.
         guard case .file(let real)? = try? FileDestination(path), let folder = Files.parent(of: real) else {
             _ = try read()
-            throw TokenFault("\(path) is not a regular file")
+            throw TokenError("\(path) is not a regular file")
         }
         // Serialize concurrent commands. The directory is locked, because the file itself gets replaced.
         let lock = open(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
@@ -88,7 +88,7 @@ package struct TokenFile: Sendable {
     private func make(_ real: String, in folder: String, _ bytes: [UInt8]) throws(SystemError) {
         let temporary = "\(folder)/.\(String(UInt64.random(in: 0...UInt64.max), radix: 36)).new"
         var files = NewFiles()
-        defer { files.takeBack() }
+        defer { files.rollBack() }
         try files.file(temporary, bytes, mode: 0o600, owner: geteuid() == 0 ? agentsUser : nil)
         guard rename(temporary, real) == 0 else { throw SystemError("rename to \(real)") }
     }
@@ -100,8 +100,8 @@ package struct TokenFile: Sendable {
         return Files.parent(of: database).flatMap(Account.owner) ?? Account.named("patina")
     }
 
-    private func fault(_ error: SystemError) -> TokenFault {
+    private func fault(_ error: SystemError) -> TokenError {
         let advice = error.code == EACCES && geteuid() != 0 ? "; run this as root" : error.code == ENOENT ? "; create its directory" : ""
-        return TokenFault("cannot write the tokens in \(path): \(error.reason)\(advice)")
+        return TokenError("cannot write the tokens in \(path): \(error.reason)\(advice)")
     }
 }

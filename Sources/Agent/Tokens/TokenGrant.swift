@@ -42,15 +42,15 @@ package struct TokenGrant: Sendable {
 }
 
 /// Reads and validates a token that the user has passed to a command.
-package enum ShownToken {
+package enum PresentedToken {
     private static let fileBytes = 16_384
 
     /// Reads a token from a file in any common text encoding. Blocks.
-    package static func read(_ path: String) throws(TokenFault) -> String {
+    package static func read(_ path: String) throws(TokenError) -> String {
         let text: String
         do { text = try SavedText.decode(try Files.read(path, limit: fileBytes)) } catch {
             let reason = (error as? SystemError)?.reason ?? "\(error)"
-            throw TokenFault(NamedToken.withoutSecrets("cannot read the token in \(path): \(reason)"))
+            throw TokenError(NamedToken.withoutSecrets("cannot read the token in \(path): \(reason)"))
         }
         return try checked(text, of: path)
     }
@@ -58,10 +58,10 @@ package enum ShownToken {
     /// Returns the token without surrounding whitespace.
     ///
     /// - Parameter origin: where it came from, for the error message.
-    package static func checked(_ text: String, of origin: String) throws(TokenFault) -> String {
+    package static func checked(_ text: String, of origin: String) throws(TokenError) -> String {
         let words = text.split(whereSeparator: \.isWhitespace)
         guard words.count == 1, words[0].utf8.allSatisfy({ 0x21...0x7E ~= $0 }) else {
-            throw TokenFault("\(origin) must contain exactly one token, as printed by `patina token create`")
+            throw TokenError("\(origin) must contain exactly one token, as printed by `patina token create`")
         }
         return String(words[0])
     }

@@ -3,7 +3,7 @@ import PatinaStore
 import PatinaTOML
 
 /// Why tokens cannot be read or changed, and how to fix it. It never contains a secret.
-package struct TokenFault: Error, Hashable, Sendable, CustomStringConvertible {
+package struct TokenError: Error, Hashable, Sendable, CustomStringConvertible {
     package let description: String
 
     init(_ description: String) { self.description = description }
@@ -28,40 +28,40 @@ struct TokenList: Sendable {
     /// For messages.
     private let file: String
 
-    init(_ text: String, file: String) throws(TokenFault) {
+    init(_ text: String, file: String) throws(TokenError) {
         self.text = text
         self.file = file
-        do throws(Mistake) { tokens = try Self.tokens(in: text) } catch {
-            throw TokenFault("\(file):\(error.line): \(NamedToken.withoutSecrets(error.reason))")
+        do throws(ParseError) { tokens = try Self.tokens(in: text) } catch {
+            throw TokenError("\(file):\(error.line): \(NamedToken.withoutSecrets(error.reason))")
         }
     }
 
     // MARK: Reading
 
-    private struct Mistake: Error {
+    private struct ParseError: Error {
         let line: Int
         let reason: String
 
         init(_ line: Int, _ reason: String) { (self.line, self.reason) = (line, reason) }
     }
 
-    private static func tokens(in text: String) throws(Mistake) -> [NamedToken] {
+    private static func tokens(in text: String) throws(ParseError) -> [NamedToken] {
         let document: TOMLTable
-        do throws(TOMLError) { document = try TOMLParser.parse(text) } catch { throw Mistake(error.line, "invalid TOML: \(error.reason)") }
+        do throws(TOMLError) { document = try TOMLParser.parse(text) } catch { throw ParseError(error.line, "invalid TOML: \(error.reason)") }
         var tokens: [NamedToken] = []
         for section in document.entries {
             guard section.key == "token", case .table(let table) = section.value else {
-                throw Mistake(section.line, "unexpected key \(section.key): each token must be a table [token.NAME]")
+                throw ParseError(section.line, "unexpected key \(section.key): each token must be a table [token.NAME]")
             }
-            guard table.entries.count <= tokenLimit else { throw Mistake(section.line, "there are more than \(tokenLimit) tokens") }
+            guard table.entries.count <= tokenLimit else { throw ParseError(section.line, "there are more than \(tokenLimit) tokens") }
             for entry in table.entries { tokens.append(try token(entry)) }
         }
         return tokens
     }
 
-    private static func token(_ entry: TOMLTable.Entry) throws(Mistake) -> NamedToken {
-        if let reason = NamedToken.mistake(inName: entry.key) { throw Mistake(entry.line, reason) }
-        guard case .table(let table) = entry.value else { throw Mistake(entry.line, "\(entry.key) must be inside a table [token.NAME]") }
+    private static func token(_ entry: TOMLTable.Entry) throws(ParseError) -> NamedToken {
+        if let reason = NamedToken.mistake(inName: entry.key) { throw ParseError(entry.line, reason) }
+        guard case .table(let table) = entry.value else { throw ParseError(entry.line, "\(entry.key) must be inside a table [token.NAME]") }
         var rights = Rights(name: entry.key)
         var verifier: (value: ScramVerifier?, line: Int)?
         for field in table.entries {
@@ -72,48 +72,48 @@ struct TokenList: Sendable {
             case ("write", _): rights.write = try tables(field)
             case ("follow", _): rights.follow = try tables(field)
             case ("administer", .boolean(let administers)): rights.administers = administers
-            case ("administer", _): throw Mistake(field.line, "administer must be true or false, without quotes")
+            case ("administer", _): throw ParseError(field.line, "administer must be true or false, without quotes")
             default:
                 let hint = Spelling.nearest(to: field.key, among: keys).map { "did you mean \($0)?" }
-                throw Mistake(field.line, "unknown key \(field.key): \(hint ?? "a token has \(keys.joined(separator: ", "))")")
+                throw ParseError(field.line, "unknown key \(field.key): \(hint ?? "a token has \(keys.joined(separator: ", "))")")
             }
         }
         let advice = "remove the token from this file, and recreate it with `patina token create`"
-        guard let verifier else { throw Mistake(entry.line, "the token \(entry.key) has no verifier: \(advice)") }
+        guard let verifier else { throw ParseError(entry.line, "the token \(entry.key) has no verifier: \(advice)") }
         guard let token = verifier.value.flatMap({ NamedToken(rights, verifier: $0) }) else {
             let cause = verifier.value == nil ? "is damaged" : "was not created by Patina"
-            throw Mistake(verifier.line, "the verifier of \(entry.key) \(cause): \(advice)")
+            throw ParseError(verifier.line, "the verifier of \(entry.key) \(cause): \(advice)")
         }
         return token
     }
 
-    private static func tables(_ field: TOMLTable.Entry) throws(Mistake) -> Rights.Tables {
+    private static func tables(_ field: TOMLTable.Entry) throws(ParseError) -> Rights.Tables {
         let values = if case .array(let elements) = field.value { elements } else { [field.value] }
         var names: [String] = []
         for value in values {
             guard case .string(let name) = value else {
-                throw Mistake(field.line, "\(field.key) must be a list of tables such as [\"notes\", \"users\"], or [\"*\"] for all")
+                throw ParseError(field.line, "\(field.key) must be a list of tables such as [\"notes\", \"users\"], or [\"*\"] for all")
             }
             names.append(name)
         }
-        if let reason = NamedToken.mistake(inTables: names) { throw Mistake(field.line, "\(field.key): \(reason)") }
+        if let reason = NamedToken.mistake(inTables: names) { throw ParseError(field.line, "\(field.key): \(reason)") }
         return Rights.Tables(listing: names)
     }
 
     // MARK: Changing
 
-    func adding(_ token: NamedToken) throws(TokenFault) -> TokenList {
+    func adding(_ token: NamedToken) throws(TokenError) -> TokenList {
         guard !tokens.contains(where: { $0.name == token.name }) else {
-            throw TokenFault("\(file) already has a token \(token.name): choose another name, or revoke that token first")
+            throw TokenError("\(file) already has a token \(token.name): choose another name, or revoke that token first")
         }
-        guard tokens.count < Self.tokenLimit else { throw TokenFault("\(file) already has the maximum of \(Self.tokenLimit) tokens") }
+        guard tokens.count < Self.tokenLimit else { throw TokenError("\(file) already has the maximum of \(Self.tokenLimit) tokens") }
         let before = text.isEmpty ? Self.heading : text.hasSuffix("\n") ? text : text + "\n"
         return try having(tokens + [token], preferably: before + Self.table(token))
     }
 
-    func removing(_ name: String) throws(TokenFault) -> TokenList {
+    func removing(_ name: String) throws(TokenError) -> TokenList {
         guard tokens.contains(where: { $0.name == name }) else {
-            throw TokenFault("\(file) has no token \(NamedToken.withoutSecrets(name)): `patina token list` shows its tokens")
+            throw TokenError("\(file) has no token \(NamedToken.withoutSecrets(name)): `patina token list` shows its tokens")
         }
         var lines = text.split(separator: "\n", omittingEmptySubsequences: false)
         let code = lines.map { line in line.prefix { $0 != "#" }.filter { !$0.isWhitespace && $0 != "\"" } }
@@ -129,7 +129,7 @@ struct TokenList: Sendable {
     }
 
     /// Prefers the edited text, which preserves comments and layout. If that does not parse to the wanted tokens, the file is regenerated.
-    private func having(_ wanted: [NamedToken], preferably text: String) throws(TokenFault) -> TokenList {
+    private func having(_ wanted: [NamedToken], preferably text: String) throws(TokenError) -> TokenList {
         if let list = try? TokenList(text, file: file), list.tokens == wanted { return list }
         return try TokenList(Self.heading + wanted.map(Self.table).joined(), file: file)
     }

@@ -10,7 +10,7 @@ package enum UnknownTables {
     /// The maximum number of tables listed. The rest are only counted.
     static let namedLimit = 10
     /// The timeout for listing the tables. If it expires, there are no warnings.
-    private static let patience = Duration.seconds(10)
+    private static let timeout = Duration.seconds(10)
 
     /// Checks against the schema files, for commands that run without an agent. There are no warnings if the files are missing or
     /// unreadable.
@@ -20,12 +20,12 @@ package enum UnknownTables {
     }
 
     /// Checks against the database, which also has tables and views that no schema file defines.
-    static func warnings(of tokens: TokenKeeper?, at backend: any SQLProvider) async -> [String] {
+    static func warnings(of tokens: TokenRegistry?, at backend: any SQLProvider) async -> [String] {
         guard let rights = tokens?.rights, rights.contains(where: { !named(in: $0).isEmpty }) else { return [] }
         var names: [String] = []
         do throws(StoreError) {
             let query = Statement("SELECT name FROM sqlite_schema WHERE type IN ('table', 'view')")
-            let batches = try await backend.sql(for: .anonymous).query(query, timeout: patience)
+            let batches = try await backend.sql(for: .anonymous).query(query, timeout: timeout)
             while let rows = try await batches.next() {
                 for case .text(let name) in rows.joined() { names.append(String(decoding: name, as: UTF8.self)) }
             }

@@ -7,7 +7,7 @@ import PatinaWeb
 /// A read-only client for the HTTP API of the Consul agent on this host.
 public struct ConsulAgent: Sendable {
     /// The timeout for a complete response, except for blocking queries.
-    static let patience: Duration = .seconds(5)
+    static let timeout: Duration = .seconds(5)
     /// The maximum size of a response.
     private static let answerLimit = 64 << 20
 
@@ -26,11 +26,11 @@ public struct ConsulAgent: Sendable {
     /// Fetches the agent's local services and checks.
     ///
     /// - Throws: also if ACLs hide all services, because trusting the empty list would delete their rows.
-    func services() async throws(ConsulFault) -> ConsulServices {
+    func services() async throws(ConsulError) -> ConsulServices {
         let services = try await answer("/v1/agent/services")
         let members = try object(services)
         if members.isEmpty, services.head.value(of: "x-consul-default-acl-policy")?.lowercased() == "deny" {
-            throw ConsulFault(
+            throw ConsulError(
                 token == nil
                     ? "Consul requires an ACL token to list its services: set consul.client.token"
                     : "Consul lists no services for consul.client.token: either none is registered, or the token lacks read "
@@ -44,7 +44,7 @@ public struct ConsulAgent: Sendable {
     }
 
     /// The name by which Consul's servers know this host.
-    func nodeName() async throws(ConsulFault) -> String {
+    func nodeName() async throws(ConsulError) -> String {
         let answer = try await answer("/v1/agent/self")
         let document = JSONValue.object(try object(answer))
         guard let name = document["Config"]?["NodeName"]?.string, !name.isEmpty else { throw fault("did not report a node name") }
@@ -54,8 +54,8 @@ public struct ConsulAgent: Sendable {
     /// Runs a blocking query, which returns when the list changes after `index`, or after a minute.
     ///
     /// - Returns: the list's current index.
-    func change(of path: String, after index: UInt64) async throws(ConsulFault) -> UInt64 {
-        let answer = try await answer("\(path)?index=\(index)&wait=60s", patience: .seconds(90))
+    func change(of path: String, after index: UInt64) async throws(ConsulError) -> UInt64 {
+        let answer = try await answer("\(path)?index=\(index)&wait=60s", timeout: .seconds(90))
         guard let text = answer.head.value(of: "x-consul-index"), let index = UInt64(text) else { throw fault("did not report an index for \(path)") }
         return index
     }
@@ -71,11 +71,11 @@ public struct ConsulAgent: Sendable {
         var isFiltered: Bool { head.value(of: "x-consul-results-filtered-by-acls")?.lowercased() == "true" }
     }
 
-    private func answer(_ path: String, patience: Duration = ConsulAgent.patience) async throws(ConsulFault) -> Answer {
+    private func answer(_ path: String, timeout: Duration = ConsulAgent.timeout) async throws(ConsulError) -> Answer {
         let outcome = OneShot<Result<Answer, HTTPClientError>>()
-        let request = Task { outcome.complete(await fetch(path, patience)) }
+        let request = Task { outcome.complete(await fetch(path, timeout)) }
         // This also times out a response that trickles in.
-        let result = await outcome.wait(atMost: patience)
+        let result = await outcome.wait(atMost: timeout)
         request.cancel()
         let answer: Answer
         do throws(HTTPClientError) {
@@ -90,7 +90,7 @@ public struct ConsulAgent: Sendable {
         return answer
     }
 
-    private func fetch(_ path: String, _ patience: Duration) async -> Result<Answer, HTTPClientError> {
+    private func fetch(_ path: String, _ timeout: Duration) async -> Result<Answer, HTTPClientError> {
         var request = ClientRequest("GET", path)
         request.host = place.host
         if let token { request.fields.append(HeaderField("x-consul-token", token)) }
@@ -98,7 +98,7 @@ public struct ConsulAgent: Sendable {
         do throws(HTTPClientError) {
             for endpoint in try await place.endpoints() {
                 do throws(HTTPClientError) {
-                    let response = try await connections.send(request, to: endpoint, timeout: patience)
+                    let response = try await connections.send(request, to: endpoint, timeout: timeout)
                     return .success(Answer(path: path, head: response.head, body: try await response.collect(limit: Self.answerLimit)))
                 } catch {
                     // Nothing was sent, so the next address can be tried.
@@ -113,18 +113,18 @@ public struct ConsulAgent: Sendable {
         return .failure(failure ?? .unreachable(reason: "it has no address"))
     }
 
-    private func object(_ answer: Answer) throws(ConsulFault) -> [JSONValue.Member] {
+    private func object(_ answer: Answer) throws(ConsulError) -> [JSONValue.Member] {
         guard case .object(let members)? = try? JSONValue(json: answer.body) else {
             throw fault("responded to \(answer.path) with something other than a JSON object")
         }
         return members
     }
 
-    private func fault(_ reason: String) -> ConsulFault { ConsulFault("Consul at \(place) \(reason)") }
+    private func fault(_ reason: String) -> ConsulError { ConsulError("Consul at \(place) \(reason)") }
 }
 
 /// Why services could not be synced from Consul, as a message for the operator.
-public struct ConsulFault: Error, Hashable, Sendable, CustomStringConvertible {
+public struct ConsulError: Error, Hashable, Sendable, CustomStringConvertible {
     public let description: String
 
     init(_ description: String) { self.description = description }

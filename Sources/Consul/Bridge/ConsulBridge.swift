@@ -28,7 +28,7 @@ public struct ConsulBridge: Sendable {
     private let consul: ConsulAgent
     private let mirror: ConsulMirror
     private let report: @Sendable (ConsulEvent) -> Void
-    private let bell = ConsulBell()
+    private let wakeup = ConsulWakeup()
 
     /// - Parameters:
     ///   - client: a client of the Patina agent on this host.
@@ -41,43 +41,43 @@ public struct ConsulBridge: Sendable {
 
     public func run() async {
         await withTaskGroup(of: Void.self) { group in
-            group.addTask { await copyAgain() }
+            group.addTask { await syncRepeatedly() }
             // `catalog` lists the services, and `health` the checks.
             for list in ["catalog", "health"] { group.addTask { await watch(list) } }
         }
     }
 
-    private func copyAgain() async {
+    private func syncRepeatedly() async {
         var pause = Self.interval
-        var said: String?
+        var lastError: String?
         var leftOut: [String] = []
         while !Task.isCancelled {
-            bell.prepare()
-            do throws(ConsulFault) {
+            wakeup.prepare()
+            do throws(ConsulError) {
                 let services = try await consul.services()
                 for text in services.oddities where !leftOut.contains(text) { report(.leftOut(text)) }
                 leftOut = services.oddities
                 let rows = try await copy(services)
-                if said != nil { report(.recovered) }
+                if lastError != nil { report(.recovered) }
                 if rows > 0 { report(.copied(rows: rows)) }
-                (said, pause) = (nil, Self.interval)
+                (lastError, pause) = (nil, Self.interval)
             } catch {
                 if Task.isCancelled { return }
-                if said != error.description { report(.failed(error.description)) }
-                said = error.description
+                if lastError != error.description { report(.failed(error.description)) }
+                lastError = error.description
                 pause = min(pause * 2, Self.longestPause)
             }
-            await bell.wait(atMost: pause)
+            await wakeup.wait(atMost: pause)
         }
     }
 
-    private func copy(_ services: ConsulServices) async throws(ConsulFault) -> Int {
+    private func copy(_ services: ConsulServices) async throws(ConsulError) -> Int {
         do throws(AgentClientError) {
             return try await mirror.update(to: services, now: unixMilliseconds())
         } catch {
             let reason = "\(error)"
             let isSchema = reason.contains("no such table") || reason.contains("no such column") || reason.contains("no column named")
-            throw ConsulFault(isSchema ? "\(reason): `patina consul schema` prints the required tables" : reason)
+            throw ConsulError(isSchema ? "\(reason): `patina consul schema` prints the required tables" : reason)
         }
     }
 
@@ -86,13 +86,13 @@ public struct ConsulBridge: Sendable {
         var index: UInt64 = 0
         while !Task.isCancelled {
             let began = Instant.now
-            do throws(ConsulFault) {
+            do throws(ConsulError) {
                 let node = try await consul.nodeName()
                 let now = try await consul.change(of: "/v1/\(list)/node/\(AgentRequest.encoded(node))", after: index)
                 if now != index {
                     // A lower index means that Consul's state was reset, which is a change too.
                     index = now
-                    bell.ring()
+                    wakeup.ring()
                     continue
                 }
                 if Instant.now - began > .seconds(1) { continue }
@@ -105,7 +105,7 @@ public struct ConsulBridge: Sendable {
 }
 
 /// Wakes the sync before its next scheduled poll.
-private final class ConsulBell: Sendable {
+private final class ConsulWakeup: Sendable {
     private let next = Monitor(OneShot<Bool>())
 
     /// A signal from now on ends the next wait.

@@ -1,7 +1,7 @@
 import PatinaJSON
 
 /// Why a `?filter=` expression is invalid or too expensive.
-struct FilterMistake: Error, Hashable, Sendable, CustomStringConvertible {
+struct FilterError: Error, Hashable, Sendable, CustomStringConvertible {
     let description: String
     init(_ description: String) { self.description = description }
 }
@@ -25,11 +25,11 @@ indirect enum FilterExpression: Sendable {
     static let workLimit = 20_000_000
 
     /// - Parameter shape: the valid selectors.
-    init(_ text: String, for shape: FilterShape) throws(FilterMistake) {
+    init(_ text: String, for shape: FilterShape) throws(FilterError) {
         var parser = FilterParser(text)
         self = try parser.parse()
         for selector in selectors where !shape.has(selector[...]) {
-            throw FilterMistake("Selector \"\(selector.joined(separator: "."))\" is not valid")
+            throw FilterError("Selector \"\(selector.joined(separator: "."))\" is not valid")
         }
     }
 
@@ -42,13 +42,13 @@ indirect enum FilterExpression: Sendable {
     }
 
     /// Returns the elements that match the filter.
-    func passed(of elements: [JSONValue]) throws(FilterMistake) -> [JSONValue] {
+    func passed(of elements: [JSONValue]) throws(FilterError) -> [JSONValue] {
         var work = 0
         var passed: [JSONValue] = []
         for element in elements {
             if holds(for: element, &work) { passed.append(element) }
             guard work < Self.workLimit else {
-                throw FilterMistake("the filter is too expensive: the limit is \(Self.workLimit) steps; simplify it or narrow the query")
+                throw FilterError("the filter is too expensive: the limit is \(Self.workLimit) steps; simplify it or narrow the query")
             }
         }
         return passed

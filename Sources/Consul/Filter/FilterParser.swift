@@ -14,8 +14,8 @@ struct FilterParser {
 
     init(_ text: String) { self.text = Array(text.utf8) }
 
-    mutating func parse() throws(FilterMistake) -> FilterExpression {
-        guard text.count <= Self.lengthLimit else { throw FilterMistake("the filter has more than \(Self.lengthLimit) bytes") }
+    mutating func parse() throws(FilterError) -> FilterExpression {
+        guard text.count <= Self.lengthLimit else { throw FilterError("the filter has more than \(Self.lengthLimit) bytes") }
         let expression = try alternatives()
         skipBlanks()
         guard position == text.count else { throw expected("\"and\"", "\"or\"", "[ \\t\\r\\n]", "EOF") }
@@ -23,42 +23,42 @@ struct FilterParser {
     }
 
     /// A syntax error in Consul's format: line, column and the expected tokens.
-    private func expected(_ tokens: String...) -> FilterMistake {
+    private func expected(_ tokens: String...) -> FilterError {
         let list = tokens.count == 1 ? tokens[0] : "\(tokens.dropLast().joined(separator: ", ")) or \(tokens[tokens.count - 1])"
-        return FilterMistake("1:\(position + 1) (\(position)): no match found, expected: \(list)")
+        return FilterError("1:\(position + 1) (\(position)): no match found, expected: \(list)")
     }
 
-    private var termExpected: FilterMistake {
+    private var termExpected: FilterError {
         expected("\"(\"", "\"-\"", "\"0\"", "\"\\\"\"", "\"`\"", "\"not\"", "[ \\t\\r\\n]", "[1-9]", "[a-zA-Z]")
     }
 
     // MARK: Connections
 
-    private mutating func alternatives() throws(FilterMistake) -> FilterExpression {
+    private mutating func alternatives() throws(FilterError) -> FilterExpression {
         depth += 1
         defer { depth -= 1 }
         guard depth <= Self.depthLimit else {
-            throw FilterMistake("the brackets are nested too deeply: the limit is \(Self.depthLimit) levels")
+            throw FilterError("the brackets are nested too deeply: the limit is \(Self.depthLimit) levels")
         }
         var found = [try conjunction()]
         while take(word: "or") { found.append(try conjunction()) }
         return found.count == 1 ? found[0] : .any(found)
     }
 
-    private mutating func conjunction() throws(FilterMistake) -> FilterExpression {
+    private mutating func conjunction() throws(FilterError) -> FilterExpression {
         var found = [try negation()]
         while take(word: "and") { found.append(try negation()) }
         return found.count == 1 ? found[0] : .all(found)
     }
 
-    private mutating func negation() throws(FilterMistake) -> FilterExpression {
+    private mutating func negation() throws(FilterError) -> FilterExpression {
         var isNegated = false
         while take(word: "not") { isNegated.toggle() }
         let expression = try comparison()
         return isNegated ? .not(expression) : expression
     }
 
-    private mutating func comparison() throws(FilterMistake) -> FilterExpression {
+    private mutating func comparison() throws(FilterError) -> FilterExpression {
         skipBlanks()
         if take("(") {
             let expression = try alternatives()
@@ -96,33 +96,33 @@ struct FilterParser {
         var selector: [String]?
     }
 
-    private mutating func selector() throws(FilterMistake) -> [String] {
+    private mutating func selector() throws(FilterError) -> [String] {
         guard let operand = try operand() else { throw expected("[ \\t\\r\\n]", "[a-zA-Z]") }
         return try selector(of: operand)
     }
 
-    private func selector(of operand: Operand) throws(FilterMistake) -> [String] {
-        guard let selector = operand.selector else { throw FilterMistake("expected a selector, but \"\(operand.text)\" is a value") }
+    private func selector(of operand: Operand) throws(FilterError) -> [String] {
+        guard let selector = operand.selector else { throw FilterError("expected a selector, but \"\(operand.text)\" is a value") }
         return selector
     }
 
-    private mutating func value() throws(FilterMistake) -> String {
+    private mutating func value() throws(FilterError) -> String {
         guard let operand = try operand() else {
             throw expected("\"-\"", "\"0\"", "\"\\\"\"", "\"`\"", "[ \\t\\r\\n]", "[1-9]", "[a-zA-Z]")
         }
         return operand.text
     }
 
-    private mutating func pattern() throws(FilterMistake) -> TextPattern {
+    private mutating func pattern() throws(FilterError) -> TextPattern {
         let text = try value()
-        do throws(TextPattern.Mistake) {
+        do throws(TextPattern.ParseError) {
             return try TextPattern(text)
         } catch {
-            throw FilterMistake("error parsing regexp: \(error.reason)")
+            throw FilterError("error parsing regexp: \(error.reason)")
         }
     }
 
-    private mutating func operand() throws(FilterMistake) -> Operand? {
+    private mutating func operand() throws(FilterError) -> Operand? {
         skipBlanks()
         guard position < text.count else { return nil }
         switch text[position] {
@@ -157,7 +157,7 @@ struct FilterParser {
         run { Self.isLetter($0) || Self.isDigit($0) || $0 == UInt8(ascii: "_") || $0 == UInt8(ascii: "/") }
     }
 
-    private mutating func quoted() throws(FilterMistake) -> String {
+    private mutating func quoted() throws(FilterError) -> String {
         let quote = text[position]
         position += 1
         var content: [UInt8] = []
@@ -172,7 +172,7 @@ struct FilterParser {
                 content.append(byte)
             }
         }
-        throw FilterMistake("Unterminated string literal")
+        throw FilterError("Unterminated string literal")
     }
 
     private static func unescaped(_ byte: UInt8) -> UInt8 {

@@ -3,7 +3,7 @@
 ///
 /// It supports literals, `.`, classes, `\d \w \s \b`, `^ $`, groups, `|`, `* + ? {n,m}`, and a leading `(?i)`. Other syntax is rejected.
 struct TextPattern: Sendable {
-    struct Mistake: Error, Hashable, Sendable { let reason: String }
+    struct ParseError: Error, Hashable, Sendable { let reason: String }
 
     /// The maximum length of a pattern, and the maximum number of instructions once repetitions are expanded.
     private static let lengthLimit = 1_024
@@ -42,9 +42,9 @@ struct TextPattern: Sendable {
     private var written = 0
     private let ignoresCase: Bool
 
-    init(_ text: String) throws(Mistake) {
+    init(_ text: String) throws(ParseError) {
         guard text.unicodeScalars.count <= Self.lengthLimit else {
-            throw Mistake(reason: "the pattern is too long: the limit is \(Self.lengthLimit) characters")
+            throw ParseError(reason: "the pattern is too long: the limit is \(Self.lengthLimit) characters")
         }
         var parser = PatternParser(text, depthLimit: Self.depthLimit)
         let node = try parser.parse()
@@ -96,10 +96,10 @@ struct TextPattern: Sendable {
         return false
     }
 
-    private mutating func add(_ node: Node) throws(Mistake) {
+    private mutating func add(_ node: Node) throws(ParseError) {
         written += 1
         guard steps.count < Self.stepLimit, written < 10 * Self.stepLimit else {
-            throw Mistake(reason: "the pattern expands to too many steps: the limit is \(Self.stepLimit)")
+            throw ParseError(reason: "the pattern expands to too many steps: the limit is \(Self.stepLimit)")
         }
         switch node {
         case .set(let set): steps.append(.set(set))
@@ -145,7 +145,7 @@ struct TextPattern: Sendable {
 private struct PatternParser {
     typealias Node = TextPattern.Node
     typealias CharacterSet = TextPattern.CharacterSet
-    typealias Mistake = TextPattern.Mistake
+    typealias ParseError = TextPattern.ParseError
 
     static let word = CharacterSet(ranges: [range("0", "9"), range("A", "Z"), range("_", "_"), range("a", "z")])
     private static let digit = CharacterSet(ranges: [range("0", "9")])
@@ -169,29 +169,29 @@ private struct PatternParser {
         return true
     }
 
-    mutating func parse() throws(Mistake) -> Node {
+    mutating func parse() throws(ParseError) -> Node {
         ignoresCase = take("(?i)")
         let node = try alternatives()
-        guard rest.isEmpty else { throw Mistake(reason: "unexpected )") }
+        guard rest.isEmpty else { throw ParseError(reason: "unexpected )") }
         return node
     }
 
-    private mutating func alternatives() throws(Mistake) -> Node {
+    private mutating func alternatives() throws(ParseError) -> Node {
         depth += 1
         defer { depth -= 1 }
-        guard depth <= depthLimit else { throw Mistake(reason: "groups are nested too deeply: the limit is \(depthLimit) levels") }
+        guard depth <= depthLimit else { throw ParseError(reason: "groups are nested too deeply: the limit is \(depthLimit) levels") }
         var found = [try sequence()]
         while take("|") { found.append(try sequence()) }
         return found.count == 1 ? found[0] : .either(found)
     }
 
-    private mutating func sequence() throws(Mistake) -> Node {
+    private mutating func sequence() throws(ParseError) -> Node {
         var nodes: [Node] = []
         while let next = rest.first, next != "|", next != ")" { nodes.append(try repeated(try single())) }
         return .sequence(nodes)
     }
 
-    private mutating func repeated(_ node: Node) throws(Mistake) -> Node {
+    private mutating func repeated(_ node: Node) throws(ParseError) -> Node {
         var node = node
         while let next = rest.first {
             switch next {
@@ -201,7 +201,7 @@ private struct PatternParser {
             case "{":
                 guard let (least, most, length) = count() else { return node }
                 guard least <= 1_000, (most ?? 0) <= 1_000, most.map({ $0 >= least }) ?? true else {
-                    throw Mistake(reason: "invalid repeat count")
+                    throw ParseError(reason: "invalid repeat count")
                 }
                 node = .times(node, least, most)
                 rest = rest.dropFirst(length - 1)
@@ -226,7 +226,7 @@ private struct PatternParser {
         return Int(parts[1]).map { (least, $0, length) }
     }
 
-    private mutating func single() throws(Mistake) -> Node {
+    private mutating func single() throws(ParseError) -> Node {
         let next = rest.removeFirst()
         switch next {
         case "^": return .begin
@@ -234,11 +234,11 @@ private struct PatternParser {
         case ".": return .set(CharacterSet(ranges: [Self.range("\n", "\n")], isNegated: true))
         case "[": return .set(try set())
         case "(":
-            if take("?"), !take(":") { throw Mistake(reason: "the only supported groups that start with (? are (?: and a leading (?i)") }
+            if take("?"), !take(":") { throw ParseError(reason: "the only supported groups that start with (? are (?: and a leading (?i)") }
             let node = try alternatives()
-            guard take(")") else { throw Mistake(reason: "missing closing )") }
+            guard take(")") else { throw ParseError(reason: "missing closing )") }
             return node
-        case "*", "+", "?": throw Mistake(reason: "missing argument to repetition operator: \(next)")
+        case "*", "+", "?": throw ParseError(reason: "missing argument to repetition operator: \(next)")
         case "\\": return try escaped()
         default: return .set(literal(next))
         }
@@ -250,8 +250,8 @@ private struct PatternParser {
         return CharacterSet(ranges: [Self.range(folded, folded)])
     }
 
-    private mutating func escaped() throws(Mistake) -> Node {
-        guard let next = rest.popFirst() else { throw Mistake(reason: "trailing backslash at end of expression") }
+    private mutating func escaped() throws(ParseError) -> Node {
+        guard let next = rest.popFirst() else { throw ParseError(reason: "trailing backslash at end of expression") }
         switch next {
         case "b": return .edge(true)
         case "B": return .edge(false)
@@ -275,18 +275,18 @@ private struct PatternParser {
         }
     }
 
-    private static func character(escapedAs letter: Unicode.Scalar) throws(Mistake) -> Unicode.Scalar {
+    private static func character(escapedAs letter: Unicode.Scalar) throws(ParseError) -> Unicode.Scalar {
         switch letter {
         case "n": return "\n"
         case "r": return "\r"
         case "t": return "\t"
         default:
-            guard !word.contains(letter.value) else { throw Mistake(reason: "invalid escape sequence: \\\(letter)") }
+            guard !word.contains(letter.value) else { throw ParseError(reason: "invalid escape sequence: \\\(letter)") }
             return letter
         }
     }
 
-    private mutating func set() throws(Mistake) -> CharacterSet {
+    private mutating func set() throws(ParseError) -> CharacterSet {
         var result = CharacterSet(ranges: [], isNegated: take("^"))
         var isFirst = true
         while let next = rest.popFirst() {
@@ -305,7 +305,7 @@ private struct PatternParser {
             if rest.first == "-", let end = rest.dropFirst().first, end != "]" {
                 rest = rest.dropFirst(2)
                 last = end == "\\" ? try Self.character(escapedAs: rest.popFirst() ?? "\\") : end
-                guard last >= first else { throw Mistake(reason: "invalid character class range: \(first)-\(last)") }
+                guard last >= first else { throw ParseError(reason: "invalid character class range: \(first)-\(last)") }
             }
             result.ranges.append(Self.range(first, last))
             // The input is lowercased.
@@ -313,6 +313,6 @@ private struct PatternParser {
                 result.ranges.append(first.value + 32...last.value + 32)
             }
         }
-        throw Mistake(reason: "missing closing ]")
+        throw ParseError(reason: "missing closing ]")
     }
 }

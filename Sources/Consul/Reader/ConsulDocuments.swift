@@ -8,7 +8,7 @@ struct ConsulDocuments {
     /// Reported as every object's create and modify index, which Patina does not track individually.
     let index: UInt64
     /// The local registrations, which the `/v1/agent` routes return with all their fields.
-    var given: GivenDefinitions?
+    var given: RegisteredDefinitions?
 
     private var indexes: [JSONValue.Member] { [.init("CreateIndex", .unsigned(index)), .init("ModifyIndex", .unsigned(index))] }
     private static let weights = JSONValue.members(("Passing", .integer(1)), ("Warning", .integer(1)))

@@ -30,7 +30,7 @@ extension ConsulHandler {
         let topic = CatalogueTopic.node(reader.host)
         let index = reader.catalogue.index(of: topic)
         guard try agentService(id, request).hash == known else { return false }
-        return BlockedCall(exchange) { _ in
+        return BlockingQuery(exchange) { _ in
             do throws(Refusal) { exchange.respond(try agentService(id, request).response) } catch { exchange.respond(Self.text(error)) }
         }.wait(for: topic, beyond: index, in: reader.catalogue, atMost: request.wait, on: loop)
     }

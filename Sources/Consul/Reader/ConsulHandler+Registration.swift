@@ -19,7 +19,7 @@ extension ConsulHandler {
                     Self.response(200, contentType: isConfirmed ? "application/json" : nil, isConfirmed ? Array("true".utf8) : []))
             } catch let refusal as Refusal {
                 exchange.respond(Self.text(refusal))
-            } catch let fault as RegistryFault {
+            } catch let fault as RegistryError {
                 exchange.respond(Self.text(Self.refusal(fault)))
             } catch {
                 exchange.respond(Self.text(Refusal(500, "\(error)")))
@@ -27,7 +27,7 @@ extension ConsulHandler {
         }
     }
 
-    private static func refusal(_ fault: RegistryFault) -> Refusal {
+    private static func refusal(_ fault: RegistryError) -> Refusal {
         switch fault.kind {
         case .refused: Refusal(400, "Bad request: \(fault)")
         case .unknown: Refusal(404, fault.description)

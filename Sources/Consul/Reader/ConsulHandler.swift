@@ -15,8 +15,8 @@ struct ConsulHandler: WebHandler {
     /// The event loop of the connections.
     let loop: EventLoop
     let authenticator: Authenticator
-    let bodies: BodyStore
-    let room: AnswerRoom
+    let bodies: ResponseCache
+    let budget: ResponseBudget
 
     /// The maximum size of a request body.
     private static let bodyLimit = 512 << 10
@@ -25,7 +25,7 @@ struct ConsulHandler: WebHandler {
     /// Responses about at most this many instances are built directly on the event loop.
     private static let fewInstances = 500
 
-    // MARK: The head
+    // MARK: Request headers
 
     func accept(_ head: RequestHead) -> Acceptance {
         let path = QueryPairs.decoded(head.path[...])
@@ -37,7 +37,7 @@ struct ConsulHandler: WebHandler {
         }
         if ConsulAction(path) != nil { return judge(head, "PUT", isWanted: head.method == .put) }
         let match = ConsulRoute.match(path)
-        if !match.isOffered(to: head), let reason = ConsulAbsence.reason(path) {
+        if !match.isOffered(to: head), let reason = UnsupportedConsulRoutes.reason(path) {
             return .refuse(Self.text(Refusal(501, reason)))
         }
         switch match {
@@ -114,7 +114,7 @@ struct ConsulHandler: WebHandler {
             // `X-Cache` reports a hit if the path was requested before.
             let wasKnown = wanted.isCached || wanted.index != nil ? bodies.notice(path) : false
             guard let index = wanted.index else { return respond(call, exchange, isKnown: wasKnown) }
-            let hasWaited = BlockedCall(exchange) { isWoken in respond(call, exchange, isKnown: wasKnown && !isWoken) }
+            let hasWaited = BlockingQuery(exchange) { isWoken in respond(call, exchange, isKnown: wasKnown && !isWoken) }
                 .wait(for: topic, beyond: index, in: reader.catalogue, atMost: wanted.wait, on: loop)
             if !hasWaited { respond(call, exchange, isKnown: wasKnown) }
         } catch {
@@ -128,7 +128,7 @@ struct ConsulHandler: WebHandler {
         let index = call.route == .tallies ? reader.catalogue.version + 1 : reader.catalogue.index(of: call.topic)
         if case .key = call.route {
             // On 404, applications fall back to their default for the key and go on to register their services.
-            return exchange.respond(Self.text(Refusal(404, ConsulAbsence.reason(call.path) ?? ""), fields: Self.stateFields(index: index)))
+            return exchange.respond(Self.text(Refusal(404, UnsupportedConsulRoutes.reason(call.path) ?? ""), fields: Self.stateFields(index: index)))
         }
         let fields = Self.catalogueFields(call.request, index: index) + (call.request.isCached ? Self.cacheFields(isKnown) : [])
         let signature = call.request.signature(of: call.path)
@@ -150,7 +150,7 @@ struct ConsulHandler: WebHandler {
         }
         Task {
             for isLong in [false, true] {
-                guard let place = await room.enter(isLong: isLong) else { break }
+                guard let place = await budget.enter(isLong: isLong) else { break }
                 do throws(Refusal) {
                     let body = try make()
                     guard place.made(body.count, isLong: body.count > Self.pieceBytes) else { continue }
@@ -193,14 +193,14 @@ struct ConsulHandler: WebHandler {
         request.query["pretty"] == nil ? value.json() : value.json(indented: true) + [0x0A]
     }
 
-    // MARK: Forms of answers
+    // MARK: Response formats
 
-    private static let usualFields = [HeaderField("vary", "Accept-Encoding"), HeaderField("x-consul-default-acl-policy", "allow")]
+    private static let defaultFields = [HeaderField("vary", "Accept-Encoding"), HeaderField("x-consul-default-acl-policy", "allow")]
 
     static func response(
         _ status: Int, contentType: StaticString? = nil, fields: [HeaderField] = [], _ body: [UInt8] = []
     ) -> Response {
-        Response(status: status, contentType: contentType, fields: usualFields + fields, body: body)
+        Response(status: status, contentType: contentType, fields: defaultFields + fields, body: body)
     }
 
     static func text(_ refusal: Refusal, fields: [HeaderField] = []) -> Response {
@@ -224,7 +224,7 @@ struct ConsulHandler: WebHandler {
 
     /// In the order that Consul's own client library requires.
     private static func catalogueFields(_ request: ConsulRequest, index: UInt64) -> [HeaderField] {
-        usualFields + stateFields(index: index, [HeaderField("x-consul-effective-consistency", request.consistency)])
+        defaultFields + stateFields(index: index, [HeaderField("x-consul-effective-consistency", request.consistency)])
     }
 
     /// The headers that identify the catalog state of a response.

@@ -11,7 +11,7 @@ struct ConsulReader: Sendable {
     let host: String
     let datacenter: String
     /// The local registrations.
-    let given: GivenDefinitions
+    let given: RegisteredDefinitions
 
     /// For the `/v1/agent` routes.
     var ownDocuments: ConsulDocuments { ConsulDocuments(datacenter: datacenter, index: 0, given: given) }
@@ -57,7 +57,7 @@ struct ConsulReader: Sendable {
         case .checks, .nodeChecks, .state, .agentChecks: shape = .check
         default: return nil
         }
-        do throws(FilterMistake) {
+        do throws(FilterError) {
             return try FilterExpression(text, for: shape)
         } catch {
             throw Refusal(500, "Failed to create boolean expression evaluator: \(error)")
@@ -72,7 +72,7 @@ struct ConsulReader: Sendable {
         let isWanted = Self.nodeFilter(request)
         func passed(_ elements: [JSONValue]) throws(Refusal) -> [JSONValue] {
             guard let filter = try filter(route, request) else { return elements }
-            do throws(FilterMistake) { return try filter.passed(of: elements) } catch { throw Refusal(500, error.description) }
+            do throws(FilterError) { return try filter.passed(of: elements) } catch { throw Refusal(500, error.description) }
         }
         func checks(_ all: [HealthCheck]) throws(Refusal) -> JSONValue {
             let wanted = isWanted.map { isWanted in all.filter { isWanted(catalogue.node($0.node) ?? ServiceNode(name: $0.node)) } }

@@ -5,7 +5,7 @@ import PatinaServices
 enum PreparedAnswer {
     case records(DNSAnswer)
     /// A random selection of as many records as fit.
-    case crowd(PackedRecords)
+    case packed(PackedRecords)
     /// A CNAME to one of these names, chosen at random (RFC 2181, section 10.1), followed by its addresses.
     case aliases([DNSName], ttl: UInt32)
 }
@@ -50,7 +50,7 @@ struct DNSZone {
     private let domain: DNSName
     private let otherDomain: DNSName?
     private var remembered: [Question: Remembered] = [:]
-    private var nodeEnds = NodeEnds()
+    private var hostSuffixes = HostNameSuffixes()
     /// Seconds since 1970, for the serial number.
     private let clock: @Sendable () -> UInt32
     private let now: @Sendable () -> Instant
@@ -189,7 +189,7 @@ struct DNSZone {
         default: break
         }
         if answer.answers.isEmpty { answer.authority = [authority(of: zone)] }
-        return PackedRecords(answer, to: name).map { .crowd($0) } ?? .records(answer)
+        return PackedRecords(answer, to: name).map { .packed($0) } ?? .records(answer)
     }
 
     /// - Returns: the host names of instances that have no IP address.
@@ -275,7 +275,7 @@ struct DNSZone {
         return String(repeating: "0", count: count - text.utf8.count) + text
     }
 
-    // MARK: Names behind names
+    // MARK: Resolving aliases
 
     /// Whether the name is in this zone.
     func owns(_ name: DNSName) -> Bool {
@@ -289,7 +289,7 @@ struct DNSZone {
         guard depth < Self.depth, let found = answer(name, .any) else { return [] }
         var contents: [DNSRecord.Content]
         switch found {
-        case .crowd(let crowd): contents = crowd.addresses(atMost: Self.addressesBehindName, &random).map { .address($0) }
+        case .packed(let packed): contents = packed.addresses(atMost: Self.addressesBehindName, &random).map { .address($0) }
         case .aliases(let names, _): contents = [.alias(names[random.below(names.count)])]
         case .records(let answer): contents = answer.answers.filter { [.a, .aaaa, .cname].contains($0.type) }.map(\.content)
         }
@@ -408,7 +408,7 @@ struct DNSZone {
         guard !labels.isEmpty else { return ["service", "node", "addr", "virtual"].contains(kind) || kind.hasPrefix("_") }
         switch kind {
         case "service": return labels.count == 1 && labels[0].hasPrefix("_")
-        case "node": return nodeEnds.contain(labels.joined(separator: "."), catalogue)
+        case "node": return hostSuffixes.contain(labels.joined(separator: "."), catalogue)
         default: return false
         }
     }

@@ -134,11 +134,11 @@ final class PackedRecords {
         let edns = query.edns.map(DNSWriter.length) ?? 0
         let all = isAddresses && addressLimit > 0 ? min(entries.count, addressLimit) : entries.count
         let isPlain = DNSReply.isPlain(query, over: transport) && all > rules.plainAnswers
-        let room = DNSReply.limit(of: query, over: transport) - edns
-        let draw = draw(isPlain ? rules.plainAnswers : all, of: all, behind: start, isPlain: isPlain, room: room, &random)
+        let space = DNSReply.limit(of: query, over: transport) - edns
+        let draw = draw(isPlain ? rules.plainAnswers : all, of: all, behind: start, isPlain: isPlain, space: space, &random)
         // If not even one answer fits, the client must retry over TCP.
         let isCut = draw.count == 0 || (!draw.isWhole && rules.marksCut)
-        var writer = DNSWriter(shortens: false, capacity: min(room, start + draw.count * 80) + edns)
+        var writer = DNSWriter(shortens: false, capacity: min(space, start + draw.count * 80) + edns)
         let flags = DNSReply.flags(query, .success, isAuthoritative: true, isCut: isCut, rules)
         writer.header(id: query.id, flags: flags, questions: 1, answers: draw.count, authority: 0, additional: 0)
         writer.question(query.name, query.type.rawValue, query.recordClass)
@@ -155,7 +155,7 @@ final class PackedRecords {
     ///   - isPlain: count sizes without name compression.
     ///   - room: the maximum size of the message.
     private func draw(
-        _ most: Int, of all: Int, behind start: Int, isPlain: Bool, room: Int, _ random: inout Random
+        _ most: Int, of all: Int, behind start: Int, isPlain: Bool, space: Int, _ random: inout Random
     ) -> Draw {
         var draw = Draw()
         // `size` counts shared additional records once, and `repeated` once per entry.
@@ -173,11 +173,11 @@ final class PackedRecords {
                 size += 2 + Int(entry.recordBytes) + (isNew ? companions : 0)
             }
             repeated += 2 + Int(entry.recordBytes) + companions
-            guard size <= room || (draw.count == 0 && repeated <= room) else { break }
+            guard size <= space || (draw.count == 0 && repeated <= space) else { break }
             draw.count += 1
         }
         draw.isWhole = draw.count == all
-        draw.repeats = draw.isWhole && repeated <= room
+        draw.repeats = draw.isWhole && repeated <= space
         return draw
     }
 

@@ -41,8 +41,8 @@ final class DNSResponder {
         if let code = query.refusal { return reply(DNSAnswer(code: code, isAuthoritative: false)) }
         guard isReady() else { return reply(DNSAnswer(code: .failure, isAuthoritative: false)) }
         switch zone.answer(query.name, query.type) {
-        case .crowd(let crowd):
-            switch crowd.answer(to: query, rules, over: transport, addressLimit: zone.settings.addressLimit, &random) {
+        case .packed(let packed):
+            switch packed.answer(to: query, rules, over: transport, addressLimit: zone.settings.addressLimit, &random) {
             case .message(let bytes): send(bytes, query)
             case .records(let answer): complete(answer, query, reply)
             }
@@ -84,7 +84,7 @@ final class DNSResponder {
         return drawn
     }
 
-    // MARK: Names behind names
+    // MARK: Resolving aliases
 
     /// Resolves the answer's CNAME and SRV targets, first in the zone and then upstream.
     private func complete(_ answer: DNSAnswer, _ query: DNSQuery, _ done: @escaping (DNSAnswer) -> Void) {
@@ -108,7 +108,7 @@ final class DNSResponder {
         _ done: @escaping (DNSAnswer) -> Void
     ) {
         guard let resolvers, let next = names.first else { return done(answer) }
-        resolvers.look(up: next.name, query.type == .aaaa ? .aaaa : .a) { [self] records in
+        resolvers.resolve(next.name, query.type == .aaaa ? .aaaa : .a) { [self] records in
             var answer = answer
             let ttl = answer.answers.first?.ttl ?? 0
             answer.add(records.map { DNSRecord(owner: $0.owner, ttl: ttl, content: $0.content) }, behind: next.place)

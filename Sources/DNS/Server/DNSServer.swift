@@ -19,7 +19,7 @@ public final class DNSServer: @unchecked Sendable {
     private var watch: Watch?
     private var acceptor: Acceptor?
     private var streams: [DNSStream] = []
-    private var allowance: AnswerAllowance
+    private var allowance: DNSRateLimiter
     /// Where it listens, over UDP and TCP.
     public let address: Address
 
@@ -55,7 +55,7 @@ public final class DNSServer: @unchecked Sendable {
         let resolvers = settings.resolvers.isEmpty ? nil : ResolverPool(settings.resolvers, timeout: settings.resolverTimeout, on: loop)
         responder = DNSResponder(zone, resolvers) { catalogue.isLoaded }
         var system = SystemRandomNumberGenerator()
-        allowance = AnswerAllowance(salt: system.next())
+        allowance = DNSRateLimiter(salt: system.next())
     }
 
     /// Closes all sockets. Pending queries are dropped, and their clients retry.

@@ -5,7 +5,7 @@ import PatinaIO
 /// One DNS client's TCP connection, which carries length-prefixed messages.
 final class DNSStream {
     /// The idle timeout.
-    private static let patience: Duration = .seconds(10)
+    private static let timeout: Duration = .seconds(10)
     /// Reading pauses while this many response bytes are queued.
     private static let waitingBytes = 128 << 10
 
@@ -48,7 +48,7 @@ final class DNSStream {
     private func wait() {
         deadline?.cancel()
         lastUse = .now
-        deadline = loop.schedule(after: Self.patience) { [weak self] in self?.close() }
+        deadline = loop.schedule(after: Self.timeout) { [weak self] in self?.close() }
     }
 
     private func read() {

@@ -38,7 +38,7 @@ final class ResolverPool {
     }
 
     /// Resolves a name to its CNAME chain and addresses.
-    func look(up name: DNSName, _ type: DNSType, _ done: @escaping ([DNSRecord]) -> Void) {
+    func resolve(_ name: DNSName, _ type: DNSType, _ done: @escaping ([DNSRecord]) -> Void) {
         var writer = DNSWriter()
         writer.header(id: 0, flags: 0x0100, questions: 1, answers: 0, authority: 0, additional: 0)
         writer.question(name, type.rawValue, 1)

@@ -154,8 +154,8 @@ struct CatalogueState {
         guard let new = hosts[name], old?.member != new.member || old?.record != new.record else { return forgetIfEmpty(name) }
         index += 1
         // Round-trip times change constantly and should not wake blocking queries.
-        let isNews = old?.record != new.record || Self.isNews(old?.member, new.member)
-        if isNews {
+        let isChange = old?.record != new.record || Self.isChange(old?.member, new.member)
+        if isChange {
             hostAddresses = nil
             nodesIndex = index
             hosts[name]?.index = index
@@ -165,11 +165,11 @@ struct CatalogueState {
             checksIndex = index
             changed.insert(.checks)
         }
-        touchHealth(of: "", on: name, isNews: isNews)
+        touchHealth(of: "", on: name, isChange: isChange)
         forgetIfEmpty(name)
     }
 
-    private static func isNews(_ old: ServiceNode.MemberFacts?, _ new: ServiceNode.MemberFacts?) -> Bool {
+    private static func isChange(_ old: ServiceNode.MemberFacts?, _ new: ServiceNode.MemberFacts?) -> Bool {
         guard var old, let new else { return old != nil || new != nil }
         old.distance = new.distance
         return old != new
@@ -193,7 +193,7 @@ struct CatalogueState {
         }
     }
 
-    // MARK: What moves
+    // MARK: Index updates
 
     private static func serviceKey(_ cells: Cells) -> String {
         var reader = ByteReader(cells)
@@ -236,20 +236,20 @@ struct CatalogueState {
         touchHealth(service, on: host)
     }
 
-    private mutating func touchHealth(_ service: String, on host: String, isNews: Bool = true) {
+    private mutating func touchHealth(_ service: String, on host: String, isChange: Bool = true) {
         if services[service]?.view != nil { services[service]?.changedHosts.insert(host) }
-        guard isNews else { return }
+        guard isChange else { return }
         services[service]?.healthIndex = index
         changed.insert(.health(service))
     }
 
     /// - Parameter id: a service ID, or empty for all services of the host.
-    private mutating func touchHealth(of id: String, on name: String, isNews: Bool = true) {
+    private mutating func touchHealth(of id: String, on name: String, isChange: Bool = true) {
         guard let host = hosts[name] else { return }
         if id.isEmpty {
-            for service in Set(host.services.values.map(Self.serviceKey)) { touchHealth(service, on: name, isNews: isNews) }
+            for service in Set(host.services.values.map(Self.serviceKey)) { touchHealth(service, on: name, isChange: isChange) }
         } else if let cells = host.services[id] {
-            touchHealth(Self.serviceKey(cells), on: name, isNews: isNews)
+            touchHealth(Self.serviceKey(cells), on: name, isChange: isChange)
         }
     }
 

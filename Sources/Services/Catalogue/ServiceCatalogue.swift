@@ -51,7 +51,7 @@ public final class ServiceCatalogue: Sendable {
     /// Changes with every update. Cached responses are valid as long as it stays the same.
     public var version: UInt64 { changes.load(ordering: .acquiring) }
 
-    // MARK: Questions
+    // MARK: Queries
 
     /// Looks up a service case-insensitively. Returns nil if it has no instance.
     public func service(_ name: String) -> ServiceView? {

@@ -10,7 +10,7 @@ public struct CatalogueFeed: Sendable {
     /// The retry interval for a table that is missing or unreadable.
     static let pause: Duration = .seconds(1)
     /// A newly created table is not visible to all connections at once, so the first retries are quick.
-    static let quickLooks = 5
+    static let quickRetries = 5
     static let quickPause: Duration = .milliseconds(50)
     /// If more rows than this have changed, the whole table is reloaded.
     static let rowLimit = 5_000
@@ -48,26 +48,26 @@ public struct CatalogueFeed: Sendable {
     private func follow() async {
         var streams: [CatalogueTable: @Sendable () -> Void] = [:]
         func listen(_ table: CatalogueTable) {
-            streams[table] = backend.sql(for: .anonymous).subscribe(toTable: table.rawValue, into: TableBell(table, inbox))
+            streams[table] = backend.sql(for: .anonymous).subscribe(toTable: table.rawValue, into: TableInboxSink(table, inbox))
         }
         for table in CatalogueTable.allCases { listen(table) }
         var answered: Set<CatalogueTable> = []
-        var looks: [CatalogueTable: Int] = [:]
-        var said: Set<String> = []
-        for await _ in inbox.bell {
-            for (table, news) in inbox.take() {
-                do throws(CatalogueFault) {
-                    switch news {
+        var attempts: [CatalogueTable: Int] = [:]
+        var logged: Set<String> = []
+        for await _ in inbox.wakeup {
+            for (table, update) in inbox.take() {
+                do throws(CatalogueError) {
+                    switch update {
                     case .rows(let keys): try await read(keys, of: table)
                     case .everything: try await read(table)
                     case .missing(let reason):
-                        looks[table, default: 0] += 1
-                        if looks[table, default: 0] <= Self.quickLooks {
+                        attempts[table, default: 0] += 1
+                        if attempts[table, default: 0] <= Self.quickRetries {
                             again(table, after: Self.quickPause)
                             continue
                         }
                         forget(table)
-                        if !table.isOptional { throw CatalogueFault(reason) }
+                        if !table.isOptional { throw CatalogueError(reason) }
                         again(table)
                     case .over: again(table)
                     case .again: listen(table)
@@ -79,7 +79,7 @@ public struct CatalogueFeed: Sendable {
                     }
                 } catch {
                     // Retry, so that a table that is created later is picked up.
-                    if said.insert(error.reason).inserted, !Task.isCancelled {
+                    if logged.insert(error.reason).inserted, !Task.isCancelled {
                         logger.warning("failed to load the service catalog; retrying", metadata: ["table": table.rawValue, "reason": error.reason])
                     }
                     again(table)
@@ -122,7 +122,7 @@ public struct CatalogueFeed: Sendable {
 
     // MARK: Reading
 
-    private func read(_ table: CatalogueTable) async throws(CatalogueFault) {
+    private func read(_ table: CatalogueTable) async throws(CatalogueError) {
         switch table {
         case .members: take(members: try await all(table))
         case .nodes:
@@ -137,14 +137,14 @@ public struct CatalogueFeed: Sendable {
         catalogue.update { $0.setMembers(members) }
     }
 
-    private func all(_ table: CatalogueTable) async throws(CatalogueFault) -> [[Value]] {
+    private func all(_ table: CatalogueTable) async throws(CatalogueError) -> [[Value]] {
         var rows: [[Value]] = []
         try await forEachBatch(of: Statement(table.query)) { rows += $0 }
         return rows
     }
 
     /// Reloads the rows with these keys, and removes those that no longer exist.
-    private func read(_ keys: [[Value]], of table: CatalogueTable) async throws(CatalogueFault) {
+    private func read(_ keys: [[Value]], of table: CatalogueTable) async throws(CatalogueError) {
         // Members and hosts are few and depend on each other, so it is simpler to reload them all.
         guard table.isKeyed, keys.count <= Self.rowLimit, keys.allSatisfy({ $0.count == 2 }) else { return try await read(table) }
         for part in keys.parts(of: Self.batch) {
@@ -157,7 +157,7 @@ public struct CatalogueFeed: Sendable {
     /// Replaces the `known` rows with the query's result. It works in batches, so that lookups are not blocked for long.
     private func read(
         _ query: Statement, of table: CatalogueTable, insteadOf known: [CatalogueState.Place]
-    ) async throws(CatalogueFault) {
+    ) async throws(CatalogueError) {
         var gone = Set(known)
         try await forEachBatch(of: query) { batch in
             for part in batch.parts(of: Self.batch) {
@@ -170,18 +170,18 @@ public struct CatalogueFeed: Sendable {
         }
     }
 
-    private func forEachBatch(of query: Statement, _ body: ([[Value]]) -> Void) async throws(CatalogueFault) {
+    private func forEachBatch(of query: Statement, _ body: ([[Value]]) -> Void) async throws(CatalogueError) {
         do throws(StoreError) {
             let batches = try await backend.sql(for: .anonymous).query(query, timeout: .seconds(60))
             while let batch = try await batches.next() { body(batch) }
         } catch {
-            throw CatalogueFault("\(error)")
+            throw CatalogueError("\(error)")
         }
     }
 }
 
 /// Why a table of the service catalog cannot be read.
-struct CatalogueFault: Error {
+struct CatalogueError: Error {
     let reason: String
     init(_ reason: String) { self.reason = reason }
 }

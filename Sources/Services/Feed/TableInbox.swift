@@ -6,7 +6,7 @@ import Synchronization
 
 /// A queue that carries table events from the subscription thread to `CatalogueFeed`'s task, coalescing row changes.
 final class TableInbox: Sendable {
-    enum News: Sendable {
+    enum TableUpdate: Sendable {
         /// The rows with these keys changed.
         case rows([[Value]])
         /// The whole table must be reloaded.
@@ -22,24 +22,24 @@ final class TableInbox: Sendable {
     }
 
     /// Yields when events are waiting.
-    let bell: AsyncStream<Void>
+    let wakeup: AsyncStream<Void>
     private let ring: AsyncStream<Void>.Continuation
-    private let news = Mutex<[(table: CatalogueTable, news: News)]>([])
+    private let update = Mutex<[(table: CatalogueTable, update: TableUpdate)]>([])
 
-    init() { (bell, ring) = AsyncStream.makeStream(bufferingPolicy: .bufferingNewest(1)) }
+    init() { (wakeup, ring) = AsyncStream.makeStream(bufferingPolicy: .bufferingNewest(1)) }
 
-    func put(_ item: News, of table: CatalogueTable) {
-        news.withLock { waiting in
+    func put(_ item: TableUpdate, of table: CatalogueTable) {
+        update.withLock { waiting in
             if case .rows(let keys) = item, let last = waiting.lastIndex(where: { $0.table == table }) {
-                switch waiting[last].news {
+                switch waiting[last].update {
                 // The whole table will be reloaded anyway.
                 case .everything: return
                 case .rows(let known) where known.count + keys.count > CatalogueFeed.rowLimit:
-                    waiting[last].news = .everything
+                    waiting[last].update = .everything
                     return
                 case .rows(let known):
-                    waiting[last].news = .rows([])
-                    waiting[last].news = .rows(known + keys)
+                    waiting[last].update = .rows([])
+                    waiting[last].update = .rows(known + keys)
                     return
                 case .missing, .over, .again, .asked: break
                 }
@@ -49,8 +49,8 @@ final class TableInbox: Sendable {
         ring.yield()
     }
 
-    func take() -> [(table: CatalogueTable, news: News)] {
-        news.withLock { waiting in
+    func take() -> [(table: CatalogueTable, update: TableUpdate)] {
+        update.withLock { waiting in
             defer { waiting = [] }
             return waiting
         }
@@ -58,7 +58,7 @@ final class TableInbox: Sendable {
 }
 
 /// Forwards the updates of one table to a `TableInbox`.
-final class TableBell: TableSink {
+final class TableInboxSink: TableSink {
     private let table: CatalogueTable
     private let inbox: TableInbox
 

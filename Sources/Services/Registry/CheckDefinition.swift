@@ -59,10 +59,10 @@ public struct CheckDefinition: Hashable, Sendable {
     /// Parses a standalone check in Consul's format.
     ///
     /// - Throws: a validation error, with Consul's message where there is one.
-    public init(_ value: JSONValue) throws(RegistryFault) { try self.init(value, of: nil) }
+    public init(_ value: JSONValue) throws(RegistryError) { try self.init(value, of: nil) }
 
     /// Parses a standalone check from the journal.
-    init(stored value: JSONValue) throws(RegistryFault) { try self.init(value, of: nil, isStored: true) }
+    init(stored value: JSONValue) throws(RegistryError) { try self.init(value, of: nil, isStored: true) }
 
     /// - Parameters:
     ///   - number: the check's position among several checks of one service; nil if it is the only one.
@@ -70,7 +70,7 @@ public struct CheckDefinition: Hashable, Sendable {
     ///   - isStored: see `DefinitionKeys.read`.
     init(
         _ value: JSONValue, of service: (id: String, name: String)?, number: Int? = nil, isStored: Bool = false
-    ) throws(RegistryFault) {
+    ) throws(RegistryError) {
         let value = try DefinitionKeys.check.read(value, isStored: isStored)
         func text(_ key: String) -> String { value[key]?.string ?? "" }
         func flag(_ key: String) -> Bool? { value[key].map { $0 == .boolean(true) } }
@@ -80,7 +80,7 @@ public struct CheckDefinition: Hashable, Sendable {
         serviceID = service?.id ?? text("ServiceID")
         name = text("Name")
         if name.isEmpty {
-            guard let service else { throw RegistryFault("Missing check name") }
+            guard let service else { throw RegistryError("Missing check name") }
             name = "Service '\(service.name)' check"
         }
         id = text("CheckID")
@@ -107,10 +107,10 @@ public struct CheckDefinition: Hashable, Sendable {
         } else if !(text("AliasService") + text("AliasNode")).isEmpty {
             probe = .alias(host: text("AliasNode").isEmpty ? nil : text("AliasNode"), service: text("AliasService"))
         } else {
-            guard let patience = time("TTL"), patience > .zero else {
-                throw RegistryFault("Invalid check: TTL must be > 0 for TTL checks")
+            guard let ttl = time("TTL"), ttl > .zero else {
+                throw RegistryError("Invalid check: TTL must be > 0 for TTL checks")
             }
-            probe = .heartbeat(within: patience)
+            probe = .heartbeat(within: ttl)
         }
         let isScript = if case .script = probe { true } else { false }
         let isAlias = if case .alias = probe { true } else { false }
@@ -118,7 +118,7 @@ public struct CheckDefinition: Hashable, Sendable {
         let isSecure = isPing ? flag("H2PingUseTLS") ?? true : !text("HTTP").isEmpty || flag("GRPCUseTLS") ?? false
         tls = isSecure ? CheckTLS(isVerified: flag("TLSSkipVerify") != true, serverName: text("TLSServerName")) : nil
         interval = time("Interval") ?? (isAlias ? .seconds(1) : .seconds(10))
-        if case .heartbeat = probe {} else if interval <= .zero { throw RegistryFault("Invalid check: Interval must be > 0") }
+        if case .heartbeat = probe {} else if interval <= .zero { throw RegistryError("Invalid check: Interval must be > 0") }
         // As in Consul, no check runs more than once a second.
         interval = max(interval, .seconds(1))
         // Client libraries send 0 for an unset timeout.
@@ -126,7 +126,7 @@ public struct CheckDefinition: Hashable, Sendable {
         timeout = min(max(wanted, .milliseconds(10)), .seconds(3_600))
         let first = text("Status")
         guard let status = first.isEmpty ? .critical : ServiceHealth(rawValue: first), status != .maintenance else {
-            throw RegistryFault("Status for checks must 'passing', 'warning', 'critical'")
+            throw RegistryError("Status for checks must 'passing', 'warning', 'critical'")
         }
         self.status = status
         failuresBeforeCritical = times("FailuresBeforeCritical")
@@ -137,9 +137,9 @@ public struct CheckDefinition: Hashable, Sendable {
     }
 
     /// Validates the parsed definition rather than its text. Every check passes through here before it is registered, whatever its source.
-    public func validate(for registrar: ServiceRegistry.Registrar) throws(RegistryFault) {
+    public func validate(for registrar: ServiceRegistry.Registrar) throws(RegistryError) {
         if registrar == .caller, hasCommand {
-            throw RegistryFault(
+            throw RegistryError(
                 "Scripts are disabled on this agent from remote calls; to enable, configure 'enable_script_checks' to true", .failed)
         }
         do throws(HTTPClientError) {
@@ -153,16 +153,16 @@ public struct CheckDefinition: Hashable, Sendable {
                 }
                 // Like Consul, the API accepts a bad target and lets the check fail. An operator at the command line gets the error at
                 // once.
-                if registrar == .owner { _ = try CheckPlace(place) }
+                if registrar == .owner { _ = try CheckTarget(place) }
             case .script, .heartbeat, .alias: break
             }
         } catch {
-            throw RegistryFault("Invalid check '\(id)': \(error)")
+            throw RegistryError("Invalid check '\(id)': \(error)")
         }
     }
 }
 
-// MARK: - For those who show it
+// MARK: - Presentation
 
 extension CheckDefinition {
     /// The value that was registered for a key, if any.

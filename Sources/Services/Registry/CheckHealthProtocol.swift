@@ -6,7 +6,7 @@ enum CheckHealthProtocol {
     /// - Parameters:
     ///   - service: the service to ask about; empty for the server as a whole.
     ///   - timeout: sent to the server as the call's deadline.
-    static func request(_ service: String, host: String, patience: Duration) -> ClientRequest {
+    static func request(_ service: String, host: String, timeout: Duration) -> ClientRequest {
         let name = Array(service.utf8)
         // Field 1, a string.
         let message = name.isEmpty ? [] : [0x0A] + variable(name.count) + name
@@ -16,7 +16,7 @@ enum CheckHealthProtocol {
         request.fields = [
             HeaderField("content-type", "application/grpc"), HeaderField("te", "trailers"),
             HeaderField("user-agent", "Patina Health Check"),
-            HeaderField("grpc-timeout", "\(min(99_999_999, max(1, patience.nanoseconds / 1_000_000)))m"),
+            HeaderField("grpc-timeout", "\(min(99_999_999, max(1, timeout.nanoseconds / 1_000_000)))m"),
         ]
         return request
     }

@@ -37,7 +37,7 @@ struct CheckProbe: Sendable {
     }
 
     /// - Returns: nil for a TTL check, which is not probed.
-    func look(_ check: CheckDefinition) async -> CheckResult? {
+    func run(_ check: CheckDefinition) async -> CheckResult? {
         switch check.probe {
         case .heartbeat: return nil
         case .script(let words):
@@ -52,24 +52,24 @@ struct CheckProbe: Sendable {
             }
         case .tcp(let place):
             return await inTime(check, "dial tcp \(place)") { () throws(HTTPClientError) in
-                try await client.connect(to: try await CheckPlace(place).endpoints(nil), patience: check.timeout)
+                try await client.connect(to: try await CheckTarget(place).endpoints(nil), patience: check.timeout)
                 return CheckResult(.passing, "TCP connect \(place): Success")
             }
         case .ping(let place):
             return await inTime(check, "HTTP/2 ping \(place)") { () throws(HTTPClientError) in
-                try await client.ping(try await CheckPlace(place).endpoints(check.tls), patience: check.timeout)
+                try await client.ping(try await CheckTarget(place).endpoints(check.tls), patience: check.timeout)
                 return CheckResult(.passing, "HTTP/2 ping \(place): Success")
             }
         case .grpc(let text, let service):
             let title = "gRPC \(text)\(service.isEmpty ? "" : "/\(service)")"
             return await inTime(check, title) { () throws(HTTPClientError) in
-                let place = try CheckPlace(text)
-                let request = CheckHealthProtocol.request(service, host: place.authority, patience: check.timeout)
+                let place = try CheckTarget(text)
+                let request = CheckHealthProtocol.request(service, host: place.authority, timeout: check.timeout)
                 let answer = try await client.ask(request, of: try await place.endpoints(check.tls), patience: check.timeout)
                 let result = CheckHealthProtocol.result(answer)
                 return CheckResult(result.status, "\(title): \(result.output)")
             }
-        case .alias(let host, let service): return await look(CheckAlias(host: host, service: service), check)
+        case .alias(let host, let service): return await run(CheckAlias(host: host, service: service), check)
         }
     }
 
@@ -132,7 +132,7 @@ struct CheckProbe: Sendable {
 
     // MARK: Aliases
 
-    private func look(_ alias: CheckAlias, _ check: CheckDefinition) async -> CheckResult {
+    private func run(_ alias: CheckAlias, _ check: CheckDefinition) async -> CheckResult {
         do throws(StoreError) {
             let question = alias.question(own: host, id: check.id)
             do throws(StoreError) {

@@ -6,7 +6,7 @@ import PatinaJSON
 struct DefinitionKeys: Sendable {
     enum Use: Hashable, Sendable {
         /// The key takes effect.
-        case obeyed
+        case supported
         /// The key has no effect, but is stored and returned unchanged.
         case kept
         /// The key is rejected, because silently ignoring it would mislead. The value explains why and what to use instead.
@@ -34,8 +34,8 @@ struct DefinitionKeys: Sendable {
         /// An alternative name.
         let alias: String?
 
-        static func obeyed(_ name: String, _ content: Content = .text, alias: String? = nil) -> Key {
-            Key(name: name, content: content, use: .obeyed, alias: alias)
+        static func supported(_ name: String, _ content: Content = .text, alias: String? = nil) -> Key {
+            Key(name: name, content: content, use: .supported, alias: alias)
         }
 
         static func kept(_ name: String, _ content: Content = .text) -> Key { Key(name: name, content: content, use: .kept, alias: nil) }
@@ -68,8 +68,8 @@ struct DefinitionKeys: Sendable {
     ///
     /// - Parameter isStored: the definition comes from the journal, possibly written by another release. Values of the wrong type had no
     ///   effect then and are ignored, and unknown keys are preserved.
-    func read(_ value: JSONValue, isStored: Bool = false) throws(RegistryFault) -> JSONValue {
-        guard case .object(let members) = value else { throw RegistryFault("Request decode failed: expected an object") }
+    func read(_ value: JSONValue, isStored: Bool = false) throws(RegistryError) -> JSONValue {
+        guard case .object(let members) = value else { throw RegistryError("Request decode failed: expected an object") }
         var result: [JSONValue.Member] = []
         for member in members where !member.value.isNull {
             guard let key = key(member.key) else {
@@ -77,14 +77,14 @@ struct DefinitionKeys: Sendable {
                     result.append(member)
                     continue
                 }
-                throw RegistryFault("Request decode failed: json: unknown field \"\(member.key)\"")
+                throw RegistryError("Request decode failed: json: unknown field \"\(member.key)\"")
             }
-            do throws(RegistryFault) {
+            do throws(RegistryError) {
                 let value = try Self.read(member.value, key.content, key.name, isStored)
                 if case .refused(let reason) = key.use {
                     // Client libraries send empty values for unset fields.
                     if Self.isEmpty(value) { continue }
-                    throw RegistryFault("\(key.name) is not supported: \(reason)")
+                    throw RegistryError("\(key.name) is not supported: \(reason)")
                 }
                 result.removeAll { $0.key == key.name }
                 result.append(.init(key.name, value))
@@ -104,9 +104,9 @@ struct DefinitionKeys: Sendable {
         }
     }
 
-    private static func read(_ value: JSONValue, _ content: Content, _ name: String, _ isStored: Bool) throws(RegistryFault) -> JSONValue {
-        func refuse(_ wanted: String) -> RegistryFault {
-            RegistryFault(
+    private static func read(_ value: JSONValue, _ content: Content, _ name: String, _ isStored: Bool) throws(RegistryError) -> JSONValue {
+        func refuse(_ wanted: String) -> RegistryError {
+            RegistryError(
                 "Request decode failed: \(name) must be \(wanted), not \(String(decoding: value.json().prefix(100), as: UTF8.self))")
         }
         switch (content, value) {
@@ -154,8 +154,8 @@ struct DefinitionKeys: Sendable {
 extension DefinitionKeys {
     /// The service keys that Consul 1.12 documents, plus those of its responses, which clients send back.
     static let service = DefinitionKeys([
-        .obeyed("ID"), .obeyed("Name"), .obeyed("Service"), .obeyed("Tags", .list(.text)), .obeyed("Meta", .entries(.text)),
-        .obeyed("Port", .number), .obeyed("Address"), .obeyed("Check", .anything), .obeyed("Checks", .list(.anything)),
+        .supported("ID"), .supported("Name"), .supported("Service"), .supported("Tags", .list(.text)), .supported("Meta", .entries(.text)),
+        .supported("Port", .number), .supported("Address"), .supported("Check", .anything), .supported("Checks", .list(.anything)),
         .kept("Weights", .object(DefinitionKeys([.kept("Passing", .number), .kept("Warning", .number)]))),
         .kept("TaggedAddresses", .entries(.object(DefinitionKeys([.kept("Address"), .kept("Port", .number)])))),
         .kept("EnableTagOverride", .flag), .kept("SocketPath"), .kept("Proxy", .anything), .kept("Connect", .anything),
@@ -167,15 +167,15 @@ extension DefinitionKeys {
 
     /// The check keys that Consul 1.12 documents. Keys of later releases are known by name only.
     static let check = DefinitionKeys([
-        .obeyed("ID"), .obeyed("CheckID"), .obeyed("ServiceID"), .obeyed("Name"), .obeyed("Status"),
-        .obeyed("HTTP"), .obeyed("Method"), .obeyed("Header", .entries(.list(.text))), .obeyed("Body"), .obeyed("DisableRedirects", .flag),
-        .obeyed("TCP"), .obeyed("GRPC"), .obeyed("GRPCUseTLS", .flag), .obeyed("H2PING"), .obeyed("H2PingUseTLS", .flag),
-        .obeyed("AliasService"), .obeyed("AliasNode"),
-        .obeyed("Args", .list(.text), alias: "ScriptArgs"), .obeyed("TTL", .time),
-        .obeyed("TLSSkipVerify", .flag), .obeyed("TLSServerName"),
-        .obeyed("Interval", .time), .obeyed("Timeout", .time), .obeyed("OutputMaxSize", .number),
-        .obeyed("FailuresBeforeCritical", .number), .obeyed("FailuresBeforeWarning", .number), .obeyed("SuccessBeforePassing", .number),
-        .obeyed("DeregisterCriticalServiceAfter", .time),
+        .supported("ID"), .supported("CheckID"), .supported("ServiceID"), .supported("Name"), .supported("Status"),
+        .supported("HTTP"), .supported("Method"), .supported("Header", .entries(.list(.text))), .supported("Body"), .supported("DisableRedirects", .flag),
+        .supported("TCP"), .supported("GRPC"), .supported("GRPCUseTLS", .flag), .supported("H2PING"), .supported("H2PingUseTLS", .flag),
+        .supported("AliasService"), .supported("AliasNode"),
+        .supported("Args", .list(.text), alias: "ScriptArgs"), .supported("TTL", .time),
+        .supported("TLSSkipVerify", .flag), .supported("TLSServerName"),
+        .supported("Interval", .time), .supported("Timeout", .time), .supported("OutputMaxSize", .number),
+        .supported("FailuresBeforeCritical", .number), .supported("FailuresBeforeWarning", .number), .supported("SuccessBeforePassing", .number),
+        .supported("DeregisterCriticalServiceAfter", .time),
         .kept("Notes"), .kept("Token"), .kept("Namespace"), .kept("Partition"),
         // This only selects the shell of a Docker check.
         .kept("Shell"),

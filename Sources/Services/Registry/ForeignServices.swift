@@ -5,19 +5,19 @@ import PatinaStore
 /// External services: those on hosts that run no agent. Patina does not check them; the client that registers them reports their health.
 extension ServiceRegistry {
     /// Writes a host, a service and checks, given in the format of Consul's `/v1/catalog/register`.
-    public func registerForeign(_ document: JSONValue) async throws(RegistryFault) {
+    public func registerForeign(_ document: JSONValue) async throws(RegistryError) {
         func text(_ value: JSONValue?, _ key: String) -> String { value?.member(like: key)?.string ?? "" }
         let node = text(document, "Node")
-        guard !node.isEmpty else { throw RegistryFault("Must provide node", .failed) }
+        guard !node.isEmpty else { throw RegistryError("Must provide node", .failed) }
         var changes: [ServiceRowChange] = []
         if document.member(like: "SkipNodeUpdate") != .boolean(true) {
             let address = text(document, "Address")
-            guard !address.isEmpty else { throw RegistryFault("Must provide address if SkipNodeUpdate is not set", .failed) }
+            guard !address.isEmpty else { throw RegistryError("Must provide address if SkipNodeUpdate is not set", .failed) }
             changes.append(rows.put(node, address: address, meta: document.member(like: "NodeMeta") ?? .null))
         }
         let service = document.member(like: "Service")
         if let service, !service.isNull {
-            guard !text(service, "Service").isEmpty else { throw RegistryFault("Must provide service name with ID", .failed) }
+            guard !text(service, "Service").isEmpty else { throw RegistryError("Must provide service name with ID", .failed) }
             // Consul's Go library sends 0 for unset weights, and weights are not stored for external services.
             changes.append(rows.put(try ServiceDefinition(service.without("Weights")), on: node))
         }
@@ -26,7 +26,7 @@ extension ServiceRegistry {
         for check in checks {
             let status = text(check, "Status")
             guard let health = status.isEmpty ? .critical : ServiceHealth(rawValue: status), health != .maintenance else {
-                throw RegistryFault("Invalid check status: '\(status)'", .failed)
+                throw RegistryError("Invalid check status: '\(status)'", .failed)
             }
             let (name, id) = (text(check, "Name"), text(check, "CheckID"))
             let serviceID = text(check, "ServiceID")
@@ -40,9 +40,9 @@ extension ServiceRegistry {
     }
 
     /// Deletes a check, a service with its checks, or a host with everything, as `/v1/catalog/deregister` does.
-    public func deregisterForeign(_ document: JSONValue) async throws(RegistryFault) {
+    public func deregisterForeign(_ document: JSONValue) async throws(RegistryError) {
         let node = document.member(like: "Node")?.string ?? ""
-        guard !node.isEmpty else { throw RegistryFault("Must provide node", .failed) }
+        guard !node.isEmpty else { throw RegistryError("Must provide node", .failed) }
         let wanted: [(table: CatalogueTable, column: String, value: String)]
         if let service = document.member(like: "ServiceID")?.string, !service.isEmpty {
             wanted = [(.services, "id", service), (.checks, "service_id", service)]
@@ -64,14 +64,14 @@ extension ServiceRegistry {
         await feed?.refresh(shown)
     }
 
-    private func names(_ query: Statement) async throws(RegistryFault) -> [String] {
+    private func names(_ query: Statement) async throws(RegistryError) -> [String] {
         do throws(StoreError) {
             let batches = try await backend.sql(for: .anonymous).query(query, timeout: .seconds(30))
             var names: [String] = []
             while let batch = try await batches.next() { names += batch.map { $0[0].name } }
             return names
         } catch {
-            throw RegistryFault("\(error)", .failed)
+            throw RegistryError("\(error)", .failed)
         }
     }
 }

@@ -49,10 +49,10 @@ struct ProbeRequest {
     }
 
     /// - Throws: if the URL is not a valid HTTP or HTTPS URL.
-    func place() throws(HTTPClientError) -> (place: CheckPlace, isSecure: Bool) {
+    func place() throws(HTTPClientError) -> (place: CheckTarget, isSecure: Bool) {
         switch url.scheme {
-        case "http": (try CheckPlace(url.place, port: 80), false)
-        case "https": (try CheckPlace(url.place, port: 443), true)
+        case "http": (try CheckTarget(url.place, port: 80), false)
+        case "https": (try CheckTarget(url.place, port: 443), true)
         default: throw .unreachable(reason: "the URL must begin with http:// or https://")
         }
     }

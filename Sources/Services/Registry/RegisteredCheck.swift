@@ -12,7 +12,7 @@ struct RegisteredCheck {
     /// The latest result, which may not have been written.
     var found: CheckResult?
     var writtenAt = Instant.zero
-    var tally = CheckTally()
+    var streak = CheckStreak()
     /// When the check was last registered or received a TTL update.
     var heardAt = Instant.now
     /// Since when it has been continuously critical; nil if it is not critical.
@@ -31,12 +31,12 @@ struct RegisteredCheck {
 
     /// Whether the check has been critical for long enough to deregister its service.
     func isDead(at now: Instant) -> Bool {
-        guard let patience = definition.deregisterAfter, let since = criticalSince, !definition.serviceID.isEmpty else { return false }
-        return now - since >= max(patience, ServiceRegistry.Limits.leastPatience)
+        guard let timeout = definition.deregisterAfter, let since = criticalSince, !definition.serviceID.isEmpty else { return false }
+        return now - since >= max(timeout, ServiceRegistry.Limits.minimumDeregisterDelay)
     }
 
     /// Whether a result is worth writing, given that every write is replicated to every host.
-    func isNews(_ result: CheckResult) -> Bool {
+    func isChange(_ result: CheckResult) -> Bool {
         guard let written, written.status == result.status else { return true }
         guard result.status != .passing, written.output != result.output else { return false }
         return written.output.isEmpty || .now - writtenAt >= ServiceRegistry.Limits.textPause

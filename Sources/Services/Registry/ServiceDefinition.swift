@@ -23,12 +23,12 @@ public struct ServiceDefinition: Hashable, Sendable {
     public func given(_ key: String) -> JSONValue? { source[key] }
 
     /// - Throws: a validation error, with Consul's message where there is one.
-    public init(_ value: JSONValue) throws(RegistryFault) { try self.init(value, isStored: false) }
+    public init(_ value: JSONValue) throws(RegistryError) { try self.init(value, isStored: false) }
 
     /// Parses a service from the journal.
-    init(stored value: JSONValue) throws(RegistryFault) { try self.init(value, isStored: true) }
+    init(stored value: JSONValue) throws(RegistryError) { try self.init(value, isStored: true) }
 
-    private init(_ value: JSONValue, isStored: Bool) throws(RegistryFault) {
+    private init(_ value: JSONValue, isStored: Bool) throws(RegistryError) {
         let value = try DefinitionKeys.service.read(value, isStored: isStored)
         if case .object(let members) = value {
             source = .object(members.filter { $0.key != "Check" && $0.key != "Checks" })
@@ -38,24 +38,24 @@ public struct ServiceDefinition: Hashable, Sendable {
         func text(_ key: String) -> String { value[key]?.string ?? "" }
         name = text("Name")
         if name.isEmpty { name = text("Service") }
-        guard !name.isEmpty else { throw RegistryFault("Missing service name") }
+        guard !name.isEmpty else { throw RegistryError("Missing service name") }
         id = text("ID")
         if id.isEmpty { id = name }
         tags = value["Tags"]?.array?.compactMap(\.string) ?? []
         port = value["Port"]?.integer ?? 0
-        guard 0...65_535 ~= port else { throw RegistryFault("invalid port \(port): it must be from 0 to 65535") }
+        guard 0...65_535 ~= port else { throw RegistryError("invalid port \(port): it must be from 0 to 65535") }
         address = text("Address")
         if case .ip(let place) = ServiceAddress(address), place.isUnspecified {
             // A wildcard address is valid for listening, but every client would connect to itself.
-            guard isStored else { throw RegistryFault("Invalid service address") }
+            guard isStored else { throw RegistryError("Invalid service address") }
             address = ""
         }
         meta = try Self.meta(value["Meta"] ?? .null)
         if let weight = value["Weights"]?["Passing"]?.integer, weight < 1 {
-            throw RegistryFault("Invalid Weights: Passing must be greater than 0")
+            throw RegistryError("Invalid Weights: Passing must be greater than 0")
         }
         var list = value["Checks"]?.array ?? []
-        if let single = value["Check"], !Self.saysNothing(single) { list.insert(single, at: 0) }
+        if let single = value["Check"], !Self.isEmptyValue(single) { list.insert(single, at: 0) }
         checks = []
         for (number, check) in list.enumerated() where !check.isNull {
             checks.append(try CheckDefinition(check, of: (id, name), number: list.count == 1 ? nil : number + 1, isStored: isStored))
@@ -63,25 +63,25 @@ public struct ServiceDefinition: Hashable, Sendable {
     }
 
     /// Client libraries whose structs always include a check send an empty one.
-    private static func saysNothing(_ value: JSONValue) -> Bool {
+    private static func isEmptyValue(_ value: JSONValue) -> Bool {
         switch value {
         case .null, .boolean(false), .integer(0), .string(""), .string("0s"): true
         case .array(let elements): elements.isEmpty
-        case .object(let members): members.allSatisfy { saysNothing($0.value) }
+        case .object(let members): members.allSatisfy { isEmptyValue($0.value) }
         case .boolean, .integer, .unsigned, .real, .string: false
         }
     }
 
-    private static func meta(_ value: JSONValue) throws(RegistryFault) -> [MetaEntry] {
+    private static func meta(_ value: JSONValue) throws(RegistryError) -> [MetaEntry] {
         guard case .object(let members) = value else { return [] }
         guard members.count <= 64 else {
-            throw RegistryFault("Invalid Service Meta: Node metadata cannot contain more than 64 key/value pairs")
+            throw RegistryError("Invalid Service Meta: Node metadata cannot contain more than 64 key/value pairs")
         }
         var entries: [MetaEntry] = []
         for member in members {
             let text = member.value.string ?? ""
-            func fault(_ reason: String) -> RegistryFault {
-                RegistryFault("Invalid Service Meta: Couldn't load metadata pair ('\(member.key)', '\(text)'): \(reason)")
+            func fault(_ reason: String) -> RegistryError {
+                RegistryError("Invalid Service Meta: Couldn't load metadata pair ('\(member.key)', '\(text)'): \(reason)")
             }
             guard !member.key.isEmpty, member.key.utf8.allSatisfy(isKeyLetter) else { throw fault("Key contains invalid characters") }
             guard member.key.utf8.count <= 128 else { throw fault("Key is too long (limit: 128 characters)") }
@@ -97,7 +97,7 @@ public struct ServiceDefinition: Hashable, Sendable {
 }
 
 /// Why a registration, deregistration or check update failed.
-public struct RegistryFault: Error, Hashable, Sendable, CustomStringConvertible {
+public struct RegistryError: Error, Hashable, Sendable, CustomStringConvertible {
     public enum Kind: Hashable, Sendable {
         /// The request is invalid.
         case refused

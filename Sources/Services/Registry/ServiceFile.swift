@@ -12,12 +12,12 @@ public struct ServiceFile: Hashable, Sendable {
     public private(set) var others: [String] = []
 
     /// - Throws: a description of the error, with its position if it is a syntax error.
-    public init(_ bytes: [UInt8]) throws(RegistryFault) {
+    public init(_ bytes: [UInt8]) throws(RegistryError) {
         let text: String
-        do throws(SavedText.Mistake) { text = try SavedText.decode(bytes) } catch { throw RegistryFault(error.description) }
+        do throws(SavedText.Mistake) { text = try SavedText.decode(bytes) } catch { throw RegistryError(error.description) }
         let document = try Self.document(text)
         guard case .object(let members) = document else {
-            throw RegistryFault("a service must be an object, such as { \"name\": \"web\", \"port\": 80 }")
+            throw RegistryError("a service must be an object, such as { \"name\": \"web\", \"port\": 80 }")
         }
         // A bare service can have a `check` or `checks` key too.
         let isDefinition = ["ID", "Name", "Service"].contains { document.member(like: $0)?.string != nil }
@@ -28,7 +28,7 @@ public struct ServiceFile: Hashable, Sendable {
         for member in members {
             let values = member.value.array ?? [member.value]
             switch member.key.lowercased() {
-            case "service", "services": services += try values.map { value throws(RegistryFault) in Self.service(try Self.named(value)) }
+            case "service", "services": services += try values.map { value throws(RegistryError) in Self.service(try Self.named(value)) }
             case "check", "checks": checks += values
             default: others.append(member.key)
             }
@@ -66,18 +66,18 @@ public struct ServiceFile: Hashable, Sendable {
 
     private static let wrappers: Set = ["service", "services", "check", "checks"]
 
-    private static func document(_ text: String) throws(RegistryFault) -> JSONValue {
+    private static func document(_ text: String) throws(RegistryError) -> JSONValue {
         // HCL never starts with these characters, and useful JSON always does.
         if let first = text.first(where: { !$0.isWhitespace }), first == "{" || first == "[" {
-            do throws(JSONError) { return try JSONValue(json: Array(text.utf8)) } catch { throw RegistryFault(error.description) }
+            do throws(JSONError) { return try JSONValue(json: Array(text.utf8)) } catch { throw RegistryError(error.description) }
         }
-        do throws(HCLError) { return try HCLParser.parse(text) } catch { throw RegistryFault(error.description) }
+        do throws(HCLError) { return try HCLParser.parse(text) } catch { throw RegistryError(error.description) }
     }
 
     /// `service "web" { … }` is valid HCL, but not Consul's format.
-    private static func named(_ value: JSONValue) throws(RegistryFault) -> JSONValue {
+    private static func named(_ value: JSONValue) throws(RegistryError) -> JSONValue {
         if case .object(let members) = value, members.count == 1, case .object = members[0].value, members[0].key.lowercased() != "check" {
-            throw RegistryFault("the service's name belongs inside its block: service { name = \"\(members[0].key)\" }")
+            throw RegistryError("the service's name belongs inside its block: service { name = \"\(members[0].key)\" }")
         }
         return value
     }

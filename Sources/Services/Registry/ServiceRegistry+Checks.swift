@@ -2,14 +2,14 @@ import PatinaCore
 
 /// Runs health checks and publishes their results.
 extension ServiceRegistry {
-    // MARK: Their life
+    // MARK: Starting and stopping checks
 
     /// Starts a check. If its ID is already registered, its state is kept, so that registering a service again does not make it unhealthy.
     func begin(_ check: CheckDefinition, _ kind: ServiceJournal.Kind) {
         var new = RegisteredCheck(check, kind)
         if let old = checks[check.id] {
             checkIDs[old.definition.serviceID]?.remove(check.id)
-            (new.written, new.found, new.writtenAt, new.tally) = (old.written, old.found, old.writtenAt, old.tally)
+            (new.written, new.found, new.writtenAt, new.streak) = (old.written, old.found, old.writtenAt, old.streak)
             if old.definition == check { new.task = old.task } else { old.task?.cancel() }
         } else {
             new.written = CheckResult(check.status, "")
@@ -37,14 +37,14 @@ extension ServiceRegistry {
         guard let check = checks[id]?.definition, !isEnding else { return }
         let count = checks.count
         checks[id]?.task = Task { [weak self, probe] in
-            if case .heartbeat(let patience) = check.probe {
-                while !Task.isCancelled, let rest = await self?.silence(of: id, patience) { try? await Task.sleep(for: rest) }
+            if case .heartbeat(let timeout) = check.probe {
+                while !Task.isCancelled, let rest = await self?.silence(of: id, timeout) { try? await Task.sleep(for: rest) }
                 return
             }
-            var (rhythm, random) = (CheckRhythm(every: check.interval, among: count), SystemRandomNumberGenerator())
+            var (rhythm, random) = (CheckSchedule(every: check.interval, among: count), SystemRandomNumberGenerator())
             while true {
                 try? await Task.sleep(for: rhythm.pause(&random))
-                guard !Task.isCancelled, let result = await probe.look(check), !Task.isCancelled else { return }
+                guard !Task.isCancelled, let result = await probe.run(check), !Task.isCancelled else { return }
                 await self?.found(result, of: id)
             }
         }
@@ -55,16 +55,16 @@ extension ServiceRegistry {
     /// Marks a TTL check as critical if it has expired.
     ///
     /// - Returns: the time until the next test.
-    private func silence(of id: String, _ patience: Duration) async -> Duration {
-        let rest = (checks[id]?.heardAt ?? .zero) + patience - .now
+    private func silence(of id: String, _ timeout: Duration) async -> Duration {
+        let rest = (checks[id]?.heardAt ?? .zero) + timeout - .now
         if rest > .zero { return rest }
         await take(CheckResult(.critical, "TTL expired"), of: id)
-        return patience
+        return timeout
     }
 
     private func found(_ result: CheckResult, of id: String) async {
-        guard let check = checks[id]?.definition, let news = checks[id]?.tally.count(result, of: check) else { return }
-        await take(news, of: id)
+        guard let check = checks[id]?.definition, let settled = checks[id]?.streak.count(result, of: check) else { return }
+        await take(settled, of: id)
     }
 
     /// - Parameter isReported: a client is waiting for the result to become visible.
@@ -73,13 +73,13 @@ extension ServiceRegistry {
         checks[id]?.found = result
         given.note(result, of: id)
         // A write in progress is about to change what the table holds.
-        guard let service = checks[id]?.definition.serviceID, isBusy(service) || checks[id]?.isNews(result) == true else { return }
+        guard let service = checks[id]?.definition.serviceID, isBusy(service) || checks[id]?.isChange(result) == true else { return }
         await enter(service)
         defer { leave(service) }
         // During the wait, the check may have been replaced or produced a newer result. Use the latest, so that an earlier TTL expiry does
         // not override a later update.
-        guard let check = checks[id], let result = check.found, check.isNews(result), !Task.isCancelled else { return }
-        do throws(RegistryFault) {
+        guard let check = checks[id], let result = check.found, check.isChange(result), !Task.isCancelled else { return }
+        do throws(RegistryError) {
             try await write([rows.put(check.definition, of: services[check.definition.serviceID]?.name ?? "", result)], isShown: isReported)
             checks[id]?.written = result
             checks[id]?.writtenAt = .now
@@ -88,7 +88,7 @@ extension ServiceRegistry {
         }
     }
 
-    // MARK: Services that died
+    // MARK: Critical services
 
     /// Deregisters services whose check has been critical for longer than `DeregisterCriticalServiceAfter`.
     func reap(at now: Instant) async {
@@ -99,7 +99,7 @@ extension ServiceRegistry {
             guard services[service] != nil,
                 let check = (checkIDs[service] ?? []).sorted().first(where: { checks[$0]?.isDead(at: now) == true })
             else { continue }
-            do throws(RegistryFault) {
+            do throws(RegistryError) {
                 try await remove(service)
                 logger.notice(
                     "deregistered a service that was critical for longer than DeregisterCriticalServiceAfter",

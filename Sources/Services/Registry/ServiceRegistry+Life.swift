@@ -22,8 +22,8 @@ extension ServiceRegistry {
                 try? await Task.sleep(for: pause)
                 pause = rounds.pause
                 await self?.reap(at: rounds.now())
-                await self?.lookAtNames()
-                await self?.putRowsRight()
+                await self?.checkHostNames()
+                await self?.reconcileRows()
             }
         }
     }
@@ -54,7 +54,7 @@ extension ServiceRegistry {
         }
         var foreignCommands: [String] = []
         for (key, value) in entries {
-            do throws(RegistryFault) {
+            do throws(RegistryError) {
                 switch key.kind {
                 case .service:
                     var service = try ServiceDefinition(stored: value)
@@ -73,7 +73,7 @@ extension ServiceRegistry {
             }
         }
         await keepName()
-        await putRowsRight()
+        await reconcileRows()
         for id in checks.keys { if let status = checks[id]?.result.status { checks[id]?.note(status, at: .now) } }
         await forget(foreignCommands)
     }

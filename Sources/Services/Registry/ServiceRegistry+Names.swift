@@ -14,7 +14,7 @@ extension ServiceRegistry {
         try? await carryMaintenance()
         let others = journal.hosts.filter { $0 != rows.host }
         await keep(
-            names: others.suffix(Limits.formerNames - 1) + [rows.host], hasCopies: journal.hasCopies || copiesConsul,
+            names: others.suffix(Limits.formerNames - 1) + [rows.host], hasCopies: journal.hasCopies || syncsConsul,
             isShared: isSame && journal.isShared)
     }
 
@@ -33,7 +33,7 @@ extension ServiceRegistry {
     }
 
     /// Deletes the rows under former names, and checks whether another host uses the current name.
-    func lookAtNames() async {
+    func checkHostNames() async {
         // The member list is incomplete before that.
         guard !isEnding, await backend.hasCaughtUp() else { return }
         do {
@@ -52,14 +52,14 @@ extension ServiceRegistry {
             let members = try await members(called: rows.host)
             hasNamesakes = members.isTaken
             if let isTaken = members.isTaken, isTaken != journal.isShared { await keep(isShared: isTaken) }
-            if !copiesConsul, journal.hasCopies, members.isTaken == false {
+            if !syncsConsul, journal.hasCopies, members.isTaken == false {
                 // Nothing keeps these rows up to date any more.
                 try await write(deletions(under: rows.host, "source IS NULL"))
                 await keep(hasCopies: false)
                 logger.notice("removed the services synced from Consul, because consul.sync is off")
             }
             // Agents on the same machine may share a name, because their services do run on that host.
-            tell(services.isEmpty ? nil : members.elsewhere)
+            reportDuplicate(services.isEmpty ? nil : members.elsewhere)
         } catch {
             if !isEnding { logger.warning("failed to check for duplicate host names", metadata: ["reason": "\(error)"]) }
         }
@@ -109,12 +109,12 @@ extension ServiceRegistry {
             }
         }
         let now = rounds.now()
-        let firstLook = firstLook ?? now
-        self.firstLook = firstLook
+        let firstCheck = firstCheck ?? now
+        self.firstCheck = firstCheck
         if !here.isEmpty { seenNames[name] = now }
         let wasSeen = seenNames[name].map { now - $0 < rounds.absence } ?? false
         if !here.isEmpty || wasSeen { return (true, here.first { $0.host != ownHost }) }
-        guard now - firstLook < rounds.absence else { return (false, nil) }
+        guard now - firstCheck < rounds.absence else { return (false, nil) }
         let others = Statement(
             "SELECT count(*), count(host) FROM __patina_members WHERE state IN ('alive', 'suspect') AND actor IS NOT ?",
             .positional([own]))
@@ -131,15 +131,15 @@ extension ServiceRegistry {
         return rows
     }
 
-    private func tell(_ namesake: Address?) {
-        let news = namesake.map { address in
+    private func reportDuplicate(_ namesake: Address?) {
+        let problem = namesake.map { address in
             "another host, at \(address.host), is also named \(rows.host), so the services of both appear to be on one host. "
                 + "Give each host a unique name (gossip.host_name)"
         }
         let isNew = problems.withLock { problems in
-            defer { problems = news.map { [$0] } ?? [] }
-            return problems.first != news
+            defer { problems = problem.map { [$0] } ?? [] }
+            return problems.first != problem
         }
-        if isNew, let news { logger.warning("\(news)") }
+        if isNew, let problem { logger.warning("\(problem)") }
     }
 }

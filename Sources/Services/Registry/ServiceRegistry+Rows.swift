@@ -14,15 +14,15 @@ extension ServiceRegistry {
     }
 
     /// Whether rows without a local registration can safely be deleted.
-    private var takesBack: Bool { hasNamesakes == false && knowsAll }
+    private var removesStrayRows: Bool { hasNamesakes == false && knowsAll }
 
     /// Compares all rows and writes only those that differ, because every write is replicated to every host.
     ///
     /// As in Consul, rows without a local registration are deleted; otherwise a reinstalled host would keep its predecessor's services
     /// forever. While another host shares this host's name, existing rows are left alone, or the two would overwrite each other endlessly.
-    func putRowsRight() async {
+    func reconcileRows() async {
         let isEmpty = services.isEmpty && checks.isEmpty
-        guard !isEnding, !isEmpty || takesBack else { return }
+        guard !isEnding, !isEmpty || removesStrayRows else { return }
         do {
             if !isEmpty { _ = try await ServiceTables.provide(backend) }
             let wrong = try await differingServices() + differingChecks()
@@ -41,8 +41,8 @@ extension ServiceRegistry {
                 let id = row[1].name
                 missing.remove(id)
                 if let service = services[id] {
-                    if hasNamesakes != true, !rows.put(service).says(row) { found.append(Difference(service: id)) }
-                } else if takesBack {
+                    if hasNamesakes != true, !rows.put(service).matches(row) { found.append(Difference(service: id)) }
+                } else if removesStrayRows {
                     found.append(Difference(service: id, isLeftOver: true))
                 }
             }
@@ -62,9 +62,9 @@ extension ServiceRegistry {
                     checks[id]?.written = CheckResult(status, row[6].name)
                 }
                 if let check = checks[id] {
-                    guard hasNamesakes != true, !change(for: check).says(row) else { continue }
+                    guard hasNamesakes != true, !change(for: check).matches(row) else { continue }
                     found.append(Difference(service: check.definition.serviceID, check: id))
-                } else if takesBack, !isMaintenance(id, of: row[2].name) {
+                } else if removesStrayRows, !isMaintenance(id, of: row[2].name) {
                     found.append(Difference(service: row[2].name, check: id, isLeftOver: true))
                 }
             }
@@ -86,7 +86,7 @@ extension ServiceRegistry {
     }
 
     /// Writes the rows from the current registrations, which may have changed since the rows were read.
-    private func write(_ wrong: ArraySlice<Difference>) async throws(RegistryFault) {
+    private func write(_ wrong: ArraySlice<Difference>) async throws(RegistryError) {
         // This cannot deadlock: no other code holds the lock of one service while it waits for another.
         let touched = Set(wrong.map(\.service)).sorted()
         for service in touched { await enter(service) }

@@ -16,7 +16,7 @@ public actor ServiceRegistry {
         /// The minimum interval between writes for a failing check whose output keeps changing.
         static let textPause: Duration = .seconds(15)
         /// The minimum time that a service must be critical before it is deregistered, as in Consul.
-        static let leastPatience: Duration = .seconds(60)
+        static let minimumDeregisterDelay: Duration = .seconds(60)
         /// Former host names whose rows have yet to be deleted.
         static let formerNames = 64
         /// Statements per transaction during reconciliation.
@@ -49,9 +49,9 @@ public actor ServiceRegistry {
     let probe: CheckProbe
     let rounds: Rounds
     /// Whether this agent syncs services from a local Consul agent.
-    let copiesConsul: Bool
+    let syncsConsul: Bool
     /// The full definitions. Readable from any thread.
-    public nonisolated let given = GivenDefinitions()
+    public nonisolated let given = RegisteredDefinitions()
     /// Health problems to report. Readable from any thread.
     public nonisolated let problems = Monitor<[String]>([])
     /// Whether other members use this host's name; nil while unknown.
@@ -60,7 +60,7 @@ public actor ServiceRegistry {
     var seenNames: [String: Instant] = [:]
     /// The previous run's host name, until its maintenance mode has been carried over.
     var nameInMaintenance: String?
-    var firstLook: Instant?
+    var firstCheck: Instant?
     /// False if a stored registration could not be read. A row without a registration may then still be valid.
     var knowsAll = true
     /// Without their checks.
@@ -83,14 +83,14 @@ public actor ServiceRegistry {
     ///   - copiesConsul: this agent syncs services from a local Consul agent. Once that is turned off, the synced rows are deleted.
     ///   - wallClock: milliseconds since 1970, for `updated_at`.
     package init(
-        _ backend: any NodeAccess, host: String, path: String, copiesConsul: Bool, wallClock: @escaping @Sendable () -> Int64,
+        _ backend: any NodeAccess, host: String, path: String, syncsConsul: Bool, wallClock: @escaping @Sendable () -> Int64,
         logger: Logger
     ) {
-        self.init(backend, host: host, path: path, copiesConsul: copiesConsul, rounds: Rounds(), wallClock: wallClock, logger: logger)
+        self.init(backend, host: host, path: path, syncsConsul: syncsConsul, rounds: Rounds(), wallClock: wallClock, logger: logger)
     }
 
     init(
-        _ backend: any NodeAccess, host: String, path: String, copiesConsul: Bool = false, rounds: Rounds,
+        _ backend: any NodeAccess, host: String, path: String, syncsConsul: Bool = false, rounds: Rounds,
         wallClock: @escaping @Sendable () -> Int64, logger: Logger
     ) {
         self.backend = backend
@@ -99,7 +99,7 @@ public actor ServiceRegistry {
         self.logger = logger
         probe = CheckProbe(backend, host: host)
         self.rounds = rounds
-        self.copiesConsul = copiesConsul
+        self.syncsConsul = syncsConsul
     }
 
     /// Makes registrations visible in the feed's catalog before they are acknowledged.
@@ -112,7 +112,7 @@ public actor ServiceRegistry {
         await opening.value
     }
 
-    // MARK: Turns
+    // MARK: Serializing changes
 
     /// Locks a service. Changes to one service and its rows are serialized, while different services proceed independently.
     func enter(_ service: String) async {
@@ -140,31 +140,31 @@ public actor ServiceRegistry {
     /// - Parameter replacesChecks: also remove the service's checks that are not in this definition.
     public func register(
         _ service: ServiceDefinition, for registrar: Registrar, replacesChecks: Bool = false
-    ) async throws(RegistryFault) {
+    ) async throws(RegistryError) {
         for check in service.checks { try check.validate(for: registrar) }
         await open()
         await enter(service.id)
         defer { leave(service.id) }
         guard services[service.id] != nil || services.count < Limits.services else {
-            throw RegistryFault("more than \(Limits.services) services are registered here")
+            throw RegistryError("more than \(Limits.services) services are registered here")
         }
         let others = (checkIDs[service.id] ?? []).subtracting(service.checks.map(\.id)).sorted()
         try await carryOut(Change(service: service, checks: service.checks, kind: .service))
         if replacesChecks, !others.isEmpty { try await drop(others) }
     }
 
-    public func deregister(_ id: String) async throws(RegistryFault) {
+    public func deregister(_ id: String) async throws(RegistryError) {
         await open()
         await enter(id)
         defer { leave(id) }
         guard services[id] != nil else {
-            throw RegistryFault("Unknown service ID \"\(id)\". Ensure that the service ID is passed, not the service name.", .unknown)
+            throw RegistryError("Unknown service ID \"\(id)\". Ensure that the service ID is passed, not the service name.", .unknown)
         }
         try await remove(id)
     }
 
     /// The caller must hold the service's lock.
-    func remove(_ id: String) async throws(RegistryFault) {
+    func remove(_ id: String) async throws(RegistryError) {
         let own = (checkIDs[id] ?? []).sorted()
         try await write([rows.deletion(ofService: id)] + (own + [Self.maintenance(of: id)]).map(rows.deletion(ofCheck:)))
         // Checks that were registered as part of the service are removed with its definition.
@@ -180,18 +180,18 @@ public actor ServiceRegistry {
     // MARK: Checks
 
     /// Adds a check for a local service or for the host, or replaces the one with the same ID.
-    public func register(_ check: CheckDefinition, for registrar: Registrar = .caller) async throws(RegistryFault) {
+    public func register(_ check: CheckDefinition, for registrar: Registrar = .caller) async throws(RegistryError) {
         try check.validate(for: registrar)
         await open()
         await enter(check.serviceID)
         defer { leave(check.serviceID) }
         guard check.serviceID.isEmpty || services[check.serviceID] != nil else {
-            throw RegistryFault("ServiceID \"\(check.serviceID)\" does not exist", .unknown)
+            throw RegistryError("ServiceID \"\(check.serviceID)\" does not exist", .unknown)
         }
         try await carryOut(Change(checks: [check], kind: registrar == .owner ? .ownCheck : .check))
     }
 
-    public func deregisterCheck(_ id: String) async throws(RegistryFault) {
+    public func deregisterCheck(_ id: String) async throws(RegistryError) {
         await open()
         try known(id)
         let service = checks[id]?.definition.serviceID ?? ""
@@ -202,28 +202,28 @@ public actor ServiceRegistry {
     }
 
     /// Updates the status of a TTL check.
-    public func report(_ id: String, _ result: CheckResult) async throws(RegistryFault) {
+    public func report(_ id: String, _ result: CheckResult) async throws(RegistryError) {
         await open()
         try known(id)
         guard case .heartbeat = checks[id]?.definition.probe else {
-            throw RegistryFault("CheckID \"\(id)\" does not have associated TTL")
+            throw RegistryError("CheckID \"\(id)\" does not have associated TTL")
         }
         checks[id]?.heardAt = .now
         await take(result, of: id, isReported: true)
     }
 
-    private func known(_ id: String) throws(RegistryFault) {
+    private func known(_ id: String) throws(RegistryError) {
         guard checks[id] != nil else {
-            throw RegistryFault("Unknown check ID \"\(id)\". Ensure that the check ID is passed, not the check name.", .unknown)
+            throw RegistryError("Unknown check ID \"\(id)\". Ensure that the check ID is passed, not the check name.", .unknown)
         }
     }
 
     /// Turns maintenance mode on or off for a service, or for the whole host if `id` is nil.
-    public func setMaintenance(of id: String?, _ isOn: Bool, reason: String) async throws(RegistryFault) {
+    public func setMaintenance(of id: String?, _ isOn: Bool, reason: String) async throws(RegistryError) {
         await open()
         await enter(id ?? "")
         defer { leave(id ?? "") }
-        if let id, services[id] == nil { throw RegistryFault("Unknown service ID \"\(id)\"", .unknown) }
+        if let id, services[id] == nil { throw RegistryError("Unknown service ID \"\(id)\"", .unknown) }
         let check = Self.maintenance(of: id)
         guard isOn else { return try await write([rows.deletion(ofCheck: check)]) }
         let title = id == nil ? "Node Maintenance Mode" : "Service Maintenance Mode"
@@ -245,12 +245,12 @@ public actor ServiceRegistry {
     }
 
     /// Writes the journal first, so that a crash cannot leave a row without a registration; then the tables; then the in-memory state.
-    private func carryOut(_ change: Change) async throws(RegistryFault) {
+    private func carryOut(_ change: Change) async throws(RegistryError) {
         guard checks.count + change.checks.count(where: { checks[$0.id] == nil }) <= Limits.checks else {
-            throw RegistryFault("more than \(Limits.checks) checks are registered here")
+            throw RegistryError("more than \(Limits.checks) checks are registered here")
         }
         let former = try await keep(entries(of: change))
-        do throws(RegistryFault) { try await write(rows(of: change)) } catch {
+        do throws(RegistryError) { try await write(rows(of: change)) } catch {
             _ = try? await keep(former)
             throw error
         }
@@ -282,7 +282,7 @@ public actor ServiceRegistry {
     }
 
     /// Removes checks. The rows go first, so that a crash cannot leave a row without a registration.
-    private func drop(_ ids: [String]) async throws(RegistryFault) {
+    private func drop(_ ids: [String]) async throws(RegistryError) {
         try await write(ids.map(rows.deletion(ofCheck:)))
         let entries = entries(of: Change(kind: .service), without: ids)
         for id in ids { end(id) }
@@ -316,30 +316,30 @@ public actor ServiceRegistry {
     }
 
     /// - Returns: the entries that undo the write.
-    private func keep(_ entries: [ServiceJournal.Entry]) async throws(RegistryFault) -> [ServiceJournal.Entry] {
+    private func keep(_ entries: [ServiceJournal.Entry]) async throws(RegistryError) -> [ServiceJournal.Entry] {
         let outcome = await onThread { [journal] in Result { () throws(SystemError) in try journal.write(entries) } }
         do throws(SystemError) { return try outcome.get() } catch {
-            throw RegistryFault("failed to store the definition in \(journal.path): \(error.reason)", .failed)
+            throw RegistryError("failed to store the definition in \(journal.path): \(error.reason)", .failed)
         }
     }
 
     /// Records removals in the journal.
-    func forget(_ entries: [ServiceJournal.Entry]) async throws(RegistryFault) {
-        do throws(RegistryFault) { _ = try await keep(entries) } catch {
-            throw RegistryFault("deregistered, but only until the agent restarts: \(error)", .failed)
+    func forget(_ entries: [ServiceJournal.Entry]) async throws(RegistryError) {
+        do throws(RegistryError) { _ = try await keep(entries) } catch {
+            throw RegistryError("deregistered, but only until the agent restarts: \(error)", .failed)
         }
     }
 
     // MARK: Tables
 
     /// - Parameter isShown: wait until the local catalog has the rows, so that clients read their own writes.
-    func write(_ changes: [ServiceRowChange], isShown: Bool = true) async throws(RegistryFault) {
+    func write(_ changes: [ServiceRowChange], isShown: Bool = true) async throws(RegistryError) {
         guard !changes.isEmpty else { return }
         try await write(changes.map(\.statement))
         if isShown { await feed?.refresh(changes.map { ($0.table, $0.place) }) }
     }
 
-    func write(_ statements: [Statement]) async throws(RegistryFault) {
+    func write(_ statements: [Statement]) async throws(RegistryError) {
         do throws(StoreError) {
             do throws(StoreError) {
                 _ = try await writingAccess.transact(statements, timeout: .seconds(30))
@@ -350,7 +350,7 @@ public actor ServiceRegistry {
                 _ = try await writingAccess.transact(statements, timeout: .seconds(30))
             }
         } catch {
-            throw RegistryFault("\(error)", .failed)
+            throw RegistryError("\(error)", .failed)
         }
     }
 }

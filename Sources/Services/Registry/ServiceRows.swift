@@ -11,7 +11,7 @@ struct ServiceRowChange: Sendable {
     /// Whether a row already has these values, ignoring the timestamp.
     ///
     /// - Parameter row: as returned by the table's query, whose columns are in the order of the statement's parameters.
-    func says(_ row: [Value]) -> Bool {
+    func matches(_ row: [Value]) -> Bool {
         guard case .positional(let values) = statement.parameters else { return false }
         return values.count >= row.count && zip(values, row).allSatisfy { $0.name == $1.name }
     }

@@ -3,7 +3,7 @@ import PatinaIO
 
 /// Locates the admin socket when the configuration names none. Only root can create the default path, so other users' agents listen next to
 /// their database, and commands look there first.
-struct UsualAdminSocket {
+struct DefaultAdminSocket {
     var usual = AgentConfiguration.Admin.defaultSocketPath
     let database: String
 

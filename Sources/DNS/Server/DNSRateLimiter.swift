@@ -2,7 +2,7 @@ import PatinaCore
 
 /// Rate-limits UDP responses per client network, to prevent reflection attacks with spoofed source addresses. A client over its limit is
 /// told to retry over TCP, which proves its address.
-struct AnswerAllowance {
+struct DNSRateLimiter {
     /// The rate and the burst size of each network's token bucket, in bytes.
     static let bytesPerSecond: Int64 = 128 << 10
     private static let burst: Int64 = 256 << 10
@@ -10,11 +10,11 @@ struct AnswerAllowance {
     private static let cellCount = 4_096
 
     private struct Cell {
-        var left = AnswerAllowance.burst
+        var left = DNSRateLimiter.burst
         var filled = Instant.zero
     }
 
-    private var cells = [Cell](repeating: Cell(), count: AnswerAllowance.cellCount)
+    private var cells = [Cell](repeating: Cell(), count: DNSRateLimiter.cellCount)
     private let salt: UInt64
 
     /// - Parameter salt: a random number, so that collisions cannot be predicted.

@@ -5,7 +5,7 @@ import PatinaStore
 import PatinaTOML
 
 /// An admin command that lists, pauses or resumes the replication of tables (`docs/guides/pause-a-table.md`).
-public enum TableOrder: Hashable, Sendable {
+public enum AdminTableCommand: Hashable, Sendable {
     case list
     /// Waits up to `wait` seconds, within `waitLimits`, for other members to confirm.
     case pause(String, wait: Int)

@@ -5,7 +5,7 @@ import Synchronization
 
 /// The named tokens of a running agent. It authenticates them and handles reloads and revocations. Once configured, tokens stay required
 /// even if the file becomes empty or invalid.
-final class TokenKeeper: TokenSource {
+final class TokenRegistry: TokenSource {
     private final class Entry: Sendable {
         let token: NamedToken
         let lease: TokenLease
@@ -35,15 +35,15 @@ final class TokenKeeper: TokenSource {
     private let ownSecret = NamedToken.makeSecret()
 
     /// - Throws: when the file cannot be used.
-    init(_ file: TokenFile) throws(TokenFault) {
+    init(_ file: TokenFile) throws(TokenError) {
         self.file = file
         _ = try reload()
     }
 
     /// Nil without `api.tokens_file`.
-    static func open(_ configuration: AgentConfiguration) throws(AgentError) -> TokenKeeper? {
+    static func open(_ configuration: AgentConfiguration) throws(AgentError) -> TokenRegistry? {
         guard let path = configuration.api.tokensFile else { return nil }
-        do throws(TokenFault) { return try TokenKeeper(TokenFile(path: path)) } catch {
+        do throws(TokenError) { return try TokenRegistry(TokenFile(path: path)) } catch {
             throw .configuration(key: "api.tokens_file", reason: error.description)
         }
     }
@@ -84,14 +84,14 @@ final class TokenKeeper: TokenSource {
     ///
     /// - Returns: a summary of the changes.
     /// - Throws: if the file is invalid. The previous tokens then remain valid.
-    func reload() throws(TokenFault) -> String {
-        try reading.withLock { (_) throws(TokenFault) -> String in
+    func reload() throws(TokenError) -> String {
+        try reading.withLock { (_) throws(TokenError) -> String in
             var found: [String] = []
             defer { sentences.withLock { [found] in $0 = found } }
             if file.isWrittenByAll {
                 found.append("\(file.path) is world-writable, so any local user can add a token: chmod 600 \(file.path)")
             }
-            do throws(TokenFault) { return take(try file.tokens()) } catch {
+            do throws(TokenError) { return take(try file.tokens()) } catch {
                 found.append("\(error); the previous tokens remain valid until you fix the file and run `patina reload`")
                 throw error
             }

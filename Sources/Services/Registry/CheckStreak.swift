@@ -1,5 +1,5 @@
 /// Counts consecutive successes and failures, for checks whose status changes only after several results.
-struct CheckTally: Hashable, Sendable {
+struct CheckStreak: Hashable, Sendable {
     private var failures = 0
     private var successes = 0
 

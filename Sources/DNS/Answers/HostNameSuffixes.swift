@@ -2,7 +2,7 @@ import PatinaServices
 
 /// The set of parent domains of all host names, such as `example.com` and `com` for `web-1.example.com`. It identifies empty non-terminals,
 /// and is rebuilt when the list of hosts changes.
-struct NodeEnds {
+struct HostNameSuffixes {
     /// The catalog's index for hosts when the set was built; 0 if it has not been built.
     private var index: UInt64 = 0
     private var ends: Set<String> = []

@@ -5,15 +5,15 @@ import Testing
 
 @testable import PatinaConsul
 
-@Suite struct AnswerRoomTests {
+@Suite struct ResponseBudgetTests {
     private struct Counts {
         var (making, mostMaking, held, mostHeld, answers) = (0, 0, 0, 0, 0)
     }
 
     @Test("long answers: one is put together at a time, and none beside too many that wait for their clients")
     func turns() async {
-        let room = AnswerRoom(limit: 100)
-        let counts = AnswerRoomTests.Box()
+        let room = ResponseBudget(limit: 100)
+        let counts = ResponseBudgetTests.Box()
         await withTaskGroup(of: Void.self) { group in
             for _ in 0..<200 {
                 group.addTask {
@@ -48,7 +48,7 @@ import Testing
 
     @Test("long answers: clients that stop reading hold up no short ones")
     func stalled() async throws {
-        let room = AnswerRoom(limit: 100)
+        let room = ResponseBudget(limit: 100)
         var stalled = await room.enter()
         #expect(stalled?.made(200, isLong: true) == true)
         let short = try #require(await room.enter())

@@ -6,23 +6,23 @@ import Synchronization
 ///
 /// A response's size is known only after it is built. A large one that exceeds the budget is discarded and rebuilt once memory is free, so
 /// clients that stop reading delay only other large responses.
-final class AnswerRoom: Sendable {
+final class ResponseBudget: Sendable {
     enum Limits {
         /// The maximum number of waiting responses, and how long each waits.
         static let waiting = 10_000
-        static let patience: Duration = .seconds(10)
+        static let timeout: Duration = .seconds(10)
     }
 
     /// Permission to build one response, and then the memory it occupies. Both are released with this object.
     final class Place: Sendable {
-        private let room: AnswerRoom
+        private let budget: ResponseBudget
         private let bytes = Atomic<Int>(-1)
 
-        fileprivate init(_ room: AnswerRoom) { self.room = room }
+        fileprivate init(_ budget: ResponseBudget) { self.budget = budget }
 
         deinit {
             let bytes = bytes.load(ordering: .relaxed)
-            room.change { state in if bytes < 0 { state.isBusy = false } else { state.bytes -= bytes } }
+            budget.change { state in if bytes < 0 { state.isBusy = false } else { state.bytes -= bytes } }
         }
 
         /// Reports that the response is built, so that the next one can start.
@@ -31,8 +31,8 @@ final class AnswerRoom: Sendable {
         /// - Returns: false if it exceeds the budget. Release the response and this object, and enter again with `isLong`.
         func made(_ count: Int, isLong: Bool) -> Bool {
             var fits = true
-            room.change { state in
-                fits = !isLong || state.bytes <= room.limit
+            budget.change { state in
+                fits = !isLong || state.bytes <= budget.limit
                 state.isBusy = false
                 if fits { state.bytes += count }
             }
@@ -68,7 +68,7 @@ final class AnswerRoom: Sendable {
         }
         guard isWaiting else { return nil }
         change { _ in }
-        _ = await turn.wait(atMost: Limits.patience)
+        _ = await turn.wait(atMost: Limits.timeout)
         // The turn may have been granted just after the timeout.
         let hasGivenUp = state.withLock { state in
             guard let place = state[keyPath: line].firstIndex(where: { $0 === turn }) else { return false }

@@ -7,7 +7,7 @@ extension AgentConfiguration {
     var consulToken: String? { services.isConsulAnonymous ? nil : services.consulToken ?? api.bearerToken }
 
     /// A warning with a fix for each listener that other hosts can reach without a token, or that exposes the HTTP API's token.
-    var openDoors: [String] {
+    var securityWarnings: [String] {
         var sentences: [String] = []
         if api.bearerToken == nil, api.tokensFile == nil, api.tls?.verifiesClients != true,
             let bind = api.bind.first(where: { !$0.isLoopback })

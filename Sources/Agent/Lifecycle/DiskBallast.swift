@@ -5,7 +5,7 @@ import PatinaStore
 
 /// A ballast file next to the database. An agent must write a little in order to start, so on a full disk it frees part of this file and
 /// can still serve its data. How much it needs depends on the state in which the disk filled up.
-struct SpareRoom: Sendable {
+struct DiskBallast: Sendable {
     private let database: String
     private var path: String { database + "-spare" }
 
@@ -13,11 +13,11 @@ struct SpareRoom: Sendable {
     private static let size: off_t = 8 << 20
     private static let step: off_t = 2 << 20
     /// The space left free for the agent's own writes after a start on a full disk.
-    private static let usableRoom: UInt64 = 256 << 10
+    private static let usableFreeBytes: UInt64 = 256 << 10
     /// With less free space than this, the disk counts as full.
-    private static let littleRoom: UInt64 = 1 << 20
+    private static let lowFreeBytes: UInt64 = 1 << 20
     /// The file is created only if this much space is free.
-    private static let enoughRoom: UInt64 = 64 << 20
+    private static let ampleFreeBytes: UInt64 = 64 << 20
 
     init(database: String) { self.database = database }
 
@@ -27,10 +27,10 @@ struct SpareRoom: Sendable {
         while true {
             do {
                 let started = try await body()
-                if isFull { takeBack() } else { keep() }
+                if isFull { release() } else { keep() }
                 return started
             } catch {
-                guard isWantOfRoom(error), giveUp() else { throw error }
+                guard isOutOfSpace(error), giveUp() else { throw error }
                 if !isFull {
                     logger.warning("the disk is full; freeing reserved space in order to start", metadata: ["path": "\(path)"])
                 }
@@ -40,14 +40,14 @@ struct SpareRoom: Sendable {
     }
 
     /// Also checks the free space, because some errors do not name it as their cause.
-    private func isWantOfRoom(_ error: any Error) -> Bool {
+    private func isOutOfSpace(_ error: any Error) -> Bool {
         if let error = error as? StoreError, error.isOutOfSpace { return true }
-        return Files.freeBytes(at: path).map { $0 < Self.littleRoom } ?? false
+        return Files.freeBytes(at: path).map { $0 < Self.lowFreeBytes } ?? false
     }
 
     /// Restores the file to its full size. A failure is harmless.
     private func keep() {
-        guard let free = Files.freeBytes(at: database), free > Self.enoughRoom else { return }
+        guard let free = Files.freeBytes(at: database), free > Self.ampleFreeBytes else { return }
         let file = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0o600)
         guard file >= 0 else { return }
         _ = posix_fallocate(file, 0, Self.size)
@@ -55,12 +55,12 @@ struct SpareRoom: Sendable {
     }
 
     /// Reclaims the space that this start did not need. Otherwise clients would fill it, and none would be left after a few restarts.
-    private func takeBack() {
+    private func release() {
         var status = stat()
-        guard stat(path, &status) == 0, let free = Files.freeBytes(at: path), free > Self.usableRoom else { return }
+        guard stat(path, &status) == 0, let free = Files.freeBytes(at: path), free > Self.usableFreeBytes else { return }
         let file = open(path, O_WRONLY | O_CLOEXEC)
         guard file >= 0 else { return }
-        _ = posix_fallocate(file, 0, min(Self.size, status.st_size + off_t(clamping: free - Self.usableRoom)))
+        _ = posix_fallocate(file, 0, min(Self.size, status.st_size + off_t(clamping: free - Self.usableFreeBytes)))
         close(file)
     }
 

@@ -5,7 +5,7 @@ import PatinaStore
 
 /// Handles missing or invalid schema files at startup. They are fatal, except in Corrosion's dialect: there the agent logs the error and
 /// runs with its existing tables, because installers rely on adding the files later.
-struct StartSchema: Sendable {
+struct StartupSchema: Sendable {
     let database: AgentConfiguration.Database
     let logger: Logger
     var dialect = Dialect.current
@@ -21,7 +21,7 @@ struct StartSchema: Sendable {
             return try SchemaFiles.load(paths) { logger.warning("\($0)") }
         } catch {
             guard dialect == .corrosion else { throw error }
-            tell(error.description)
+            report(error.description)
             return []
         }
     }
@@ -31,7 +31,7 @@ struct StartSchema: Sendable {
             return try await NodeRuntime.start(runtime, logger: logger)
         } catch let error as StoreError where dialect == .corrosion && !runtime.schema.isEmpty {
             switch error {
-            case .schema, .refusedSchema: tell(error.description)
+            case .schema, .refusedSchema: report(error.description)
             case .sqlite, .corrupt, .notReadOnly, .statementRefused, .parameter, .tooLarge, .interrupted, .busy, .closed: throw error
             }
             var bare = runtime
@@ -41,7 +41,7 @@ struct StartSchema: Sendable {
         }
     }
 
-    private func tell(_ reason: String) {
+    private func report(_ reason: String) {
         logger.error("could not execute schema; the tables are unchanged until it is fixed and reloaded", metadata: ["reason": reason])
     }
 }

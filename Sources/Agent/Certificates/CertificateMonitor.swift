@@ -7,7 +7,7 @@ import PatinaRuntime
 import PatinaWeb
 
 /// Monitors the certificate files of a running agent: it reloads those that change, and warns about those that expire soon.
-final class CertificateKeeper: Sendable {
+final class CertificateMonitor: Sendable {
     enum Limits {
         /// The polling interval.
         static let period = Duration.seconds(30)
@@ -22,10 +22,10 @@ final class CertificateKeeper: Sendable {
     }
 
     /// The outcome of a reload, as messages.
-    struct News: Hashable {
+    struct ReloadResult: Hashable {
         var changes: [String] = []
         /// Files that failed to load. The previous ones stay in use.
-        var faults: [String] = []
+        var errors: [String] = []
     }
 
     /// The TLS files for gossip.
@@ -65,7 +65,7 @@ final class CertificateKeeper: Sendable {
     private struct State {
         var isStopping = false
         /// The errors last logged, so that they are not repeated on every poll.
-        var faults: [String] = []
+        var errors: [String] = []
         /// The file contents that gossip currently uses.
         var gossip: [String: [UInt8]?]
         /// When each certificate was last warned about, for its expiry and for lacking the member name.
@@ -105,7 +105,7 @@ final class CertificateKeeper: Sendable {
         guard identity != nil || !gossip.certificates.isEmpty else { return }
         startThread(named: "patina-certs") { [self] in
             while true {
-                look(at: time(nil))
+                check(at: time(nil))
                 let end = Instant.now + Limits.period
                 if state.waitWithDeadline({ $0.isStopping ? .done(()) : .waiting(until: end) }) != nil { return }
             }
@@ -119,7 +119,7 @@ final class CertificateKeeper: Sendable {
         ending(at: .max / 2).map { CertificateExpiry(key: $0.0.key, path: $0.0.path, end: Int64($0.end)) }
     }
 
-    func look(at now: time_t) {
+    func check(at now: time_t) {
         _ = reload(isAsked: false)
         warn(at: now)
     }
@@ -127,13 +127,13 @@ final class CertificateKeeper: Sendable {
     /// Loads changed files for new connections. If they are invalid, the error is logged and nothing changes.
     ///
     /// - Parameter isAsked: the operator requested this reload, so known errors are logged again.
-    func reload(isAsked: Bool = true) -> News {
-        var news = News()
+    func reload(isAsked: Bool = true) -> ReloadResult {
+        var result = ReloadResult()
         if let identity {
             do throws(TLSFault) {
-                if try identity.reload() { news.changes.append("reloaded the certificate of the HTTP API for new connections") }
+                if try identity.reload() { result.changes.append("reloaded the certificate of the HTTP API for new connections") }
             } catch {
-                news.faults.append("the certificate files of [api.tls] cannot be used; the previous ones remain in use: \(error)")
+                result.errors.append("the certificate files of [api.tls] cannot be used; the previous ones remain in use: \(error)")
             }
         }
         let files = gossip.read()
@@ -141,19 +141,19 @@ final class CertificateKeeper: Sendable {
             do {
                 try renewGossip()
                 state.withLock { $0.gossip = files }
-                news.changes.append("reloaded the gossip certificates for new connections")
+                result.changes.append("reloaded the gossip certificates for new connections")
             } catch {
-                news.faults.append("the certificate files of [gossip.tls] cannot be used; the previous ones remain in use: \(error)")
+                result.errors.append("the certificate files of [gossip.tls] cannot be used; the previous ones remain in use: \(error)")
             }
         }
         let known = state.withLock { state in
-            defer { state.faults = news.faults }
-            return state.faults
+            defer { state.errors = result.errors }
+            return state.errors
         }
-        for change in news.changes { logger.notice("\(change)") }
-        for fault in news.faults where isAsked || !known.contains(fault) { logger.error("\(fault)") }
+        for change in result.changes { logger.notice("\(change)") }
+        for error in result.errors where isAsked || !known.contains(error) { logger.error("\(error)") }
         judge()
-        return news
+        return result
     }
 
     /// Cached from the last poll, because this is read far more often than certificates change.
@@ -173,12 +173,12 @@ final class CertificateKeeper: Sendable {
             let advice = "replace it and its key (see `patina tls`); no restart is needed"
             return Symptom(.certificate, "\(matter): \(advice)", about: certificate.key)
         }
-        return state.withLock { $0.faults }.map { Symptom(.certificate, $0) } + ends + endingAuthority(at: now)
+        return state.withLock { $0.errors }.map { Symptom(.certificate, $0) } + ends + expiringCA(at: now)
             + nameless.map { Symptom(.certificate, Self.advice($0)) }
     }
 
     /// During a CA rotation the file holds both certificates, so the later expiry counts.
-    private func endingAuthority(at now: time_t) -> [Symptom] {
+    private func expiringCA(at now: time_t) -> [Symptom] {
         guard let path = gossip.authority, let pem = state.withLock({ $0.gossip[path] }) ?? nil else { return [] }
         let mark = "-----BEGIN CERTIFICATE-----"
         let ends = String(decoding: pem, as: UTF8.self).split(separator: mark).compactMap { part in

@@ -3,7 +3,7 @@ import PatinaCore
 import PatinaWeb
 
 /// The host and port that a check connects to, such as `10.0.0.1:80`, `[::1]:80` or `db.example:80`. The host defaults to localhost.
-struct CheckPlace: Hashable, Sendable {
+struct CheckTarget: Hashable, Sendable {
     /// A name, or an address without brackets.
     let host: String
     let port: UInt16

@@ -3,7 +3,7 @@ import PatinaJSON
 import PatinaStore
 
 /// An admin command for work that is quarantined because it crashed the agent (`docs/internals/quarantine.md`).
-public enum QuarantineOrder: Hashable, Sendable {
+public enum AdminQuarantineCommand: Hashable, Sendable {
     case list
     /// Retries the entry with this id, or all entries.
     case retry(id: String?)

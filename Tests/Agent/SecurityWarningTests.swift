@@ -8,7 +8,7 @@ import Testing
 // Goal: no slip in a configuration opens a door without a word, and no message shows a secret.
 
 @Suite("Guards in the configuration")
-struct GuardTests {
+struct SecurityWarningTests {
     private static let tls = "cert_file = 'a'\nkey_file = 'b'\nca_file = 'c'"
 
     private func parse(

@@ -1,7 +1,7 @@
 import Synchronization
 
 /// Caches response bodies by catalog index, because most clients send the same queries.
-final class BodyStore: Sendable {
+final class ResponseCache: Sendable {
     /// The maximum number of remembered request paths.
     private static let pathLimit = 4_096
 

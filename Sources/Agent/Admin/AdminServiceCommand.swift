@@ -2,7 +2,7 @@ import PatinaJSON
 import PatinaServices
 
 /// An admin command that changes a service or check of the agent's host.
-public enum ServiceOrder: Hashable, Sendable {
+public enum AdminServiceCommand: Hashable, Sendable {
     /// A service definition in Consul's format.
     case register(JSONValue)
     /// A check definition in Consul's format, for the host or an existing service.
@@ -40,7 +40,7 @@ public enum ServiceOrder: Hashable, Sendable {
         }
     }
 
-    func perform(at registry: ServiceRegistry) async throws(RegistryFault) {
+    func perform(at registry: ServiceRegistry) async throws(RegistryError) {
         switch self {
         case .register(let definition):
             try await registry.register(try ServiceDefinition(definition), for: .owner, replacesChecks: true)

@@ -7,7 +7,7 @@ import Synchronization
 /// A blocking query of Consul's API: a request that is answered when its topic changes or its wait time expires.
 ///
 /// `Sendable` is unchecked because `deadline` is confined to the event loop.
-final class BlockedCall: @unchecked Sendable {
+final class BlockingQuery: @unchecked Sendable {
     private let exchange: Exchange
     private let isAnswered = Atomic(false)
     private let answer: @Sendable (_ isWoken: Bool) -> Void

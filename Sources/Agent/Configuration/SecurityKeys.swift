@@ -1,7 +1,7 @@
 import PatinaTOML
 
 /// Recognizes misspelled security settings. Ignoring one would silently leave the agent unprotected, so it is a fatal error.
-enum GuardKeys {
+enum SecurityKeys {
     /// Keys whose values never appear in errors, logs or status output.
     static let secrets = ["api.authorization", "api.consul.token", "consul.client.token", "telemetry.prometheus.token"]
 

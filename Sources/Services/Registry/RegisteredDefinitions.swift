@@ -2,7 +2,7 @@ import Synchronization
 
 /// The full definitions of this host's services and checks, readable from any thread. The Consul API needs them because the tables store
 /// only some of their fields.
-public final class GivenDefinitions: Sendable {
+public final class RegisteredDefinitions: Sendable {
     private struct Contents {
         var services: [String: ServiceDefinition] = [:]
         var checks: [String: CheckDefinition] = [:]

@@ -1,7 +1,7 @@
 import PatinaJSON
 
 /// Reproduces the error message that Corrosion gives for a malformed admin command: serde's text, with line and column.
-struct SerdeComplaint {
+struct SerdeErrorMessage {
     /// The type that serde expects at a position.
     private enum Shape {
         case unit, text, uuid
@@ -45,7 +45,7 @@ struct SerdeComplaint {
     /// Returns nil for errors that are not reproduced, such as most JSON syntax errors. The agent's own message is used for those.
     static func of(_ frame: [UInt8]) -> String? {
         guard frame.count <= byteLimit else { return nil }
-        var reading = SerdeComplaint(bytes: frame)
+        var reading = SerdeErrorMessage(bytes: frame)
         do {
             try reading.take(.command)
             return reading.peek() == nil ? nil : reading.found("trailing characters", ahead: 1).words

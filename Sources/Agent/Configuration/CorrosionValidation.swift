@@ -1,6 +1,6 @@
 /// Configuration errors that are fatal in Corrosion but harmless in Patina. When called as `corrosion`, the program rejects them too, so
 /// that testing a file gives the same verdict.
-enum CorrosionRefusals {
+enum CorrosionValidation {
     static func check(_ reader: ConfigurationReader) throws(ConfigurationError) {
         if let method = reader.tree[["gossip", "broadcast"]], let name = method.asText, name != "gossip" {
             throw reader.invalid("gossip.broadcast", method, "\"gossip\", or the table [gossip.broadcast.plumtree]")

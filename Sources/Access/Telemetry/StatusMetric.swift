@@ -112,7 +112,9 @@ extension StatusMetric {
     static let auditNotRepaired = StatusMetric("audit.not_mended", .counter, "divergent rows that could not be repaired on this node") {
         $0.audit.refused
     }
-    static let auditRepairedElsewhere = StatusMetric("audit.mended_elsewhere", .counter, "rows in which another node differs from the majority") {
+    static let auditRepairedElsewhere = StatusMetric(
+        "audit.mended_elsewhere", .counter, "rows in which another node differs from the majority"
+    ) {
         $0.audit.elsewhere
     }
     static let auditLeft = StatusMetric("audit.left", .gauge, "divergent rows left for the next audit pass") { $0.audit.left }
@@ -123,9 +125,12 @@ extension StatusMetric {
         $0.freeBytes.map { .unsigned($0) } ?? .null
     }
     static let rawBytes = StatusMetric(
-        "compression.raw_bytes", .counter, .bytes, "broadcast and sync traffic before compression; 0 unless this node [compresses](compression.md)"
+        "compression.raw_bytes", .counter, .bytes,
+        "broadcast and sync traffic before compression; 0 unless this node [compresses](compression.md)"
     ) { .unsigned($0.compression.rawBytes) }
-    static let sentBytes = StatusMetric("compression.sent_bytes", .counter, .bytes, "broadcast and sync traffic after compression, including dictionaries") {
+    static let sentBytes = StatusMetric(
+        "compression.sent_bytes", .counter, .bytes, "broadcast and sync traffic after compression, including dictionaries"
+    ) {
         .unsigned($0.compression.sentBytes)
     }
     static let dictionaries = StatusMetric("compression.dictionaries", .gauge, "compression dictionaries loaded on this node") {

@@ -105,7 +105,8 @@ extension AdminService {
                 ("only_in_memory_actors", list(unstored)), ("only_in_db_actors", list(unknown)))
             let complaint =
                 switch dialect {
-                case .patina: "the in-memory version bookkeeping differs from the database: run `patina sync reconcile-gaps`, or restart the agent"
+                case .patina:
+                    "the in-memory version bookkeeping differs from the database: run `patina sync reconcile-gaps`, or restart the agent"
                 case .corrosion:
                     "bookie mismatch: value_mismatch=\(differing.count), only_in_memory=\(unstored.count), only_in_db=\(unknown.count)"
                 }

@@ -169,7 +169,8 @@ final class CertificateMonitor: Sendable {
 
     private func symptoms(at now: time_t) -> [Symptom] {
         let ends = ending(at: now).map { certificate, end in
-            let matter = "the certificate \(certificate.path) (\(certificate.key)) \(end <= now ? "expired" : "expires") at \(text(of: end))"
+            let matter =
+                "the certificate \(certificate.path) (\(certificate.key)) \(end <= now ? "expired" : "expires") at \(text(of: end))"
             let advice = "replace it and its key (see `patina tls`); no restart is needed"
             return Symptom(.certificate, "\(matter): \(advice)", about: certificate.key)
         }
@@ -206,7 +207,7 @@ final class CertificateMonitor: Sendable {
         let command = certificate.key.contains("client") ? "patina tls client generate" : "patina tls server generate IP"
         return
             "the certificate \(certificate.path) (\(certificate.key)) lacks the member name, like those of older releases: "
-                + "create a new one with `\(command)`, or have your CA add the DNS name \(MemberCertificate.name)"
+            + "create a new one with `\(command)`, or have your CA add the DNS name \(MemberCertificate.name)"
     }
 
     private func ending(at now: time_t) -> [(Certificate, end: time_t)] {

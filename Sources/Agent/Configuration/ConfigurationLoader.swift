@@ -223,7 +223,8 @@ extension AgentConfiguration {
             guard let section = parts.first, KnownKeys.sections.contains(section), !parts.contains("") else { continue }
             let path = KnownKeys.canonical(parts)
             if !tree.set(.text(text, variable: variable), at: path[...]) {
-                warnings.append("environment variable \(variable) has no effect: \(path.dropLast().joined(separator: ".")) is not a section")
+                warnings.append(
+                    "environment variable \(variable) has no effect: \(path.dropLast().joined(separator: ".")) is not a section")
             }
         }
     }

@@ -78,7 +78,9 @@ struct ConfigurationReader {
     func integer(_ key: String, in range: ClosedRange<Int64>, documented: ClosedRange<Int64>) throws(ConfigurationError) -> Int64? {
         guard let value = value(key) else { return nil }
         guard let number = value.asInteger, range.contains(number) else {
-            throw invalid(key, value, "an integer from \(documented.lowerBound) \(documented.upperBound == .max ? "upward" : "to \(documented.upperBound)")")
+            throw invalid(
+                key, value,
+                "an integer from \(documented.lowerBound) \(documented.upperBound == .max ? "upward" : "to \(documented.upperBound)")")
         }
         return number
     }
@@ -161,7 +163,9 @@ struct ConfigurationReader {
     }
 
     func invalid(_ key: String, _ value: ConfigurationValue, _ allowed: String) -> ConfigurationError {
-        .invalid(key: key, value: SecurityKeys.isSecret(key) ? "invalid (value hidden)" : value.display, allowed: allowed, origin: origin(of: key))
+        .invalid(
+            key: key, value: SecurityKeys.isSecret(key) ? "invalid (value hidden)" : value.display, allowed: allowed,
+            origin: origin(of: key))
     }
 
     /// - Parameter reason: the error from the component that would use the value.

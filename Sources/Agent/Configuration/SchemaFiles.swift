@@ -27,7 +27,9 @@ public enum SchemaFiles {
             let directory = path.hasSuffix("/") ? path : path + "/"
             for name in names where !name.hasPrefix(".") {
                 guard name.hasSuffix(".sql") else {
-                    if name.lowercased().hasSuffix(".sql") { note("\(directory)\(name) is skipped: the names of schema files must end in .sql") }
+                    if name.lowercased().hasSuffix(".sql") {
+                        note("\(directory)\(name) is skipped: the names of schema files must end in .sql")
+                    }
                     continue
                 }
                 if try isFile(directory + name, note: note) { files.append(try read(directory + name)) }

@@ -34,7 +34,8 @@ enum ServiceSettings {
         ) { (reader, key, new) throws(ConfigurationError) in if let name = try reader.domain(key) { new.services.dnsSettings.domain = name }
         },
         Setting(
-            "api.dns.alt_domain", ours: true, "\"corp.example\"", fallback: "none", "a second domain to serve; names in its answers stay within it"
+            "api.dns.alt_domain", ours: true, "\"corp.example\"", fallback: "none",
+            "a second domain to serve; names in its answers stay within it"
         ) { (reader, key, new) throws(ConfigurationError) in new.services.dnsSettings.otherDomain = try reader.domain(key) },
         Setting(
             "api.dns.service_ttl", ours: true, "{ \"*\" = 0 }",

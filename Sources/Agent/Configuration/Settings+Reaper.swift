@@ -18,12 +18,14 @@ extension Settings {
             new.database.maintenance.tombstoneInterval = .seconds(seconds)
         },
         Setting(
-            "reaper.row_limit", "500", fallback: "all (Corrosion: 500)", "the maximum number of tombstones that one pass removes from each table"
+            "reaper.row_limit", "500", fallback: "all (Corrosion: 500)",
+            "the maximum number of tombstones that one pass removes from each table"
         ) { (reader, key, new) throws(ConfigurationError) in
             new.database.store.tombstonesPerPass = try reader.integer(key, in: 0...Int64.max).map { Int($0) }
         },
         Setting(
-            "reaper.check_orphaned_pks", "false", "has no effect: Patina stores a key and its tombstone in one record, so no key is orphaned"
+            "reaper.check_orphaned_pks", "false",
+            "has no effect: Patina stores a key and its tombstone in one record, so no key is orphaned"
         ) { (reader, key, _) throws(ConfigurationError) in _ = try reader.boolean(key) },
     ]
 }

@@ -153,7 +153,8 @@ public enum Settings {
                 + "`localhost`, and this host's name ([HTTP API](http-api.md#browsers-and-cors))"
         ) { (reader, key, new) throws(ConfigurationError) in new.api.allowedHosts = try reader.hosts(key) ?? [] },
         Setting(
-            "api.cluster_page", ours: true, "false", "serve the [cluster page](../guides/cluster-status.md) at `/cluster`, and its data at `/v1/cluster`"
+            "api.cluster_page", ours: true, "false",
+            "serve the [cluster page](../guides/cluster-status.md) at `/cluster`, and its data at `/v1/cluster`"
         ) { (reader, key, new) throws(ConfigurationError) in new.api.hasClusterPage = try reader.boolean(key) ?? false },
         Setting(
             "api.max_body_bytes", ours: true, "67108864",
@@ -209,7 +210,8 @@ public enum Settings {
             if let cluster = try reader.integer(key, in: 0...65_535) { new.gossip.cluster = UInt16(cluster) }
         },
         Setting(
-            "gossip.member_id", "7", fallback: "none", "0 to 65535; subdivides a cluster. Nodes with a different member ID, or none, are ignored"
+            "gossip.member_id", "7", fallback: "none",
+            "0 to 65535; subdivides a cluster. Nodes with a different member ID, or none, are ignored"
         ) { (reader, key, new) throws(ConfigurationError) in
             guard let number = try reader.integer(key, in: 0...Int64.max, documented: 0...65_535) else { return }
             // Truncate as Corrosion does, so that existing groups stay together.
@@ -230,7 +232,8 @@ public enum Settings {
             new.gossip.hostName = try reader.name(key, atMost: MemberAttributes.textLimit)
         },
         Setting(
-            "gossip.idle_timeout_secs", "30", "a connection that receives nothing for this long is closed, 1 to 86400; 0 selects the maximum"
+            "gossip.idle_timeout_secs", "30",
+            "a connection that receives nothing for this long is closed, 1 to 86400; 0 selects the maximum"
         ) { (reader, key, new) throws(ConfigurationError) in
             guard let seconds = try reader.integer(key, nearestIn: 0...86_400, &new.warnings) else { return }
             new.gossip.idleTimeout = .seconds(seconds == 0 ? 86_400 : seconds)
@@ -304,7 +307,8 @@ public enum Settings {
                 authority: try reader.string(key), certificate: try reader.string("consul.client.tls.cert_file"),
                 key: try reader.string("consul.client.tls.key_file"))
         },
-        Setting("consul.client.tls.cert_file", "\"/etc/consul/client.pem\"", fallback: "none", "the client certificate to present to Consul"),
+        Setting(
+            "consul.client.tls.cert_file", "\"/etc/consul/client.pem\"", fallback: "none", "the client certificate to present to Consul"),
         Setting("consul.client.tls.key_file", "\"/etc/consul/client-key.pem\"", fallback: "none", "its private key"),
     ]
 

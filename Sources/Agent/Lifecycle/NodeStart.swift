@@ -91,7 +91,8 @@ extension AgentConfiguration.Database {
         guard let directory = Files.parent(of: path), !Files.isDirectory(directory) else { return }
         do throws(SystemError) { try Files.makeDirectory(directory, mode: 0o750) } catch {
             throw .database(
-                path: path, reason: "cannot create the directory \(directory): \(error.reason); create it and make the agent's user its owner")
+                path: path,
+                reason: "cannot create the directory \(directory): \(error.reason); create it and make the agent's user its owner")
         }
         logger.notice("created the database directory", metadata: ["path": directory])
     }

@@ -36,7 +36,7 @@ struct PrometheusListener: FrontEndListener {
         } catch {
             let problem =
                 "metrics are disabled: cannot listen on \(address) (telemetry.prometheus.bind_addr): \(error.reason). Choose "
-                    + "another port or remove the key, and restart the agent"
+                + "another port or remove the key, and restart the agent"
             logger.error("\(problem)")
             context.failedListeners.add(problem)
             return nil

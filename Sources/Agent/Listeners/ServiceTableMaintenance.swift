@@ -40,7 +40,9 @@ enum ServiceTableMaintenance {
             return true
         } catch {
             if isFirst {
-                logger.warning("failed to create the service tables: `patina consul schema` prints their definitions", metadata: ["reason": "\(error)"])
+                logger.warning(
+                    "failed to create the service tables: `patina consul schema` prints their definitions", metadata: ["reason": "\(error)"]
+                )
             }
             return false
         }

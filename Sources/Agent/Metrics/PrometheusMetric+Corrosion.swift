@@ -12,7 +12,8 @@ extension PrometheusMetric {
         },
         PrometheusMetric(
             "corro_agent_changes_in_queue", .gauge, "remote cell changes queued for merging", count: { $0.metrics.waitingChanges }),
-        PrometheusMetric("corro_agent_changesets_in_queue", .gauge, "remote chunks queued for merging", count: { $0.metrics.waitingChunks }),
+        PrometheusMetric(
+            "corro_agent_changesets_in_queue", .gauge, "remote chunks queued for merging", count: { $0.metrics.waitingChunks }),
         PrometheusMetric(
             "corro_agent_changes_dropped", .counter, "chunks dropped because the merge queue was full; sync fetches them later",
             count: { $0.status.counters.dropped(.pendingChunks) + $0.status.counters.dropped(.pendingBytes) }),
@@ -21,7 +22,8 @@ extension PrometheusMetric {
             "time from a transaction's commit at its origin to its commit here, including while catching up"
         ) { series(of: $0.metrics.commitLag) },
         PrometheusMetric(
-            "corro_changes_committed", .counter, by: ["table", "source"], "cells written on this node (`local`) or merged from others (`remote`)"
+            "corro_changes_committed", .counter, by: ["table", "source"],
+            "cells written on this node (`local`) or merged from others (`remote`)"
         ) { facts in facts.tables.flatMap { [Series($0.name, "local", is: $0.localCells), Series($0.name, "remote", is: $0.remoteCells)] }
         },
         PrometheusMetric("corro_broadcast_recv_count", .counter, by: ["kind"], "chunks received by broadcast") {
@@ -53,7 +55,9 @@ extension PrometheusMetric {
     private static let ofGossip: [PrometheusMetric] = [
         PrometheusMetric(
             "corro_gossip_members", .gauge, "other members that are alive or suspected", count: { max(0, $0.status.aliveMembers - 1) }),
-        PrometheusMetric("corro_gossip_cluster_size", .gauge, "other members that are alive or suspected, but at least 1", count: { max(1, $0.status.aliveMembers - 1) }),
+        PrometheusMetric(
+            "corro_gossip_cluster_size", .gauge, "other members that are alive or suspected, but at least 1",
+            count: { max(1, $0.status.aliveMembers - 1) }),
         PrometheusMetric("corro_gossip_member_states", .gauge, "other known members in any state", count: { $0.others.count }),
         PrometheusMetric("corro_gossip_member_added", .counter, by: ["traffic"], "members that joined or came back") {
             [Series("foca", is: $0.metrics.membersAdded)]
@@ -79,7 +83,8 @@ extension PrometheusMetric {
         PrometheusMetric(
             "corro_sqlite_pool_read_connections_available", .gauge, "idle read connections", count: { $0.metrics.readers.idle }),
         PrometheusMetric(
-            "corro_sqlite_pool_read_connections_waiting", .gauge, "queries waiting for a read connection", count: { $0.metrics.readers.waiting }),
+            "corro_sqlite_pool_read_connections_waiting", .gauge, "queries waiting for a read connection",
+            count: { $0.metrics.readers.waiting }),
         PrometheusMetric(
             "corro_sqlite_pool_write_connections_waiting", .gauge, "transactions waiting for the write connection",
             count: { $0.status.waitingTransactions }),
@@ -107,10 +112,12 @@ extension PrometheusMetric {
         },
         PrometheusMetric(
             "corro_transport_udp_rx_bytes", .gauge, "UDP bytes received since startup", count: { $0.status.transport.bytesReceived }),
-        PrometheusMetric("corro_transport_udp_rx_datagrams", .gauge, "UDP packets since startup", count: { $0.status.transport.packetsReceived }),
+        PrometheusMetric(
+            "corro_transport_udp_rx_datagrams", .gauge, "UDP packets since startup", count: { $0.status.transport.packetsReceived }),
         PrometheusMetric(
             "corro_transport_udp_tx_bytes", .gauge, "UDP bytes sent since startup", count: { $0.status.transport.bytesSent }),
-        PrometheusMetric("corro_transport_udp_tx_datagrams", .gauge, "UDP packets since startup", count: { $0.status.transport.packetsSent }),
+        PrometheusMetric(
+            "corro_transport_udp_tx_datagrams", .gauge, "UDP packets since startup", count: { $0.status.transport.packetsSent }),
     ]
 
     /// Corrosion omits series whose sum is zero. Patina exports 0, so that a graph can distinguish that from an agent that is down.

@@ -17,9 +17,11 @@ extension PrometheusMetric {
         PrometheusMetric(
             "patina_behind_seconds", .gauge, "how long this node has been missing versions that it knows of; 0 if less than two seconds",
             value: { $0.condition?.behind.inSeconds }),
-        PrometheusMetric("patina_missing_versions", .gauge, "versions that are known to exist but have not been received", count: { $0.missingVersions }),
         PrometheusMetric(
-            "patina_quarantined", .gauge, "versions, rows and templates that are [quarantined](../internals/quarantine.md) because they crashed the agent",
+            "patina_missing_versions", .gauge, "versions that are known to exist but have not been received", count: { $0.missingVersions }),
+        PrometheusMetric(
+            "patina_quarantined", .gauge,
+            "versions, rows and templates that are [quarantined](../internals/quarantine.md) because they crashed the agent",
             count: { UInt64($0.status.quarantined) }),
         PrometheusMetric(
             "patina_write_lag_seconds", .summary, by: ["region", "quantile"],
@@ -105,7 +107,8 @@ extension PrometheusMetric {
 
     private static let ofResources: [PrometheusMetric] = [
         PrometheusMetric(
-            "patina_certificate_days_left", by: ["use"], "days until a certificate expires, negative once it has: `gossip`, `gossip_client`, `api`"
+            "patina_certificate_days_left", by: ["use"],
+            "days until a certificate expires, negative once it has: `gossip`, `gossip_client`, `api`"
         ) { facts in facts.certificates.map { Series($0.use, is: (Double($0.seconds) / 86.4).rounded() / 1_000) } },
         PrometheusMetric(
             "patina_memory_bytes", by: ["budget"],
@@ -127,11 +130,14 @@ extension PrometheusMetric {
         PrometheusMetric(
             "process_resident_memory_bytes", .gauge, "resident memory, including mapped database pages",
             value: { $0.process.map { Double($0.residentBytes) } }),
-        PrometheusMetric("process_virtual_memory_bytes", .gauge, "virtual memory size", value: { $0.process.map { Double($0.virtualBytes) } }),
+        PrometheusMetric(
+            "process_virtual_memory_bytes", .gauge, "virtual memory size", value: { $0.process.map { Double($0.virtualBytes) } }),
         PrometheusMetric("process_threads", .gauge, "threads", value: { $0.process.map { Double($0.threads) } }),
         PrometheusMetric("process_open_fds", .gauge, "open file descriptors", value: { $0.process?.descriptors.map { Double($0) } }),
-        PrometheusMetric("process_max_fds", .gauge, "limit on open file descriptors", value: { $0.process.map { Double($0.descriptorLimit) } }),
-        PrometheusMetric("process_start_time_seconds", .gauge, "start time of the agent, in seconds since 1970", value: { $0.process?.started }),
+        PrometheusMetric(
+            "process_max_fds", .gauge, "limit on open file descriptors", value: { $0.process.map { Double($0.descriptorLimit) } }),
+        PrometheusMetric(
+            "process_start_time_seconds", .gauge, "start time of the agent, in seconds since 1970", value: { $0.process?.started }),
     ]
 
     private static func writeLags(_ facts: Scrape) -> [Series] {

@@ -90,7 +90,8 @@ package struct HostSetup {
             let database = database.map(Self.absolute) ?? (isSystemWide ? Self.systemDatabase : "\(folder)/data/state.db")
             let socket = adminSocket.map(Self.absolute) ?? "\(Files.parent(of: database) ?? "")/admin.sock"
             guard socket.utf8.count <= SocketAddress.unixPathLimit else {
-                throw SetupError("\(socket) is too long for a socket (\(SocketAddress.unixPathLimit) bytes): choose another path with --admin-path")
+                throw SetupError(
+                    "\(socket) is too long for a socket (\(SocketAddress.unixPathLimit) bytes): choose another path with --admin-path")
             }
             let text = member.text(database: database, schema: "\(folder)/schema", api: api ?? Self.defaultAPI, adminSocket: socket)
             return (text, try AgentConfiguration.parse(text, file: configurationFile))
@@ -124,7 +125,8 @@ package struct HostSetup {
                     + "`install \(program) /usr/local/bin/patina`, and run that copy")
         }
         if let obstacle = account.obstacle(to: folder) ?? account.obstacle(to: Files.parent(of: data) ?? "/") {
-            throw SetupError("the user \(account.name) cannot access \(obstacle): change its permissions, or choose another user with --user")
+            throw SetupError(
+                "the user \(account.name) cannot access \(obstacle): change its permissions, or choose another user with --user")
         }
         if account.user != 0, let owner = Account.owner(of: data), owner.user != account.user, geteuid() != 0 || !Self.isEmpty(data) {
             throw SetupError("\(data) belongs to \(owner.name), and the agent runs as \(account.name): see --user and --db-path")

@@ -66,10 +66,14 @@ extension Invitation {
             if count == 0 { break }
             guard count > 0 || errno == EINTR else { throw SetupError("cannot read the invitation: \(SystemError("read").reason)") }
             bytes += piece.prefix(max(0, count))
-            guard bytes.count <= Self.byteLimit else { throw SetupError("this is not an invitation: it has more than \(Self.byteLimit) bytes") }
+            guard bytes.count <= Self.byteLimit else {
+                throw SetupError("this is not an invitation: it has more than \(Self.byteLimit) bytes")
+            }
         }
         let text: String
-        do throws(SavedText.Mistake) { text = try SavedText.decode(bytes) } catch { throw SetupError("this is not an invitation: \(error)") }
+        do throws(SavedText.Mistake) { text = try SavedText.decode(bytes) } catch {
+            throw SetupError("this is not an invitation: \(error)")
+        }
         try self.init(text: text)
     }
 

@@ -47,7 +47,9 @@ struct TokenList: Sendable {
 
     private static func tokens(in text: String) throws(ParseError) -> [NamedToken] {
         let document: TOMLTable
-        do throws(TOMLError) { document = try TOMLParser.parse(text) } catch { throw ParseError(error.line, "invalid TOML: \(error.reason)") }
+        do throws(TOMLError) { document = try TOMLParser.parse(text) } catch {
+            throw ParseError(error.line, "invalid TOML: \(error.reason)")
+        }
         var tokens: [NamedToken] = []
         for section in document.entries {
             guard section.key == "token", case .table(let table) = section.value else {

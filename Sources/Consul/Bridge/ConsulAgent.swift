@@ -56,7 +56,9 @@ public struct ConsulAgent: Sendable {
     /// - Returns: the list's current index.
     func change(of path: String, after index: UInt64) async throws(ConsulError) -> UInt64 {
         let answer = try await answer("\(path)?index=\(index)&wait=60s", timeout: .seconds(90))
-        guard let text = answer.head.value(of: "x-consul-index"), let index = UInt64(text) else { throw fault("did not report an index for \(path)") }
+        guard let text = answer.head.value(of: "x-consul-index"), let index = UInt64(text) else {
+            throw fault("did not report an index for \(path)")
+        }
         return index
     }
 

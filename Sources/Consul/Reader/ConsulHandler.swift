@@ -128,7 +128,8 @@ struct ConsulHandler: WebHandler {
         let index = call.route == .tallies ? reader.catalogue.version + 1 : reader.catalogue.index(of: call.topic)
         if case .key = call.route {
             // On 404, applications fall back to their default for the key and go on to register their services.
-            return exchange.respond(Self.text(Refusal(404, UnsupportedConsulRoutes.reason(call.path) ?? ""), fields: Self.stateFields(index: index)))
+            return exchange.respond(
+                Self.text(Refusal(404, UnsupportedConsulRoutes.reason(call.path) ?? ""), fields: Self.stateFields(index: index)))
         }
         let fields = Self.catalogueFields(call.request, index: index) + (call.request.isCached ? Self.cacheFields(isKnown) : [])
         let signature = call.request.signature(of: call.path)

@@ -25,7 +25,8 @@ public final class ConsulServer: Sendable {
         server = WebServer(
             handler: ConsulHandler(
                 reader: reader, registry: registry, loop: loop, authenticator: authenticator,
-                bodies: ResponseCache(limit: answerBytes / 2), budget: ResponseBudget(limit: answerBytes)), names: names, loop: loop, logger: logger)
+                bodies: ResponseCache(limit: answerBytes / 2), budget: ResponseBudget(limit: answerBytes)), names: names, loop: loop,
+            logger: logger)
     }
 
     /// Listens, and serves until `shutdown`. To be called once.

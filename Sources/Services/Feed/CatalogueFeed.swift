@@ -80,7 +80,8 @@ public struct CatalogueFeed: Sendable {
                 } catch {
                     // Retry, so that a table that is created later is picked up.
                     if logged.insert(error.reason).inserted, !Task.isCancelled {
-                        logger.warning("failed to load the service catalog; retrying", metadata: ["table": table.rawValue, "reason": error.reason])
+                        logger.warning(
+                            "failed to load the service catalog; retrying", metadata: ["table": table.rawValue, "reason": error.reason])
                     }
                     again(table)
                 }

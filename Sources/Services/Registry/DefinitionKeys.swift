@@ -168,13 +168,15 @@ extension DefinitionKeys {
     /// The check keys that Consul 1.12 documents. Keys of later releases are known by name only.
     static let check = DefinitionKeys([
         .supported("ID"), .supported("CheckID"), .supported("ServiceID"), .supported("Name"), .supported("Status"),
-        .supported("HTTP"), .supported("Method"), .supported("Header", .entries(.list(.text))), .supported("Body"), .supported("DisableRedirects", .flag),
+        .supported("HTTP"), .supported("Method"), .supported("Header", .entries(.list(.text))), .supported("Body"),
+        .supported("DisableRedirects", .flag),
         .supported("TCP"), .supported("GRPC"), .supported("GRPCUseTLS", .flag), .supported("H2PING"), .supported("H2PingUseTLS", .flag),
         .supported("AliasService"), .supported("AliasNode"),
         .supported("Args", .list(.text), alias: "ScriptArgs"), .supported("TTL", .time),
         .supported("TLSSkipVerify", .flag), .supported("TLSServerName"),
         .supported("Interval", .time), .supported("Timeout", .time), .supported("OutputMaxSize", .number),
-        .supported("FailuresBeforeCritical", .number), .supported("FailuresBeforeWarning", .number), .supported("SuccessBeforePassing", .number),
+        .supported("FailuresBeforeCritical", .number), .supported("FailuresBeforeWarning", .number),
+        .supported("SuccessBeforePassing", .number),
         .supported("DeregisterCriticalServiceAfter", .time),
         .kept("Notes"), .kept("Token"), .kept("Namespace"), .kept("Partition"),
         // This only selects the shell of a Docker check.

@@ -22,7 +22,8 @@ struct ProbeRequest {
         }
         let name = method.uppercased()
         guard Self.methods.contains(name) else {
-            throw .unsendable(reason: "the method must be one of \(Self.methods.sorted().joined(separator: ", ")), not \(method.debugDescription)")
+            throw .unsendable(
+                reason: "the method must be one of \(Self.methods.sorted().joined(separator: ", ")), not \(method.debugDescription)")
         }
         var request = ClientRequest(name, "/", body: body.isEmpty && !Self.sending.contains(name) ? nil : Array(body.utf8))
         request.host = fields.first { $0.key.lowercased() == "host" }?.value

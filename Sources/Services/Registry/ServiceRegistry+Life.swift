@@ -69,7 +69,8 @@ extension ServiceRegistry {
             } catch {
                 knowsAll = false
                 logger.error(
-                    "a stored service or check definition is no longer valid: register it again", metadata: ["id": key.id, "reason": "\(error)"])
+                    "a stored service or check definition is no longer valid: register it again",
+                    metadata: ["id": key.id, "reason": "\(error)"])
             }
         }
         await keepName()

@@ -45,7 +45,8 @@ extension ServiceRegistry {
                 if !isTaken {
                     try await write(deletions(under: name, "source = 'patina'"))
                     if journal.hasCopies { try await write(deletions(under: name, "source IS NULL")) }
-                    logger.notice("removed the services registered under this host's former name", metadata: ["former": name, "new": rows.host])
+                    logger.notice(
+                        "removed the services registered under this host's former name", metadata: ["former": name, "new": rows.host])
                 }
                 await keep(names: journal.hosts.filter { $0 != name })
             }

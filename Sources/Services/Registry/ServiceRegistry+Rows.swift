@@ -29,7 +29,9 @@ extension ServiceRegistry {
             for part in wrong.parts(of: Limits.statements) { try await write(part) }
         } catch {
             if isEmpty, let error = error as? StoreError, ServiceTables.isMissing(error) { return }
-            if !isEnding { logger.warning("failed to reconcile the registered services with their tables", metadata: ["reason": "\(error)"]) }
+            if !isEnding {
+                logger.warning("failed to reconcile the registered services with their tables", metadata: ["reason": "\(error)"])
+            }
         }
     }
 

@@ -94,7 +94,7 @@ struct APILocationTests {
                 let admin = AdminClient(path: addresses.adminSocket)
                 let lines = Mutex<[String]>([])
                 _ = try await admin.send(.reload(allowDestructive: false)) { _, line in lines.withLock { $0.append(line) } }
-                #expect(lines.withLock { $0 }.first == "new connections to the HTTP API get the changed certificate")
+                #expect(lines.withLock { $0 }.first == "reloaded the certificate of the HTTP API for new connections")
                 try Files.write([], to: "\(directory)/s.pem")
                 let failure = await #expect(throws: AdminClient.Failure.self) { try await admin.send(.reload(allowDestructive: false)) }
                 #expect("\(failure as Any)".contains("\(directory)/s.pem"))
@@ -120,10 +120,10 @@ struct APILocationTests {
             #expect(keeper.problems(at: now).count == 1)
             try Files.write([1], to: tls.server.certificate)
             let faults = keeper.reload().errors
-            #expect(faults.count == 1 && faults[0].hasPrefix("the certificate files of [gossip.tls] cannot be used; the old ones stay: "))
+            #expect(faults.count == 1 && faults[0].hasPrefix("the certificate files of [gossip.tls] cannot be used; the previous ones remain in use: "))
             #expect(keeper.problems(at: now).count == 2 && keeper.problems(at: now).first == faults[0])
             _ = try Self.makeCertificates(directory, validity: .seconds(300 * 86_400))
-            #expect(keeper.reload() == .init(changes: ["new connections to other nodes use the changed certificate files"]))
+            #expect(keeper.reload() == .init(changes: ["reloaded the gossip certificates for new connections"]))
             #expect(keeper.problems(at: now).isEmpty && renewals.withLock { $0 } == 2)
             #expect(keeper.reload() == .init())
         }
@@ -208,7 +208,7 @@ struct APILocationTests {
             let messages = records.withLock { $0 }
             #expect(
                 messages.map(\.message) == [
-                    "a certificate ends soon", "a certificate ends soon", "a certificate has ended", "a certificate has ended",
+                    "a certificate expires soon", "a certificate expires soon", "a certificate has expired", "a certificate has expired",
                 ])
             #expect(
                 messages.map(\.metadata["key"]) == [

@@ -63,14 +63,14 @@ struct AdminProtocolTests {
         "admin: what is not understood says why",
         arguments: [
             ("", "the command is not JSON: a value is missing: the text ends here at line 1 column 1"),
-            (#""Pong""#, "\"Pong\" is no known command"), ("[]", "the frame is no known command"), ("{}", "the frame is no known command"),
-            (#"{"Cluster":"Explode"}"#, "\"Cluster Explode\" is no known command"), (#"{"Cluster":1}"#, "\"Cluster\" is no known command"),
-            (#""Cluster""#, "\"Cluster\" is no known command"), (#"{"Ping":1}"#, "\"Ping\" is no known command"),
+            (#""Pong""#, "\"Pong\" is not a known command"), ("[]", "the frame is not a known command"), ("{}", "the frame is not a known command"),
+            (#"{"Cluster":"Explode"}"#, "\"Cluster Explode\" is not a known command"), (#"{"Cluster":1}"#, "\"Cluster\" is not a known command"),
+            (#""Cluster""#, "\"Cluster\" is not a known command"), (#"{"Ping":1}"#, "\"Ping\" is not a known command"),
             (#"{"Cluster":{"SetId":65536}}"#, #"Cluster SetId needs a number from 0 to 65535, as in {"Cluster":{"SetId":3}}"#),
             (#"{"Subs":{"Info":{"hash":null,"id":"x"}}}"#, "Subs Info needs a UUID as id"),
             (#"{"Actor":{"Version":[1]}}"#, "Actor Version takes an object with actor_id, version"),
             (#"{"Log":{"Set":{}}}"#, "Log Set needs a filter, as in {\"Log\":{\"Set\":{\"filter\":\"debug\"}}}"),
-            (#"{"Ping":null,"Reload":null}"#, "the frame is no known command"),
+            (#"{"Ping":null,"Reload":null}"#, "the frame is not a known command"),
         ])
     func malformed(text: String, expected: String) {
         #expect { try AdminCommand(json: Array(text.utf8)) } throws: { ($0 as? AdminCommand.Malformed)?.description == expected }
@@ -276,7 +276,7 @@ struct AdminSocketTests {
             #expect(
                 answers == [
                     .success, .failure("the command is not JSON: a value is missing at line 1 column 1"),
-                    .failure("\"Subs Lost\" is no known command"), .success,
+                    .failure("\"Subs Lost\" is not a known command"), .success,
                     .failure("a frame of 4294967295 bytes is over the limit of 104857600"),
                 ])
             #expect(try await client.send(.ping).isEmpty)
@@ -315,7 +315,7 @@ struct AdminSocketTests {
             makeFile(path, Array("precious".utf8))
             #expect(
                 throws: AgentError.cannotListen(
-                    key: "admin.uds_path", address: path, reason: "there is a file that is no socket; remove it, or choose another path")
+                    key: "admin.uds_path", address: path, reason: "a file that is not a socket exists there; remove it, or choose another path")
             ) { try makeSocket().start() }
             #expect(FileManager.default.contents(atPath: path) == Data("precious".utf8))
             try FileManager.default.removeItem(atPath: path)
@@ -338,7 +338,7 @@ struct AdminSocketTests {
             let first = makeSocket()
             try first.start()
             #expect(
-                throws: AgentError.cannotListen(key: "admin.uds_path", address: path, reason: "another agent answers there already")
+                throws: AgentError.cannotListen(key: "admin.uds_path", address: path, reason: "another agent is already listening there")
             ) { try makeSocket().start() }
             #expect(try await client.send(.ping).isEmpty)
             await first.stop()

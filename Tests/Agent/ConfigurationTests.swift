@@ -168,7 +168,7 @@ struct ConfigurationTests {
         if isGood {
             #expect(try parse(configuration).consul.address == text)
         } else {
-            #expect(error(configuration).contains("consul.client.address is \"\(text)\", but must be an address or a name"))
+            #expect(error(configuration).contains("consul.client.address is \"\(text)\", but must be an address or host name"))
         }
     }
 
@@ -180,16 +180,16 @@ struct ConfigurationTests {
         ("plaintext = true\n[gossip.tls]\n\(files)\n\(authority)", "gossip.plaintext = true contradicts [gossip.tls]; remove one of them"),
         ("[gossip.tls]\n\(files)\n\(authority)", nil),
         ("[gossip.tls]\n\(files)\ninsecure = true", nil),
-        ("[gossip.tls]\n\(files)", "[gossip.tls] has no ca_file to verify peers by: add it, or, to verify nobody, insecure = true"),
-        ("[gossip.tls]\nkey_file = 'b'", "the required key gossip.tls.cert_file is missing; write under [gossip.tls], for example: "),
+        ("[gossip.tls]\n\(files)", "[gossip.tls] has no ca_file to verify peers with: add it, or set insecure = true to skip verification"),
+        ("[gossip.tls]\nkey_file = 'b'", "the required key gossip.tls.cert_file is missing; add it under [gossip.tls], for example: "),
         ("[gossip.tls]\n\(files)\n\(authority)\n[gossip.tls.client]\n\(files)", nil),
         (
             "[gossip.tls]\n\(files)\n\(authority)\n[gossip.tls.client]\ncert_file = 'd'",
-            "the required key gossip.tls.client.key_file is missing; write under [gossip.tls.client], for example: "
+            "the required key gossip.tls.client.key_file is missing; add it under [gossip.tls.client], for example: "
         ),
         (
             "[gossip.tls]\n\(files)\ninsecure = true\n[gossip.tls.client]\n\(files)",
-            "the required key gossip.tls.ca_file is missing; write under [gossip.tls], for example: "
+            "the required key gossip.tls.ca_file is missing; add it under [gossip.tls], for example: "
         ),
     ]
     private static let files = "cert_file = 'a'\nkey_file = 'b'"
@@ -214,7 +214,7 @@ struct ConfigurationTests {
             ("bind_addr = \"127.0.0.1:4001\"", "gossip.bind_addr", "gossip", "bind_addr = \"10.0.0.1:4001\""),
         ])
     func missing(line: String, key: String, section: String, example: String) {
-        let expected = "patina.toml: the required key \(key) is missing; write under [\(section)], for example: \(example)"
+        let expected = "patina.toml: the required key \(key) is missing; add it under [\(section)], for example: \(example)"
         #expect(error(Self.minimal.replacing(line, with: "")) == expected)
     }
 
@@ -259,24 +259,24 @@ struct ConfigurationTests {
             ),
             (
                 "bind_addr = \"127.0.0.1:8080\"", "bind_addr = \"127.0.0.1:8080\"\naddr = \"127.0.0.1:8081\"",
-                "patina.toml: api.bind_addr is given twice, by different names of the same key"
+                "patina.toml: api.bind_addr is set twice, under different aliases"
             ),
             (
                 "bind_addr = \"127.0.0.1:8080\"", "bind_addr = \"127.0.0.1:8080\"\nauthorization = {}",
-                "patina.toml: the required key api.authorization.bearer-token is missing; write under [api.authorization], for example: "
-                    + "bearer-token = \"a long random text\""
+                "patina.toml: the required key api.authorization.bearer-token is missing; add it under [api.authorization], for example: "
+                    + "bearer-token = \"a long random string\""
             ),
         ])
     func badValues(line: String, replacement: String, expected: String) {
         #expect(error(Self.minimal.replacing(line, with: replacement)) == expected)
     }
 
-    @Test("configuration: text that is not TOML is named with line and column")
+    @Test("configuration: text that is invalid TOML is named with line and column")
     func notTOML() {
         #expect(error("[db]\npath = ").hasPrefix("patina.toml:2:"))
         #expect(error("[db]\npath = \"a\"\npath = \"b\"").hasPrefix("patina.toml:3:"))
         #expect(
-            error("[db]\n\u{0}path = \"a\"") == "patina.toml:2:1: not TOML: a key is missing: letters, digits, _ and -, or text in quotes")
+            error("[db]\n\u{0}path = \"a\"") == "patina.toml:2:1: invalid TOML: a key is missing: letters, digits, _ and -, or text in quotes")
     }
 
     @Test("configuration: unknown keys are warned of with the nearest spelling, and tolerated")

@@ -46,7 +46,7 @@ struct CorrosionConfigurationTests {
         #expect(given.gossip.sync.minimumInterval == .seconds(3) && given.gossip.sync.maximumInterval == .seconds(86_400))
         #expect(given.database.maintenance.retryInterval == .seconds(7))
         #expect(try parse("[api.authz]\nbearer = 1234", as: .corrosion).api.bearerToken == "1234")
-        #expect(given.warnings.count == 4 && given.warnings.contains("perf.wal_threshold_mb is 0, and works as 1"))
+        #expect(given.warnings.count == 4 && given.warnings.contains("perf.wal_threshold_mb is 0, and is treated as 1"))
     }
 
     @Test("reaper: rules of the file, and the environment over them")
@@ -76,9 +76,9 @@ struct CorrosionConfigurationTests {
     @Test(
         "reaper: what is doubtful is warned of, and a retention that is not understood stops all forgetting (lines)",
         arguments: [
-            ("retention = '30'", 0, "[reaper] forgets nothing: reaper.tables.t.retention is \"30\""),
-            ("retention = 30", 0, "forgets nothing"),
-            ("retention = '1.5h'", 0, "forgets nothing"), ("", 0, "retention is missing"), ("retention = '30s'", 2, "an hour or more"),
+            ("retention = '30'", 0, "[reaper] removes no tombstones: reaper.tables.t.retention is \"30\""),
+            ("retention = 30", 0, "removes no tombstones"),
+            ("retention = '1.5h'", 0, "removes no tombstones"), ("", 0, "retention is missing"), ("retention = '30s'", 2, "an hour or more"),
             ("retention = '1h'\nmatch_filtr = '1'", 2, "did you mean reaper.tables.t.match_filter?"),
         ])
     func doubtfulReaper(lines: String, rules: Int, words: String) throws {

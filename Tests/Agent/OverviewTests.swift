@@ -82,13 +82,13 @@ import Testing
         func told() -> [String] {
             status.hosts = hosts
             let view = ClusterOverview(time: Self.now, status: status).json
-            return StatusText(view, width: nil, showsAll: false).lines.filter { $0.contains("copy") }
+            return StatusText(view, width: nil, showsAll: false).lines.filter { $0.contains("snapshot") }
         }
         #expect(told() == [])
         status.copy = IncomingSnapshot(giver: Address(ipv4: 0x0A00_0002, port: 4_001), databaseBytes: 4 << 30, bytes: 300 << 20)
-        #expect(told() == ["This host takes a copy of the database from host-2: 300 MiB so far, of a database of 4.0 GiB."])
+        #expect(told() == ["This host is receiving a snapshot from host-2: 300 MiB so far, of a database of 4.0 GiB."])
         status.copy?.isInstalling = true
-        #expect(told() == ["This host installs a copy of the database from host-2 (300 MiB). Its own transactions wait for that."])
+        #expect(told() == ["This host is installing a snapshot from host-2 (300 MiB). Local transactions wait until that is done."])
     }
 
     @Test("overview: a replaced host stays gone when its successor leaves; one that fails where another has left is down")
@@ -147,8 +147,8 @@ import Testing
         #expect(lines[0] == "3 of 4 hosts need attention." && Self.kinds(view) == ["behind", "disk"])
         #expect(
             lines[3...6] == [
-                "BEHIND (2)", "  host-3: 3 min behind, lacks 12,345 versions, for 10 min (since 07:50:00Z)", "    look at its disk",
-                "  host-2: 70 s behind, lacks 1 version, catching up after its start",
+                "BEHIND (2)", "  host-3: 3 min behind, missing 12,345 versions, for 10 min (since 07:50:00Z)", "    look at its disk",
+                "  host-2: 70 s behind, missing 1 version, catching up after startup",
             ])
         #expect(lines[7].hasPrefix("  What to do: ") && lines.contains("    the disk fills: make room"))
     }

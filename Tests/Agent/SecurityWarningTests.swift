@@ -55,7 +55,7 @@ struct SecurityWarningTests {
             try parse(api: api, gossip: more.contains("gossip.tls") ? gossip : "plaintext = true\n\(gossip)", more: more)
         }
         let words = "\(error as Any)"
-        #expect(words.contains("nobody knows the key") && words.contains(meant), "\(words)")
+        #expect(words.contains("unknown key") && words.contains(meant), "\(words)")
     }
 
     @Test("configuration: the same from the environment, which is named")

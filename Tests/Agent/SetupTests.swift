@@ -42,12 +42,12 @@ struct SetupTests {
             return Invitation(address: one.address, bootstrap: [], member: member, authorities: authorities).text
         }
         #expect(refusal(text(key: other.member.key, authorities: one.authorities)).contains("its key"))
-        #expect(refusal(text(key: one.member.key, authorities: other.authorities)).contains("has not signed"))
+        #expect(refusal(text(key: one.member.key, authorities: other.authorities)).contains("is not signed by"))
         #expect(refusal(one.text.replacing("address 10.0.0.2", with: "address 10.0.0.3")).contains("not for 10.0.0.3"))
         #expect(refusal(one.text.replacing("10.0.0.2:4001", with: "10.0.0.2:0")).contains("no address"))
         #expect(refusal(one.text.replacing("\n", with: " ")).contains("joined"))
-        #expect(refusal(one.text, now: .max).contains("has ended"))
-        #expect(refusal(one.text.replacing("Patina invitation 1", with: "Patina invitation 2")).contains("later version"))
+        #expect(refusal(one.text, now: .max).contains("has expired"))
+        #expect(refusal(one.text.replacing("Patina invitation 1", with: "Patina invitation 2")).contains("newer version"))
     }
 
     @Test("authorities: of two certificates in one file, that of the key signs")

@@ -59,14 +59,14 @@ import Testing
 
     static let mistakes: [(text: String, line: Int, words: String)] = [
         (web + "raed = ['a']", 3, "did you mean read?"), (web + "expires = 1", 3, "a token has verifier, read"),
-        (web + "administer = 'false'", 3, "true or false"), (web + "read = true", 3, "must name tables"),
-        (web + "write = ['app_*']", 3, "is a pattern"), (web + "follow = 'a,b'", 3, "several names in one"),
+        (web + "administer = 'false'", 3, "true or false"), (web + "read = true", 3, "must be a list of tables"),
+        (web + "write = ['app_*']", 3, "is a pattern"), (web + "follow = 'a,b'", 3, "several names"),
         (web + "read = ['__patina_members']", 3, "the right administer"), (web + "read = ['']", 3, "1 to 255 bytes"),
-        (web + web, 3, "not TOML"), ("[tokens.web]", 1, "[token.NAME]"), ("[[token]]\nname = 'web'", 1, "[token.NAME]"),
-        ("[token.Web]", 1, "no name of a token"), ("[token.web]\nread = '*'", 1, "has no verifier"),
-        ("[token.web]\nverifier = '\(token)'", 2, "is damaged"), ("[token.web]\nverifier = '\(pencil)'", 2, "another program"),
-        (web.replacing("4096", with: "4000000000"), 2, "another program"), ("[token.web]\nverifier = \(token)", 2, "not TOML"),
-        ("[token.'\(token)']", 1, "no name of a token"), (web + "\(token.dropFirst(4)) = 1", 3, "nobody knows the key"),
+        (web + web, 3, "invalid TOML"), ("[tokens.web]", 1, "[token.NAME]"), ("[[token]]\nname = 'web'", 1, "[token.NAME]"),
+        ("[token.Web]", 1, "not a valid token name"), ("[token.web]\nread = '*'", 1, "has no verifier"),
+        ("[token.web]\nverifier = '\(token)'", 2, "is damaged"), ("[token.web]\nverifier = '\(pencil)'", 2, "not created by Patina"),
+        (web.replacing("4096", with: "4000000000"), 2, "not created by Patina"), ("[token.web]\nverifier = \(token)", 2, "invalid TOML"),
+        ("[token.'\(token)']", 1, "not a valid token name"), (web + "\(token.dropFirst(4)) = 1", 3, "unknown key"),
     ]
 
     @Test("file of tokens: a mistake is refused with its line, and no secret is shown (mistake)", arguments: mistakes.indices)
@@ -88,7 +88,7 @@ import Testing
             }
             try Files.write(Array("# caf".utf8) + [0xE9], to: file.path)
             #expect(#expect(throws: TokenError.self) { try file.tokens() }?.description.contains("Windows-1252") == true)
-            #expect(#expect(throws: TokenError.self) { try TokenFile(path: folder).tokens() }?.description.contains("no plain") == true)
+            #expect(#expect(throws: TokenError.self) { try TokenFile(path: folder).tokens() }?.description.contains("not a regular file") == true)
         }
     }
 

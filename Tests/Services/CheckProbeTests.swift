@@ -132,8 +132,8 @@ import Testing
     @Test("checks: a place that is none is named, and the service is there all the same")
     func places() async throws {
         for (json, reason) in [
-            (#""HTTP":"localhost/health""#, "must begin with http://"), (#""TCP":"127.0.0.1""#, "is no host with a port"),
-            (#""GRPC":"127.0.0.1:0""#, "port 0"), (#""HTTP":"http:///health""#, "is no host with a port"),
+            (#""HTTP":"localhost/health""#, "must begin with http://"), (#""TCP":"127.0.0.1""#, "is not a host and port"),
+            (#""GRPC":"127.0.0.1:0""#, "port 0"), (#""HTTP":"http:///health""#, "is not a host and port"),
         ] {
             let result = try await look(json)
             #expect(result.status == .critical && result.output.contains(reason), "\(result.output)")

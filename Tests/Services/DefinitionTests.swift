@@ -46,7 +46,7 @@ import Testing
                 "Invalid Service Meta: Couldn't load metadata pair ('a b', '1'): Key contains invalid characters"
             ), ("{\"Name\":\"x\",\"Address\":\"0.0.0.0\"}", "Invalid service address"),
             ("{\"Name\":\"x\",\"Address\":\"[::]\"}", "Invalid service address"),
-            ("{\"Name\":\"x\",\"Port\":70000}", "the port 70000 is none: it must be from 0 to 65535"),
+            ("{\"Name\":\"x\",\"Port\":70000}", "invalid port 70000: it must be from 0 to 65535"),
         ])
     func refusals(json: String, reason: String) {
         let fault = #expect(throws: RegistryError.self) { try service(json) }
@@ -61,7 +61,7 @@ import Testing
         ]
         for (key, hint) in reasons {
             let fault = #expect(throws: RegistryError.self) { try service("{\"Name\":\"x\",\"Check\":{\"TTL\":\"5s\",\"\(key)\":\"a\"}}") }
-            #expect(fault?.description.contains("cannot be obeyed here") == true && fault?.description.contains(hint) == true)
+            #expect(fault?.description.contains("is not supported") == true && fault?.description.contains(hint) == true)
             #expect(try service("{\"Name\":\"x\",\"Check\":{\"TTL\":\"5s\",\"\(key)\":\"\"}}").checks.count == 1)
         }
         let fault = #expect(throws: RegistryError.self) { try service(#"{"Name":"x","Kind":"connect-proxy"}"#) }

@@ -1,4 +1,4 @@
-# A swarm as an indexed job: 64 shards of one million seeds. Each pod runs one shard on its cores and leaves its report on the volume.
+# A swarm as an indexed job: 64 shards of one million seeds. Each pod runs one shard on its cores and writes its report to the volume.
 #
 #   kubectl create configmap patina-scenario --from-file=scenario.toml=scenarios/smoke/swarm-five.toml
 #   kubectl apply -f packaging/kubernetes/swarm.yaml
@@ -13,7 +13,7 @@ spec:
   completionMode: Indexed
   completions: 64
   parallelism: 16
-  # A shard with a failing seed exits 1; its report says which. Trying again would fail again.
+  # A shard with a failing seed exits with 1, and its report names the seed. A retry would fail the same way.
   backoffLimitPerIndex: 0
   maxFailedIndexes: 64
   template:
@@ -21,7 +21,7 @@ spec:
       restartPolicy: Never
       containers:
         - name: shard
-          # One of your own, with patina and a shell to count the shard: that of `make packages` has no shell.
+          # Use an image with patina and a shell, which computes the shard number. The image of `make packages` has no shell.
           image: patina:latest
           command: ["/bin/sh", "-c"]
           args:

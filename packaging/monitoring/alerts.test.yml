@@ -1,6 +1,6 @@
 # promtool test rules alerts.test.yml
 #
-# For each rule: it fires when its trouble has lasted, and not before; it is quiet for a short one, and for what is not its business.
+# Each rule must fire once its problem has lasted long enough, and must stay silent for short or unrelated problems.
 rule_files: [alerts.yml]
 evaluation_interval: 30s
 tests:

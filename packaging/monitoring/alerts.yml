@@ -1,7 +1,7 @@
-# Alerts for Prometheus. One `job` is one cluster.
+# Prometheus alerting rules. Each `job` is one cluster.
 #
-# The agents decide what is a trouble ([troubles] of their configuration), so that an alert and `patina status` agree. These rules only
-# say how long one may last before somebody is told.
+# The agents detect health problems themselves, with the thresholds of [troubles] in their configuration, so alerts agree with
+# `patina status`. These rules only set how long a problem must last before its alert fires.
 groups:
   - name: patina
     rules:
@@ -10,8 +10,8 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "A certificate of {{ $labels.instance }} runs out, or cannot be used"
-          description: "Put a new certificate and its key in the place of the old ones; that needs no restart. `patina status` says more."
+          summary: "A certificate of {{ $labels.instance }} expires soon, has expired, or cannot be used"
+          description: "Replace the certificate and its key; no restart is needed. See `patina status` for details."
           runbook_url: file:///usr/share/patina/monitoring/troubles.md#a-certificate-runs-out
 
       - alert: PatinaDisk
@@ -19,8 +19,8 @@ groups:
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: "The disk of {{ $labels.instance }} is nearly full, fills fast, or refuses writes"
-          description: "Make room or enlarge the disk. Never delete the database's -wal file. `patina status` says more."
+          summary: "The disk of {{ $labels.instance }} is nearly full, is filling fast, or rejects writes"
+          description: "Free some space or enlarge the disk. Never delete the database's -wal file. See `patina status` for details."
           runbook_url: file:///usr/share/patina/monitoring/troubles.md#a-disk-fills
 
       - alert: PatinaClock
@@ -28,18 +28,18 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "The clock of {{ $labels.instance }} has jumped, or is apart from another host's"
-          description: "Compare `date -u` on the hosts, and have one service keep each clock. `patina status` says more."
+          summary: "The clock of {{ $labels.instance }} has jumped, or differs from another host's"
+          description: "Compare `date -u` on the hosts, and check that each runs exactly one time service. See `patina status` for details."
           runbook_url: file:///usr/share/patina/monitoring/troubles.md#a-clock-jumps-or-is-apart
 
-      # Every host says this, so there is one alert for all.
+      # Every host reports this problem, so the reports are combined into one alert.
       - alert: PatinaHostCutOff
         expr: count by (job) (patina_trouble{kind="cut_off"} > 0)
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: "A host of {{ $labels.job }} is down or cut off, as {{ $value }} hosts say"
-          description: "Start its agent, or see that UDP passes both ways between it and the others. `patina status` says more."
+          summary: "A host of {{ $labels.job }} is down or partitioned, according to {{ $value }} hosts"
+          description: "Start its agent, or check that UDP passes in both directions between it and the other hosts. See `patina status` for details."
           runbook_url: file:///usr/share/patina/monitoring/troubles.md#a-host-is-cut-off
 
       - alert: PatinaHostBehind
@@ -47,18 +47,18 @@ groups:
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} is behind, so its readers see old rows"
-          description: "Look at its other troubles, its disk and its network. `patina status` says more."
+          summary: "{{ $labels.instance }} is behind, so its readers see stale data"
+          description: "Check its other problems, its disk and its network. See `patina status` for details."
           runbook_url: file:///usr/share/patina/monitoring/troubles.md#a-host-is-behind
 
-      # Every host says this, so there is one alert for all.
+      # Every host reports this problem, so the reports are combined into one alert.
       - alert: PatinaTableGrows
         expr: count by (job) (patina_trouble{kind="growing_table"} > 0)
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "A table of {{ $labels.job }} grows without a break"
-          description: "Find its writer and delete what nobody needs, or name it in troubles.growing_tables. `patina status` says more."
+          summary: "A table of {{ $labels.job }} keeps growing"
+          description: "Delete unneeded rows, or list the table in troubles.growing_tables. See `patina status` for details."
           runbook_url: file:///usr/share/patina/monitoring/troubles.md#a-table-grows
 
       - alert: PatinaSlowSubscriber
@@ -66,8 +66,8 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "A program that follows a query at {{ $labels.instance }} does not keep up"
-          description: "Restart or mend that program. `patina status` says more."
+          summary: "A subscriber on {{ $labels.instance }} is not keeping up"
+          description: "Restart or fix the client. See `patina status` for details."
           runbook_url: file:///usr/share/patina/monitoring/troubles.md#a-subscriber-is-slow
 
       - alert: PatinaRowsNotTaken
@@ -75,8 +75,8 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "The tables of {{ $labels.instance }} do not take rows that others have written"
-          description: "Give it the schema of the others and run `patina reload`. `patina status` says more."
+          summary: "The schema of {{ $labels.instance }} rejects changes from other hosts"
+          description: "Install the same schema as on the other hosts and run `patina reload`. See `patina status` for details."
           runbook_url: file:///usr/share/patina/monitoring/troubles.md#no-table-takes-a-row
 
       - alert: PatinaRowsDiffer
@@ -84,8 +84,8 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "Rows at {{ $labels.instance }} differ, or differed, from those of other hosts"
-          description: "Run `patina cluster audit` there. A host may have been away too long, or a program writes the file. `patina status` says more."
+          summary: "Rows on {{ $labels.instance }} diverge, or recently diverged, from other hosts"
+          description: "Run `patina cluster audit` there. A host may have been offline too long, or another program writes to the file."
           runbook_url: file:///usr/share/patina/monitoring/troubles.md#rows-differ
 
       - alert: PatinaOtherTrouble
@@ -93,19 +93,19 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} has a trouble of no common kind"
-          description: "Its sentence says what to do. `patina status` says more."
+          summary: "{{ $labels.instance }} has a health problem that no other alert covers"
+          description: "Run `patina status` to see the problem and how to fix it."
           runbook_url: file:///usr/share/patina/monitoring/troubles.md#other-troubles
 
-      # A job of any name is ours when one of its targets has told so. Not `up == 0`: another program may answer at the port.
+      # A job is Patina's if any of its targets exports patina_build_info. `up == 0` would miss another program that answers on the port.
       - alert: PatinaAgentSilent
-        # An outage of all agents removes that sign after a day, so the job also counts while this alert has fired for it.
+        # An outage of all agents removes that series after a day, so the job also counts while this alert has fired for it.
         expr: >-
           (up unless on (job, instance) patina_build_info) and on (job)
           (last_over_time(patina_build_info[1d]) or last_over_time(ALERTS{alertname="PatinaAgentSilent", alertstate="firing"}[1d]))
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: "The agent at {{ $labels.instance }} does not answer Prometheus"
-          description: "Run `patina status` there: the agent is down, or another program has its port for metrics."
+          summary: "The agent at {{ $labels.instance }} cannot be scraped"
+          description: "Run `patina status` on that host: the agent is down, or another program uses its metrics port."
           runbook_url: file:///usr/share/patina/monitoring/troubles.md#an-agent-is-silent

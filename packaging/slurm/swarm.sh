@@ -3,7 +3,7 @@
 #
 #   sbatch packaging/slurm/swarm.sh scenarios/smoke/swarm-five.toml /shared/reports
 #
-# When the array has ended:  patina sim merge /shared/reports/shard-*/swarm.json
+# When the array has finished:  patina sim merge /shared/reports/shard-*/swarm.json
 #SBATCH --job-name=patina-swarm
 #SBATCH --array=1-64
 #SBATCH --cpus-per-task=4

@@ -60,7 +60,7 @@ def consul_sync(cluster):
     """It waits for a Consul agent that is not there, says so, and ends well."""
     command = [cluster.workspace.patina, "--config", cluster.agents[1].configuration, "consul", "sync"]
     process = cluster.workspace.spawn(command, stderr=subprocess.PIPE, text=True)
-    check("does not answer" in process.stderr.readline(), "it says that nobody answers")
+    check("does not respond" in process.stderr.readline(), "it says that nobody answers")
     process.terminate()
     check_equal(process.wait(10), 0, "exit code")
 
@@ -376,7 +376,7 @@ CHECKS = {
         "cluster members": [
             command("cluster", "members", has='(?s)("addr": ?"127.*){3}'), as_corrosion("cluster", "members", has=r"({\n( [^\n]*\n)+}\n){2}")],
         "cluster membership-states": as_corrosion("cluster", "membership-states", has=r' INFO [^\n]*\n(.*?"state": "Alive"\n}\n){2}'),
-        "cluster rejoin": command("cluster", "rejoin", node=2, has="joining the cluster again"),
+        "cluster rejoin": command("cluster", "rejoin", node=2, has="rejoining the cluster"),
         "cluster set-id": as_corrosion("cluster", "set-id", "0", has=r" INFO corrosion::admin: setting new cluster id: 0 [^\n]*\n"),
         "sync generate": as_corrosion("sync", "generate", has=r' INFO [^\n]*\n{\n  "actor_id".*"partial_need": {}\n}\n'),
         "sync check-bookie-consistency": as_corrosion("sync", "check-bookie-consistency", has=r' INFO [^\n]*\n{.*"ok": true.*}\n'),
@@ -409,7 +409,7 @@ CHECKS = {
         '{"Log":{"Set":{"filter":"debug"}}}': [
             admin({"Log": {"Set": {"filter": "debug"}}}, "Success"), admin({"Log": {"Set": {"filter": "a=b=c"}}}, "Error.*a=b=c")],
         '{"Log":"Reset"}': admin({"Log": "Reset"}, "Success"),
-        '{"Sync":"ReconcileGaps"}': admin({"Sync": "ReconcileGaps"}, "Log.*believes in", "Success"),
+        '{"Sync":"ReconcileGaps"}': admin({"Sync": "ReconcileGaps"}, "Log.*version bookkeeping", "Success"),
         '{"Sync":{"ProcessBufferedChanges":…}}': admin(
             {"Sync": {"ProcessBufferedChanges": {"actor_id": NOBODY, "version": 1, "chunk_size": 1}}}, "Error.*not fully buffered"),
         '{"Actor":{"Version":…}}': admin({"Actor": {"Version": {"actor_id": NOBODY, "version": 1}}}, "Error.*no version of"),
@@ -418,7 +418,7 @@ CHECKS = {
         '{"Subs":{"Info":…}}': admin({"Subs": {"Info": {"id": NOBODY}}}, "Error.*unknown subscription"),
         '{"Plumtree":"Stats"}': admin({"Plumtree": "Stats"}, r'"eager_peers": \["\S+", "\S+"\].*"known_peers": 2', "Success"),
         '"ReloadDicts"': admin("ReloadDicts", "Log.*dict_dir: 0", "Success"),
-        "an invalid frame": admin("Nope", "Error.*no known command"),
+        "an invalid frame": admin("Nope", "Error.*not a known command"),
     },
     "Metrics": {name: scrapes.as_listed(name) for name in scrapes.OF_CORROSION},
     "The agent": {

@@ -127,8 +127,8 @@ def test_bridge(workspace):
     seen(lambda: [[row[0], row[4]] for row in services()], [["mine", 0], ["web", 80]], "rows as they have to be")
 
     rows = client.query("SELECT * FROM consul_services ORDER BY id")
-    for mode, reason in (("broken", "No cluster leader"), ("garbage", "no JSON object"), ("secret", "shows no service to consul.client.token"),
-                         ("filtered", "leaves out of /v1/agent/services"), ("half", "leaves out of /v1/agent/checks")):
+    for mode, reason in (("broken", "No cluster leader"), ("garbage", "other than a JSON object"), ("secret", "lists no services for consul.client.token"),
+                         ("filtered", "filters /v1/agent/services"), ("half", "filters /v1/agent/checks")):
         consul.mode = mode
         wait_until(lambda reason=reason: reason in here.log_text(), 15, f"the log says {reason!r}\n{here.log_end()}")
         time.sleep(1.2)

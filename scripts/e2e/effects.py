@@ -162,5 +162,5 @@ cluster = {{ name = "unknown" }}
     agent.start()
     check((agent.directory / "new/folder/state.db").exists() and (agent.directory / "5").is_socket(), "database and socket")
     stop(agent)
-    for words in ("no-schema does not exist", "could not execute schema", "nobody is verified"):
+    for words in ("no-schema does not exist", "could not execute schema", "peers are not verified"):
         check(words in agent.log_text(), f"no {words!r} in the log")

@@ -204,7 +204,7 @@ def test_gossip_certificates_change(workspace):
             shutil.move(file, agent.directory / file.name)
         new.rmdir()
         done = agent.cli("reload")
-        check("new connections to other nodes use the changed" in done.stdout + done.stderr, f"the reload says so: {done}")
+        check("reloaded the gossip certificates" in done.stdout + done.stderr, f"the reload says so: {done}")
     # Only who shows a certificate of the second authority, and trusts it, can let this one in.
     third = Agent(workspace, "node-3", agents[:1], authorities[1]).start()
     workspace.wait_for_members([*agents, third])

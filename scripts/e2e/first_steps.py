@@ -91,7 +91,7 @@ def test_first_cluster(workspace: Workspace) -> None:
                         ["root 755", "patina 600", "patina 750", "patina 640"], f"owners and modes at {host.name}")
             check('"problems":[]' in host.shell("curl -sS http://127.0.0.1:8080/v1/status"), f"{host.name} has problems")
         check_equal(rights(first, "/etc/patina/ca_key.pem"), ["root 600"], "the authority's key")
-        check("authority's key" in second.run("patina", "init", "invite", "10.0.0.4", expect=1).stderr, "a host without the key invites")
+        check("CA key" in second.run("patina", "init", "invite", "10.0.0.4", expect=1).stderr, "a host without the key invites")
         invitation = first.shell("patina init invite 10.0.0.4")
         check(first.shell("sed -n 3p /etc/patina/ca_key.pem") not in invitation, "the authority's key travels")
 
@@ -110,7 +110,7 @@ def test_first_cluster(workspace: Workspace) -> None:
         check("invite that address" in second.run("patina", "init", "renew", text=invitation, expect=1).stderr, "another host's is taken")
         second.run("patina", "init", "renew", text=first.shell("patina init invite 10.0.0.2"))
         check(second.shell("cat /etc/patina/server_cert.pem") != before, "the certificate is the old one")
-        check("changed certificate" in second.run("patina", "reload", mixed=True).stdout, "the agent has not taken the new certificate")
+        check("reloaded the gossip certificates" in second.run("patina", "reload", mixed=True).stdout, "the agent has not taken the new certificate")
 
         # Where Corrosion's configuration is, commands read that as they always have.
         second.write("/etc/corrosion/config.toml", LONE)
@@ -143,10 +143,10 @@ def test_refusals(workspace: Workspace) -> None:
         host.shell("rm /etc/patina/schema; mkdir /var/lib/patina; patina init cluster 10.0.0.9 --listen 10.0.0.1")
         check_equal(rights(host, "/var/lib/patina"), ["patina 755"], "an empty folder for the database")
         check('external_addr = "10.0.0.9:4001"' in host.shell("cat /etc/patina/config.toml"), "others are not told the outer address")
-        refused("patina init cluster 10.0.0.1", "set up already")
-        refused("patina init join", "set up already", text=host.shell("patina init invite 10.0.0.1"))
+        refused("patina init cluster 10.0.0.1", "already set up")
+        refused("patina init join", "already set up", text=host.shell("patina init invite 10.0.0.1"))
         foreign = host.shell("cd /tmp; patina init cluster 10.0.0.1 -c other/config.toml; patina init invite 10.0.0.9 -c other/config.toml")
-        refused("patina init renew", "of another cluster", text=foreign)
+        refused("patina init renew", "for another cluster", text=foreign)
 
 
 def test_folders_of_ones_own(workspace: Workspace) -> None:

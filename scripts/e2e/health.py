@@ -33,7 +33,7 @@ def test_hangup_reads_the_schema_again(workspace):
     wait_until(lambda: agent.client().transact(["INSERT INTO u VALUES (1)"]).status == 200, 10, f"the new table is there\n{agent.log_end()}")
     schema.write_text("CREATE TABEL")
     os.kill(agent.process.pid, signal.SIGHUP)
-    wait_until(lambda: "everything stays as it was" in agent.log_text(), 10, "a mistake is named")
+    wait_until(lambda: "reload failed" in agent.log_text(), 10, "a mistake is named")
     agent.check_alive("after SIGHUP")
 
 
@@ -54,7 +54,7 @@ def test_the_address_follows_the_file(workspace):
         return f"127.0.0.2:{first.gossip_port}" in run([workspace.patina, "--admin-path", second.admin, "cluster", "members"]).stdout
 
     wait_until(knows, 20, f"the other agent knows the new address\n{first.log_end()}")
-    wait_until(lambda: "used from the next start on: [log]" in first.log_text(), 10, "a change that needs a restart is named")
+    wait_until(lambda: " to: [log]" in first.log_text(), 10, "a change that needs a restart is named")
     reload = [workspace.patina, "--admin-path", first.admin, "reload"]
     for is_named in (True, False):
         done = run(reload)

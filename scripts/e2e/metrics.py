@@ -210,7 +210,7 @@ def test_door(workspace: Workspace) -> None:
 
     guarded = Scraped(workspace, "guarded").change("[api]", '[api]\nauthorization.bearer-token = "sesame"').start()
     check("table" not in " ".join(scrape(guarded.port).values).replace("growing_table", ""), "tables are told to everybody")
-    check("metrics tell nothing of tables" in guarded.log_text(), "the log does not say why")
+    check("per-table metrics are disabled" in guarded.log_text(), "the log does not say why")
     requests = [("GET", "/"), ("HEAD", "/health"), ("POST", "/")]
     check_equal([status(guarded.port, *each) for each in requests], [200, 200, 405], f"statuses of {requests}")
     check_equal(status(guarded.port, body=b"x"), 413, "status with a body")
@@ -231,7 +231,7 @@ def test_door(workspace: Workspace) -> None:
         late.start()
     late.client().execute(fill(1, 1))
     problems = late.client().request("GET", "/v1/status").json["problems"]
-    words = f"nothing can listen on 127.0.0.1:{late.port} (telemetry.prometheus.bind_addr)"
+    words = f"cannot listen on 127.0.0.1:{late.port} (telemetry.prometheus.bind_addr)"
     check(words in late.log_text() and any(words in problem for problem in problems), f"{problems}\n{late.log_end()}")
 
 

@@ -141,7 +141,7 @@ def test_status(workspace: Workspace) -> None:
         check_equal((rows[0][:8], len(rows)), (["id", "name", "region", "address", "state", "since", "rtt_ms", "self"], 4), "CSV")
     ash.kill()
     said = ash.cli("status", "--check", expect=1).stderr
-    check("no agent answers" in said and "starting" not in said, f"without an agent: {said}")
+    check("cannot connect to the agent" in said and "starting" not in said, f"without an agent: {said}")
 
 
 def test_status_of_an_agent_that_cannot_answer(workspace: Workspace) -> None:
@@ -214,7 +214,7 @@ def test_page(workspace: Workspace) -> None:
             look(workspace, page, "troubled")
 
             ash.kill()
-            sees(page, "#stale", "No news from the agent.*What you see is from")
+            sees(page, "#stale", "Update failed.*The data shown is from")
             sees(page, "#regions", "birch")
             look(workspace, page, "stale")
             ash.start()
@@ -228,10 +228,10 @@ def test_page_with_token(workspace: Workspace) -> None:
     weak = agent.cli("token", "create", "web", "--read", "rows").stdout.strip()
     strong = agent.cli("token", "create", "ops", "--read", "rows", "--administer").stdout.strip()
     with opened(workspace, f"http://127.0.0.1:{agent.api_port}/cluster") as page:
-        sees(page, "#login", "wants a token")
+        sees(page, "#login", "requires a token")
         enter(page, "#token", "wrong")
         press(page, "Enter", 13)
-        sees(page, "#refusal", "does not know this token")
+        sees(page, "#refusal", "rejected this token")
         look(workspace, page, "token")
         enter(page, "#token", weak)
         press(page, "Enter", 13)
@@ -246,7 +246,7 @@ def test_page_with_token(workspace: Workspace) -> None:
         wait_until(lambda: not page.value("window.isOld"), PATIENCE, "the page is loaded again")
         sees(page, "#verdict", "All is well")
         page.value("document.querySelector('#forget').click()")
-        sees(page, "#login", "wants a token")
+        sees(page, "#login", "requires a token")
         check_equal((text(page, "#regions"), page.value("sessionStorage.length")), ("", 0), "what is left")
 
 
@@ -260,7 +260,7 @@ def test_page_of_many(workspace: Workspace) -> None:
     with contextlib.closing(invented_cluster.Stage(client.request("GET", "/cluster"), invented)) as stage:
         with opened(workspace, f"http://127.0.0.1:{stage.server_port}/cluster") as page:
             sees(page, "#verdict", "29 of 1,000 hosts need attention")
-            sees(page, "#attention", r"syd-1000.*lacks 48,211 versions · for 5 min")
+            sees(page, "#attention", r"syd-1000.*missing 48,211 versions · for 5 min")
             sees(page, "#attention", re.escape(r"<img src=x onerror=alert(1)>\u{202e}"))
             counts = "['tr.region', 'tr.host', '#matrix td', 'img'].map((selector) => document.querySelectorAll(selector).length)"
             check_equal(page.value(counts), [20, 0, 400, 0], "regions, hosts, cells and images")

@@ -134,7 +134,7 @@ def test_an_agent_starts_on_a_full_disk(workspace):
         agent.start()
         check_equal(agent.client().query("SELECT id, v FROM t"), [[1, "before"]], "what is read on a full disk")
         check(spare.stat().st_size > 0, "nothing is left for the next start")
-        check("starting in the room that was kept" in agent.log_text(), f"the log says so\n{agent.log_end()}")
+        check("freeing reserved space" in agent.log_text(), f"the log says so\n{agent.log_end()}")
 
 
 def test_a_query_without_memory_ends_alone(workspace):

@@ -35,7 +35,7 @@ def test_py_consul(workspace: Workspace) -> None:
     for query, least in (("a/key", 0), ("a/key?index=1&wait=500ms", 480), ("a/key?recurse=", 0), ("?recurse=", 0),
                          ("a?keys&separator=/", 0)):
         status, headers, content, milliseconds = recorded.ask(agent.consul_port, {"path": f"/v1/kv/{query}"}, {})
-        check_equal((status, headers.get("x-consul-index"), "Patina has no keys" in content), (404, "1", True), f"{query}: {content}")
+        check_equal((status, headers.get("x-consul-index"), "Patina has no key-value store" in content), (404, "1", True), f"{query}: {content}")
         check(milliseconds >= least, f"a missing key is waited for: {milliseconds} ms")
 
 
@@ -85,7 +85,7 @@ def test_recorded_registrations(workspace: Workspace) -> None:
         for state in recording["states"]:
             for request in state.get("requests", []):
                 status, content = put(agent, request["path"].removeprefix("/v1/"), request.get("body"))
-                if "cannot be obeyed here" in content:
+                if "is not supported" in content:
                     refused.add(request["body"]["ID"])
                 else:
                     check_equal(status, 200, f"{request}: {content}")
@@ -204,7 +204,7 @@ def test_tables(workspace: Workspace) -> None:
         # The third has no door for services: its first service makes the tables.
         agent.cli("service", "register", agent.name, "--port", 80)
     # The fourth has nothing to do with services, but for what others write.
-    wait_until(lambda: "tables for services were created" in four.log_text(), 15, f"it makes the tables\n{four.log_end()}")
+    wait_until(lambda: "created the service tables" in four.log_text(), 15, f"it makes the tables\n{four.log_end()}")
     for agent in (one, two, three, four):
         wait_until(lambda agent=agent: agent.client().query("SELECT node FROM consul_services ORDER BY node")
                    == [["one"], ["three"], ["two"]], 15,

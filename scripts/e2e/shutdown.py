@@ -95,5 +95,5 @@ def test_signals_that_end_nothing(workspace):
     agent.configuration.write_text(text)
     wait_until(agent.answers, 20, f"the agent starts\n{agent.log_end()}")
     agent.process.send_signal(signal.SIGUSR1)
-    wait_until(lambda: "SIGUSR1 does nothing here" in agent.log_text(), 10, f"the log says so\n{agent.log_end()}")
+    wait_until(lambda: "SIGUSR1 is ignored" in agent.log_text(), 10, f"the log says so\n{agent.log_end()}")
     agent.check_alive("after signals")

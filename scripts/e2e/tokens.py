@@ -306,7 +306,7 @@ def test_commands_and_templates(workspace: Workspace) -> None:
     feed.next()
 
     wait_until(lambda: (folder / "held").exists() and "first" in (folder / "held").read_text(), 30, "the agent's template follows")
-    wait_until(lambda: (folder / "free").exists() and "a template failed" in agent.log_text(), 30, "the other two have run")
+    wait_until(lambda: (folder / "free").exists() and "failed to render a template" in agent.log_text(), 30, "the other two have run")
     agent.cli("token", "revoke", "site")
     check("401" in rest_of(feed), "the feed ends with its token")
     wait_until(lambda: "the agent demands a token" in agent.log_text(), 30, "the agent's template has lost its token")

@@ -82,7 +82,7 @@ def test_a_certificate_runs_out(workspace: Workspace) -> None:
         last = cluster.last
         last.certify(last.host.address, before=("faketime", "-f", "-360d"))
         last.cli("reload")
-        check_told(last, "certificate", "(gossip.tls.cert_file) ends at")
+        check_told(last, "certificate", "(gossip.tls.cert_file) expires at")
         check_alerts(cluster, "PatinaCertificate", last)
         last.certify(cluster.first.host.address)
         last.cli("reload")

@@ -47,7 +47,7 @@ public struct Setting: Sendable {
     func row(in section: String) -> String {
         let alias = aliases.isEmpty ? "" : " (alias \(aliases.map { "`\($0)`" }.joined(separator: ", ")))"
         let standard = isRequired ? "**required**" : fallback ?? "`\(value)`"
-        return "| `\(key.dropFirst(section.count + 1))`\(alias)\(isOurs ? " (ours)" : "") | \(standard) | \(meaning) |"
+        return "| `\(key.dropFirst(section.count + 1))`\(alias)\(isOurs ? " (Patina only)" : "") | \(standard) | \(meaning) |"
     }
 }
 

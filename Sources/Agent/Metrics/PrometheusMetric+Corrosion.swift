@@ -113,11 +113,11 @@ extension PrometheusMetric {
         PrometheusMetric(
             "corro_transport_udp_rx_bytes", .gauge, "UDP bytes received since startup", count: { $0.status.transport.bytesReceived }),
         PrometheusMetric(
-            "corro_transport_udp_rx_datagrams", .gauge, "UDP packets since startup", count: { $0.status.transport.packetsReceived }),
+            "corro_transport_udp_rx_datagrams", .gauge, "UDP packets received since startup", count: { $0.status.transport.packetsReceived }),
         PrometheusMetric(
             "corro_transport_udp_tx_bytes", .gauge, "UDP bytes sent since startup", count: { $0.status.transport.bytesSent }),
         PrometheusMetric(
-            "corro_transport_udp_tx_datagrams", .gauge, "UDP packets since startup", count: { $0.status.transport.packetsSent }),
+            "corro_transport_udp_tx_datagrams", .gauge, "UDP packets sent since startup", count: { $0.status.transport.packetsSent }),
     ]
 
     /// Corrosion omits series whose sum is zero. Patina exports 0, so that a graph can distinguish that from an agent that is down.

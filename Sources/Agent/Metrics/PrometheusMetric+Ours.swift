@@ -18,7 +18,8 @@ extension PrometheusMetric {
             "patina_behind_seconds", .gauge, "how long this node has been missing versions that it knows of; 0 if less than two seconds",
             value: { $0.condition?.behind.inSeconds }),
         PrometheusMetric(
-            "patina_missing_versions", .gauge, "versions that are known to exist but have not been received", count: { $0.missingVersions }),
+            "patina_missing_versions", .gauge, "versions that are known to exist but have not been received",
+            count: { $0.missingVersions }),
         PrometheusMetric(
             "patina_quarantined", .gauge,
             "versions, rows and templates that are [quarantined](../internals/quarantine.md) because they crashed the agent",

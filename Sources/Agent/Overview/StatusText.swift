@@ -48,11 +48,11 @@ package struct StatusText {
         guard let copy = overview["copy"], let address = copy["from"]?.string else { return [] }
         let name = hosts.first { $0.isPresent && $0.text("address") == address }?.text("name") ?? ""
         let senderName = name.isEmpty ? address : name
-        let (come, whole) = (Amount.size(bytes: copy["bytes"]?.number ?? 0), Amount.size(bytes: copy["database_bytes"]?.number ?? 0))
+        let (received, total) = (Amount.size(bytes: copy["bytes"]?.number ?? 0), Amount.size(bytes: copy["database_bytes"]?.number ?? 0))
         return wrap(
             copy["installing"] == .boolean(true)
-                ? "This host is installing a snapshot from \(senderName) (\(come)). Local transactions wait until that is done."
-                : "This host is receiving a snapshot from \(senderName): \(come) so far, of a database of \(whole).")
+                ? "This host is installing a snapshot from \(senderName) (\(received)). Local transactions wait until that is done."
+                : "This host is receiving a snapshot from \(senderName): \(received) so far, of a database of \(total).")
     }
 
     private func lines(of attention: JSONValue, _ byID: [String: OverviewRecord]) -> [String] {
@@ -91,7 +91,7 @@ package struct StatusText {
     }
 
     private var regions: [String] {
-        let titles = ["hosts", "alive", "down", "troubled", "max lag", "min free disk"]
+        let titles = ["hosts", "alive", "down", "problems", "max lag", "min free disk"]
         var table = TextTable(columns: [("region", TextTable.Alignment.left)] + titles.map { ($0, TextTable.Alignment.right) })
         let regions = Dictionary(grouping: hosts.filter { $0.text("health") != "gone" }) { $0.text("region") }
         for (region, hosts) in regions.sorted(by: { $0.key < $1.key }) {
@@ -101,7 +101,7 @@ package struct StatusText {
             let disk = present.compactMap { $0.number("disk_free_bytes") }.min().map { Amount.size(bytes: $0) }
             table.add([region.isEmpty ? "(none)" : region] + counts.map { $0 == 0 ? "-" : "\($0)" } + [behind ?? "", disk ?? ""])
         }
-        return table.lines() + wrap("Every host: patina status --all")
+        return table.lines() + wrap("To list all hosts: patina status --all")
     }
 
     private var footer: [String] {

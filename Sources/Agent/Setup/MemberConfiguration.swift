@@ -26,7 +26,7 @@ struct MemberConfiguration {
 
     private var tlsTable: String {
         """
-        # Only hosts with a certificate of this authority get in.
+        # Only hosts with a certificate from this CA can join.
         [gossip.tls]
         cert_file = \(TOMLText.quote(member.certificate))
         key_file = \(TOMLText.quote(member.key))
@@ -38,11 +38,11 @@ struct MemberConfiguration {
     /// A complete new file.
     func text(database: String, schema: String, api: Address, adminSocket: String) -> String {
         """
-        # `patina config sample` prints every key, and `patina config check` says what is wrong here.
+        # `patina config sample` prints every key, and `patina config check` validates this file.
 
         [db]
         path = \(TOMLText.quote(database))
-        # Files whose names end in .sql, with CREATE TABLE and CREATE INDEX: the same on every host. `patina reload` reads them again.
+        # .sql files with CREATE TABLE and CREATE INDEX statements, the same on every host. `patina reload` applies changes.
         schema_paths = [\(TOMLText.quote(schema))]
 
         [api]

@@ -14,7 +14,7 @@ enum ServiceUnit {
 
     static func text(program: String, configuration: String, user: String) -> String {
         """
-        # Written by `patina init`. Remove it when you install the package, which has a unit of its own.
+        # Written by `patina init`. Remove it when you install the package, which has its own unit.
         [Unit]
         Description=Patina agent
         Wants=network-online.target

@@ -14,7 +14,7 @@ extension ClusterPage {
           const counted = hosts.filter((host) => host.health !== "gone"), present = counted.filter(isPresent);
           const unhealthy = hosts.filter(hasProblems).length, self = hosts.find((host) => host.self);
           const verdict = unhealthy ? `${whole(unhealthy)} of ${count(counted.length, "host")} need${unhealthy === 1 ? "s" : ""} attention`
-            : "All hosts are healthy";
+            : "All is well";
           show("verdict", mark(health), verdict);
           show("viewpoint", `Seen from ${self ? label(self) : "this host"} at ${moment(time)}`);
           announce(verdict, health);

@@ -63,7 +63,7 @@ public enum ServiceTables {
     public static let schema =
         """
         -- Services and checks of all hosts, as agents register them and as `patina consul sync` copies them.
-        -- Rows with a `source` of yours are yours: the copy leaves them alone.
+        -- The sync does not touch rows that you insert with your own `source`.
 
         """ + definitions.map(\.sql).joined(separator: "\n")
 

@@ -40,7 +40,7 @@ struct CrashWorkload {
         """
 
     /// - Parameters:
-    ///   - joinsLogWrites: the store writes its log by way of a `WALWriterVFS`, as it does to files.
+    ///   - coalescesWALWrites: the store writes its log by way of a `WALWriterVFS`, as it does to files.
     ///   - notedOnly: nobody moves the log but the store, which notes how far.
     ///   - spills: the store has room for a few pages, so that many reach the log before their transaction ends. Some transactions are
     ///     taken back then, and another program commits after them.

@@ -1,9 +1,9 @@
 import PatinaSimMeasures
 import PatinaSimScenario
 
-/// What `patina compare` does: reads two results and puts them side by side.
+/// Implements `patina compare`, which reads two results and compares them.
 public enum CompareCommand {
-    /// Runs that one side may have.
+    /// The maximum number of runs on one side.
     static let runsMaximum = 10_000
 
     /// - Parameters:
@@ -20,21 +20,21 @@ public enum CompareCommand {
         }
     }
 
-    /// The comparison as one page, with the checks and scenarios that lie beside the metrics of its runs.
+    /// Renders the comparison as an HTML page, using the reports and scenarios stored next to each run's metrics.
     package static func page(of comparison: Comparison) -> String {
         func folder(_ side: Comparison.Side) -> ComparedSide { ComparedSide(side, files: files(of: side.name)) }
         return ComparisonPage(comparison: comparison, left: folder(comparison.left), right: folder(comparison.right)).html
     }
 
-    /// - Throws: when the file cannot be written, or is a result: whoever names one there has mixed up the words.
+    /// - Throws: if the file cannot be written, or if it looks like a result, which suggests that the arguments were swapped.
     package static func writePage(of comparison: Comparison, to file: String) throws(ScenarioError) {
         guard !file.hasSuffix(".json"), !file.hasSuffix(".toml"), !FileAccess.isDirectory(file) else {
-            throw ScenarioError(file: file, line: nil, message: "this is no place for the page; name a file such as comparison.html")
+            throw ScenarioError(file: file, line: nil, message: "cannot write the HTML page to this path; use a file name such as comparison.html")
         }
         do {
             try FileAccess.write(Array(page(of: comparison).utf8), to: file)
         } catch {
-            throw ScenarioError(file: file, line: nil, message: "the page cannot be written: \(error.reason)")
+            throw ScenarioError(file: file, line: nil, message: "cannot write the page: \(error.reason)")
         }
     }
 
@@ -51,22 +51,22 @@ public enum CompareCommand {
             throw ScenarioError(
                 file: path, line: nil,
                 message: files.isEmpty
-                    ? "there is no metrics.json here or one folder below; patina sim run --out makes one" : "more than \(runsMaximum) runs")
+                    ? "no metrics.json found in this directory or its subdirectories; create one with patina sim run --out" : "more than \(runsMaximum) runs")
         }
         var runs: [MetricsDocument] = []
         for file in files {
             do {
                 runs.append(try MetricsDocument(json: try FileAccess.read(file)))
             } catch let failure as FileAccess.Failure {
-                throw ScenarioError(file: file, line: nil, message: "the metrics cannot be read: \(failure.reason)")
+                throw ScenarioError(file: file, line: nil, message: "cannot read the metrics: \(failure.reason)")
             } catch {
-                throw ScenarioError(file: file, line: nil, message: "no metrics of a run: \(error)")
+                throw ScenarioError(file: file, line: nil, message: "not a valid metrics file: \(error)")
             }
         }
         return Comparison.Side(name: path, runs: runs, shortcomings: files.compactMap(shortcoming))
     }
 
-    /// Why the run of a `metrics.json` was unusable, as the report beside it says; nil when it was not, or there is none.
+    /// Why a run was unusable, according to the report next to its `metrics.json`. Nil if it was usable or has no report.
     private static func shortcoming(of file: String) -> String? {
         guard let text = try? FileAccess.read(FileAccess.resolve("report.json", besides: file)) else { return nil }
         return try? JSONDocument.parse(text).required("shortcomings").elements().first?.string()

@@ -114,7 +114,7 @@ extension Comparison {
             + (floor.map { "   floor: b against \($0.name) (\($0.engine), \($0.runs.count) runs)" } ?? "")
     }
 
-    /// A page like that of a run: one file, nothing from elsewhere.
+    /// A self-contained HTML page.
     public var html: String { CompareCommand.page(of: self) }
 }
 

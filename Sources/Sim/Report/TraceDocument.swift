@@ -3,9 +3,9 @@ import PatinaProtocol
 import PatinaSimMeasures
 import PatinaSimScenario
 
-/// `trace.json`: the run as a Chrome trace, for ui.perfetto.dev and chrome://tracing. A process is a node, a thread a protocol; messages
-/// are slices with arrows between them. Of a long run there are stretches, marked as such, and all messages around the first fault and the
-/// first violation.
+/// Writes `trace.json`, a run in Chrome trace format for ui.perfetto.dev and chrome://tracing. Nodes appear as processes, protocols as
+/// threads, and messages as slices joined by arrows. For a long run it contains marked sample periods, and all messages around the first
+/// fault and the first violation.
 package struct TraceDocument {
     private var text = "{\"displayTimeUnit\":\"ms\",\"traceEvents\":["
     private var isFirst = true
@@ -68,7 +68,7 @@ package struct TraceDocument {
         raw("\"ph\":\"M\",\"name\":\"thread_name\",\"pid\":\(recorder.nodes),\"tid\":0,\"args\":{\"name\":\"what is shown\"}")
     }
 
-    /// Where there are no messages because none were kept, nobody should take that for silence.
+    /// Marks the sampled periods, so that the gaps between them are not mistaken for silence.
     private mutating func stretches(_ recorder: RunRecorder) {
         for stretch in recorder.messageStretches {
             guard let first = stretch.first, let last = stretch.last else { continue }
@@ -117,7 +117,7 @@ extension RunRecorder {
         var stretches = messages.stretches.map(Array.init)
         for window in [firstFault.kept, violation.kept] {
             guard messages.leftOut > 0, let first = window.first, let last = window.last else { continue }
-            // What the window has as well goes from where it was, and with it what was sent at the very same moment.
+            // Remove the messages that the window also contains, including those sent at exactly its boundaries.
             stretches = stretches.flatMap { stretch in
                 [stretch.filter { $0.sent < first.sent }, stretch.filter { $0.sent > last.sent }].filter { !$0.isEmpty }
             }

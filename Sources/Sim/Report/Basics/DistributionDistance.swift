@@ -1,9 +1,9 @@
 import PatinaProtocol
 import PatinaSimMeasures
 
-/// How far two distributions of durations are apart.
+/// The distance between two distributions of durations.
 struct DistributionDistance: Hashable, Sendable {
-    /// Kolmogorov and Smirnov: the largest difference of the cumulative shares, from 0 to 1. Exact to the width of a bucket.
+    /// The Kolmogorov-Smirnov statistic: the largest difference between the two CDFs, from 0 to 1. Accurate to the width of a bucket.
     let ks: Double
     /// Wasserstein's first distance: the area between the two curves, in milliseconds.
     let wassersteinMilliseconds: Double
@@ -36,7 +36,7 @@ struct DistributionDistance: Hashable, Sendable {
         wassersteinMilliseconds = area / 1_000
     }
 
-    /// Several distributions as one.
+    /// Merges several distributions into one.
     static func pool(_ distributions: [[MetricsDocument.Distribution.Bucket]]) -> [MetricsDocument.Distribution.Bucket] {
         let all = distributions.flatMap(\.self).sorted { ($0.upTo, $0.count) < ($1.upTo, $1.count) }
         var pooled: [MetricsDocument.Distribution.Bucket] = []
@@ -47,14 +47,14 @@ struct DistributionDistance: Hashable, Sendable {
     }
 }
 
-/// Confidence by resampling (Efron, 1979). The run is the unit: what happens inside of one hangs together.
+/// Bootstrap confidence intervals (Efron, 1979). Whole runs are resampled, because the samples within one run are correlated.
 struct Bootstrap {
-    /// Resamples.
+    /// The number of resamples.
     static let rounds = 1_000
     /// Any number would do; a fixed one gives the same interval each time.
     static let seed: UInt64 = 20_260_101
 
-    /// The middle 95% of what `measure` gives for runs drawn with replacement. Nil when a side has one run only: it says nothing of others.
+    /// The central 95% of the values of `measure` over runs sampled with replacement. Nil if a side has only one run.
     static func interval(left: Int, right: Int, _ measure: ([Int], [Int]) -> Double?) -> ClosedRange<Double>? {
         guard left > 1, right > 1 else { return nil }
         var random = Random(seed: seed)

@@ -21,7 +21,7 @@ enum Markup {
         return tenths % 10 == 0 ? "\(tenths / 10)" : "\(sign)\(abs(tenths) / 10).\(abs(tenths) % 10)"
     }
 
-    /// A number for people: grouped thousands, at most three decimals.
+    /// Formats a number with grouped thousands and at most three decimals.
     static func number(_ value: Double) -> String {
         guard value.isFinite, abs(value) < 1e15 else { return "\(value)" }
         let thousandths = Int((abs(value) * 1_000).rounded())

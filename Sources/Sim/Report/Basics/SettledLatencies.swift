@@ -4,18 +4,18 @@ import PatinaSimMeasures
 /// Names of the distributions that `metrics.json` has besides those of the report.
 package enum DistributionName {
     package static let undisturbed = "propagation.undisturbed"
-    /// When a fault has ended, nodes need a while to take each other back. A write of that time takes as long as the while happens to last,
-    /// and a few of them make the 99th percentile of `undisturbed`. This one is without them.
+    /// Like `undisturbed`, but without the writes made while membership recovers after a fault. Their latency depends on how long the
+    /// recovery takes, and a few of them can determine the 99th percentile.
     package static let settled = "propagation.settled"
 
-    /// Of a live run: one of the two with the relay's error taken out.
+    /// The name of a live run's distribution after the relay's delay error has been subtracted.
     package static func corrected(_ name: String) -> String { "live.corrected" + name.dropFirst("propagation".count) }
 }
 
 extension RunRecorder {
-    /// The latencies of the intervals that began with all views of the membership right, and whose writes no fault has met.
+    /// The latencies of the intervals that began with correct membership on all nodes and whose writes overlapped no fault.
     ///
-    /// - Parameter latencies: by the interval of the acknowledgement, as `latency` is.
+    /// - Parameter latencies: indexed by the interval of the acknowledgement, like `latency`.
     package func settled(_ latencies: [Histogram]) -> [MetricsDocument.Distribution.Bucket] {
         DistributionDistance.pool(latency.indices.filter(isSettled).map { latencies[$0].buckets })
     }

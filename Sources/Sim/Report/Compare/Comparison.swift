@@ -1,13 +1,13 @@
 import PatinaProtocol
 import PatinaSimMeasures
 
-/// Two results side by side, each of one or more runs of either engine.
+/// A statistical comparison of two results. Each result consists of one or more simulated or live runs.
 public struct Comparison: Hashable, Sendable {
-    /// One result: where it is, and what its runs showed.
+    /// One result: its path and the metrics of its runs.
     public struct Side: Hashable, Sendable {
         public var name: String
         public var runs: [MetricsDocument]
-        /// For each live run that was unusable, why.
+        /// The reason for each unusable live run.
         var shortcomings: [String] = []
 
         package var engine: String {
@@ -24,7 +24,7 @@ public struct Comparison: Hashable, Sendable {
         public var interval: ClosedRange<Double>?
 
         public var delta: Double { right - left }
-        /// Nil when there is nothing to be relative to.
+        /// Nil if the left value is zero.
         public var percent: Double? { left == 0 ? nil : (right - left) * 100 / abs(left) }
         /// True when 95% of the resamples lie on one side of zero.
         public var isDifferent: Bool { interval.map { !$0.contains(0) } ?? false }
@@ -36,7 +36,7 @@ public struct Comparison: Hashable, Sendable {
         public var ksInterval: ClosedRange<Double>?
         public var wassersteinMilliseconds: Double
         public var wassersteinInterval: ClosedRange<Double>?
-        /// The same two numbers between the right side and another result of the same kind: what noise alone does.
+        /// The noise floor: the same two distances between the right side and another result of the same kind.
         public var floorKS: Double?
         public var floorWassersteinMilliseconds: Double?
     }
@@ -46,7 +46,7 @@ public struct Comparison: Hashable, Sendable {
     public let floor: Side?
     public let metrics: [MetricRow]
     public let distances: [DistanceRow]
-    /// How far median and tail of propagation are apart while no fault is active; empty when a side has measured none.
+    /// The ratios of median and tail propagation latency while no fault is active. Empty if a side has no samples.
     public let ratios: [RatioRow]
 
     /// Distributions that are compared, in this order, as far as both sides have them.
@@ -55,7 +55,7 @@ public struct Comparison: Hashable, Sendable {
     /// - Throws: when a side has no run.
     public init(_ left: Side, _ right: Side, floor: Side? = nil) throws(JSONFailure) {
         guard let first = left.runs.first, !right.runs.isEmpty, floor.map({ !$0.runs.isEmpty }) ?? true else {
-            throw JSONFailure("a result without a run cannot be compared")
+            throw JSONFailure("cannot compare a result that has no runs")
         }
         self.left = left
         self.right = right
@@ -68,7 +68,7 @@ public struct Comparison: Hashable, Sendable {
     private static func row(_ name: String, _ left: Side, _ right: Side) -> MetricRow? {
         let distribution = name.hasSuffix("_ms") ? name.split(separator: ".").dropLast().joined(separator: ".") : ""
         func values(_ side: Side) -> [Double] {
-            // A run without samples has 0 for each percentile, which is no time that anything took.
+            // A run without samples reports 0 for each percentile, which is not a measurement.
             let sampled = side.runs.filter { $0.distribution(distribution)?.count != 0 }
             return (sampled.isEmpty ? side.runs : sampled).compactMap { run in run.metrics.first { $0.name == name }?.value }
         }
@@ -106,23 +106,23 @@ public struct Comparison: Hashable, Sendable {
     /// The KS distance of the propagation latencies; nil when a side has none.
     public var propagationDistance: Double? { distances.first { $0.name == "propagation" }?.ks }
 
-    /// What a reader must know before believing a number.
+    /// Caveats that limit how far the numbers can be trusted.
     public var warnings: [String] {
         var warnings: [String] = []
         let hashes = Set((left.runs + right.runs).map(\.scenarioHash))
-        if hashes.count > 1 { warnings.append("the runs are of \(hashes.count) different scenarios") }
+        if hashes.count > 1 { warnings.append("the runs use \(hashes.count) different scenarios") }
         for side in [left, right] + (floor.map { [$0] } ?? []) {
             guard let first = side.shortcomings.first else { continue }
             let which = side.runs.count == 1 ? "its run is" : "\(side.shortcomings.count) of its \(side.runs.count) runs are"
             warnings.append("\(side.name): \(which) unusable: \(first)")
         }
         for side in [left, right] where side.runs.count < 10 {
-            warnings.append("\(side.name) has \(side.runs.count) \(side.runs.count == 1 ? "run" : "runs"): fewer than 10 are no evidence")
+            warnings.append("\(side.name) has \(side.runs.count) \(side.runs.count == 1 ? "run" : "runs"); at least 10 are needed for a "
+                + "reliable comparison")
         }
         if Set(left.runs.map(\.engine) + right.runs.map(\.engine)).count > 1 {
             warnings.append(
-                "the simulator does not model QUIC's congestion control, the scheduling and caches of the operating system, "
-                    + "or the time of computations")
+                "the simulator does not model QUIC's congestion control, the operating system's scheduling and caches, or CPU time")
         }
         return warnings
     }

@@ -3,19 +3,19 @@ import PatinaSimMeasures
 extension Comparison {
     /// One percentile of a distribution on both sides, each pooled over its runs.
     public struct RatioRow: Hashable, Sendable {
-        /// Of the distribution.
+        /// The name of the distribution.
         public var name: String
         /// 50 or 99.
         public var percentile: Int
-        /// Milliseconds; of live runs without the relay's error.
+        /// In milliseconds. For live runs, the relay's delay error is subtracted.
         public var left: Double
         public var right: Double
-        /// The same with that error in them.
+        /// The same values, including the relay's delay error.
         public var leftAsMeasured: Double
         public var rightAsMeasured: Double
-        /// The middle 95% of the ratios that other writes, and other runs where there are several, would give.
+        /// The 95% confidence interval of the ratio, over writes and, if there are several, over runs.
         public var interval: ClosedRange<Double>
-        /// A side has so few writes that the percentile may well lie beyond the slowest of them, and the true interval is wider.
+        /// True if a side has so few writes that the percentile may exceed the slowest one. The true interval is then wider.
         public var hasFewWrites: Bool
 
         public var ratio: Double { right / left }
@@ -24,7 +24,7 @@ extension Comparison {
 
         private static let close = 0.8...1.25
 
-        /// Whether the ratio is close, and whether other writes might have said otherwise.
+        /// Whether the ratio is close, and whether the confidence interval leaves that uncertain.
         var verdict: String {
             let isCertain = isClose ? interval.clamped(to: Self.close) == interval : !interval.overlaps(Self.close)
             return (isClose ? "within" : "outside") + (isCertain && !hasFewWrites ? "" : ", uncertain")
@@ -58,7 +58,7 @@ extension Comparison {
     }
 }
 
-/// One distribution of all runs of a side.
+/// One latency distribution, pooled over all runs of a side.
 private struct PooledLatencies {
     typealias Buckets = [MetricsDocument.Distribution.Bucket]
 
@@ -66,7 +66,7 @@ private struct PooledLatencies {
     private(set) var runs: [Buckets] = []
     private let corrected: Buckets
     private let measured: Buckets
-    /// The latencies of one write share their first hops, so it is the writes that count as draws.
+    /// The latencies of one write share their first hops, so only writes count as independent samples.
     private var writes = 0.0
 
     init(_ name: String, of side: Comparison.Side) {
@@ -79,7 +79,7 @@ private struct PooledLatencies {
         measured = DistributionDistance.pool(side.runs.compactMap { $0.distribution(name)?.buckets })
     }
 
-    /// A percentile, and between which two it lies with 95%: so far do the ranks of that many draws scatter. Nil when there is nothing.
+    /// A percentile with its 95% confidence interval, derived from the variance of its rank. Nil if there are no samples.
     func estimate(_ share: Double) -> (value: Double, low: Double, high: Double, measured: Double)? {
         guard let value = Self.value(share, corrected) else { return nil }
         let scatter = self.scatter(of: share)
@@ -96,7 +96,7 @@ private struct PooledLatencies {
 
     func value(_ share: Double, of picked: [Int]) -> Double? { Self.value(share, DistributionDistance.pool(picked.map { runs[$0] })) }
 
-    /// Milliseconds, and a microsecond at least, so that there is a ratio.
+    /// In milliseconds. At least one microsecond, so that a ratio is defined.
     private static func value(_ share: Double, _ buckets: Buckets) -> Double? {
         let total = buckets.reduce(0.0) { $0 + Double($1.count) }
         guard total > 0 else { return nil }

@@ -1,15 +1,16 @@
 import PatinaSimMeasures
 import PatinaSimScenario
 
-/// What a check demands, and what its failure means, for somebody who does not know the protocol. `patina sim checks` has the exact terms.
+/// Describes what a check expects and what its failure means, for readers who do not know the protocol. `patina sim checks` prints the
+/// exact definitions.
 struct CheckWords {
-    /// Both are sentences without their full stop, and begin with a small letter.
+    /// Both are lower-case sentences without a final full stop.
     let demand: String
     let failure: String
 
     private init(_ demand: String, _ failure: String) { (self.demand, self.failure) = (demand, failure) }
 
-    /// - Parameter place: that of the result in the report, which begins with the scenario's checks.
+    /// - Parameter place: the index of the result in the report, which lists the scenario's checks first.
     init?(_ result: SimulationReport.CheckResult, at place: Int, in scenario: Scenario) {
         if place < scenario.checks.count, scenario.checks[place].name == result.name {
             self.init(scenario.checks[place])
@@ -22,29 +23,29 @@ struct CheckWords {
         }
     }
 
-    /// Those that every run has.
+    /// The implicit checks, which a scenario does not have to request.
     private static let unasked: [(name: String, words: CheckWords)] = [
-        ("own SQL runs", CheckWords("the scenario’s own statements run without an error", "a statement of the scenario cannot be run")),
+        ("own SQL runs", CheckWords("the scenario’s own statements run without an error", "a statement of the scenario failed")),
         (
             SimulationReport.idleFaultsCheck,
-            CheckWords("each fault does something", "a fault did nothing, so the run does not show what it is meant to")
+            CheckWords("each fault has an effect", "a fault had no effect, so the run does not test what it should")
         ),
-        ("stores work", CheckWords("no database fails by itself", "a node’s database failed by itself")),
-        ("agents run", CheckWords("no agent ends unless a fault ends it", "an agent ended without a fault")),
+        ("stores work", CheckWords("no database fails without a fault", "a node’s database failed without a fault")),
+        ("agents run", CheckWords("no agent exits unless a fault stops it", "an agent exited unexpectedly")),
         (
             "recordings replay",
-            CheckWords("each agent did what the simulator’s node does with the same input", "an agent did not do what its replay does")
+            CheckWords("each agent behaved as a simulated node does with the same input", "an agent behaved differently from its replay")
         ),
     ]
 
     private init(_ rule: OwnRule) {
         let when =
             switch rule.timing {
-            case .always: "at any moment"
-            case .eventually(let after, let within): "at some moment within \(Quantity.print(within)) after \(after.text)"
+            case .always: "at any time"
+            case .eventually(let after, let within): "at some point within \(Quantity.print(within)) after \(after.text)"
             case .atRest: "at the end, when all nodes have all writes"
             }
-        self.init("the rule’s query finds no row \(when)", "the rule “\(rule.title)” is broken")
+        self.init("the rule’s query returns no rows \(when)", "the rule “\(rule.title)” is violated")
     }
 
     private init(_ check: Check) {
@@ -54,14 +55,14 @@ struct CheckWords {
             let words = Self.words(goal)
             self.init("\(words.demand) within \(Quantity.print(within)) after \(after.text)", words.failure)
         case .never(let occasion, _):
-            self.init("it does not happen that \(Self.words(occasion))", "it happened that \(Self.words(occasion))")
+            self.init("it never happens that \(Self.words(occasion))", "it happened that \(Self.words(occasion))")
         case .sometimes(let occasion):
-            self.init("in one seed at least \(Self.words(occasion))", "it did not happen that \(Self.words(occasion))")
+            self.init("with at least one seed, \(Self.words(occasion))", "it did not happen that \(Self.words(occasion))")
         case .metric(let name, let atMost, let atLeast):
             let bounds = [("at least", atLeast), ("at most", atMost)].compactMap { word, bound in
                 bound.map { "\(word) \(Markup.number(Double($0) / 1_000))" }
             }
-            self.init("\(name) is \(bounds.joined(separator: " and "))", "the number \(name) is out of its bounds")
+            self.init("\(name) is \(bounds.joined(separator: " and "))", "the metric \(name) is out of bounds")
         case .only(let inner, let condition):
             let words = CheckWords(inner)
             self.init("\(words.demand), counting only “\(condition.text)”", words.failure)
@@ -71,52 +72,52 @@ struct CheckWords {
     private static func words(_ invariant: Check.Invariant) -> CheckWords {
         switch invariant {
         case .noAcknowledgedWriteLost:
-            CheckWords("every committed write reaches every live node", "a write that a client was told is committed is missing")
+            CheckWords("every committed write reaches every live node", "an acknowledged write is missing")
         case .bookkeepingMatchesRows:
-            CheckWords("a node’s records of its rows fit the rows", "a node’s records of its rows do not fit the rows")
+            CheckWords("each node’s replication metadata matches its rows", "a node’s replication metadata does not match its rows")
         case .matchesOracle:
             CheckWords(
-                "the rows in the end are what the merge rule says", "the rows in the end are not shown to be what the merge rule says")
+                "the final rows match the reference model of the merge", "the final rows could not be shown to match the reference model")
         case .ledgerMatchesStore:
-            CheckWords("a node knows which writes its database has", "a node is wrong about which writes its database has")
+            CheckWords("each node’s list of writes matches its database", "a node’s list of writes does not match its database")
         case .gapsWellFormed:
-            CheckWords("a node’s list of the writes that it has is sound", "a node’s list of the writes that it has contradicts itself")
-        case .noVersionFromNowhere: CheckWords("no node knows a write that nobody made", "a node knows a write that nobody made")
+            CheckWords("each node’s list of writes is well-formed", "a node’s list of writes contradicts itself")
+        case .noVersionFromNowhere: CheckWords("no node has a write that was never made", "a node has a write that was never made")
         case .noDuplicateApply: CheckWords("no node applies a write twice", "a node applied a write twice")
         case .incarnationAscends:
-            CheckWords("a suspected node objects with a new number each time", "a suspected node objected with an old number")
+            CheckWords("each refutation uses a higher incarnation", "a node refuted a suspicion with an old incarnation")
         case .noResurrection:
-            CheckWords("a process that is gone is not taken for alive again", "a process that is gone was taken for alive")
+            CheckWords("a departed process is never considered alive again", "a departed process was considered alive")
         case .queuesBounded: CheckWords("no queue has more entries than its limit", "a queue had more entries than its limit")
         case .bytesBounded: CheckWords("no queue has more bytes than its limit", "a queue had more bytes than its limit")
         case .eventsMatchQuery:
-            CheckWords("subscribers are told the true result of their query", "a subscriber was told a wrong result of its query")
+            CheckWords("subscribers receive the correct result of their query", "a subscriber received a wrong query result")
         case .confirmedIsHeld: CheckWords("a node that confirms a write has it", "a node confirmed a write that it does not have")
         }
     }
 
     private static func words(_ goal: Check.Goal) -> CheckWords {
         switch goal {
-        case .converged: CheckWords("the live nodes have the same rows", "the nodes did not come to have the same data in time")
-        case .caughtUp: CheckWords("the live nodes get all earlier writes", "a node did not get earlier writes in time")
-        case .membersAgree: CheckWords("the live nodes know who is alive", "the nodes did not agree in time on who is alive")
+        case .converged: CheckWords("the live nodes have the same rows", "the nodes did not converge in time")
+        case .caughtUp: CheckWords("the live nodes receive all earlier writes", "a node did not receive earlier writes in time")
+        case .membersAgree: CheckWords("the live nodes agree on the membership", "the nodes did not agree on the membership in time")
         }
     }
 
     private static func words(_ occasion: Check.Occasion) -> String {
         switch occasion {
-        case .declaredDown: "a node that runs and can be reached is declared down"
+        case .declaredDown: "a running, reachable node is declared down"
         case .suspected: "a node is suspected to be down"
-        case .refuted: "a node has to object that it is alive"
-        case .lazyRepair: "a node has to ask for a write that did not come by itself"
-        case .syncRepair: "a node gets writes only by comparing with another one"
+        case .refuted: "a node has to refute a suspicion"
+        case .lazyRepair: "a node has to request a write that was not pushed to it"
+        case .syncRepair: "a node receives writes through anti-entropy sync"
         case .datagramLost: "a packet is lost"
         case .limitReached: "a queue or cache is full"
-        case .malformedInput: "a node gets a message that it cannot read"
-        case .chunkRefused: "a node’s database refuses another node’s write"
+        case .malformedInput: "a node receives a malformed message"
+        case .chunkRefused: "a node’s database rejects another node’s write"
         case .storeFailed: "a node’s database fails"
-        case .versionReused: "two transactions get the same number"
-        case .laterKindSkipped: "a node skips something that only a later build understands"
+        case .versionReused: "two transactions get the same version number"
+        case .laterKindSkipped: "a node skips data that only a newer release understands"
         }
     }
 }

@@ -3,23 +3,24 @@ import PatinaProtocol
 import PatinaSimMeasures
 import PatinaSimScenario
 
-/// One side of a comparison, with what lies beside the metrics of its runs: `report.json` and `scenario.toml`. Either may be missing
-/// or damaged; the page then says what it cannot show.
+/// One side of a comparison, together with each run's `report.json` and `scenario.toml`. If those files are missing or corrupted, the page
+/// says what it cannot show.
 struct ComparedSide {
-    /// How one check came out in all runs.
+    /// The results of one check over all runs.
     struct Tally {
         let name: String
-        /// Tells checks of one name apart: the first is 0.
+        /// Distinguishes checks with the same name, counting from 0.
         let number: Int
         var held = 0
         var unjudged = 0
         /// Ascending.
         var failingSeeds: [UInt64] = []
-        /// What was seen in the first run that failed, or else in the first run.
+        /// The detail from the first failing run, or from the first run if none failed.
         var detail: String
     }
 
-    /// Different scenarios that are read, and runs whose faults are marked: a swarm has another one for each seed.
+    /// The maximum number of distinct scenarios to read, and of runs whose faults are drawn. A swarm has a different scenario for each
+    /// seed.
     static let scenariosMaximum = 32
 
     let side: Comparison.Side
@@ -41,7 +42,7 @@ struct ComparedSide {
             try? readReport(FileAccess.resolve("report.json", besides: file), seed: run.seed)
             if !hashes.contains(run.scenarioHash), hashes.count < Self.scenariosMaximum {
                 let path = FileAccess.resolve("scenario.toml", besides: file)
-                // One that somebody has changed since is not what was run.
+                // Ignore a scenario file that was edited after the run.
                 guard let scenario = try? Scenario.load(path: path), scenario.hash == run.scenarioHash,
                     let read = try? ScenarioSettings(scenario)
                 else { continue }
@@ -82,7 +83,7 @@ struct ComparedSide {
 
     func tally(like other: Tally) -> Tally? { tallies.first { $0.name == other.name && $0.number == other.number } }
 
-    /// Ascending, each once.
+    /// Ascending, without duplicates.
     var seeds: [UInt64] { Set(side.runs.map(\.seed)).sorted() }
 
     // MARK: Over time
@@ -97,7 +98,7 @@ struct ComparedSide {
         }
     }
 
-    /// Those of one fault that overlap are one. By their beginning, and as many as a chart draws.
+    /// Merges overlapping bands of the same fault, sorts them by start time, and keeps as many as a chart can draw.
     private static func merged(_ bands: [LineChart.Band]) -> [LineChart.Band] {
         var result: [LineChart.Band] = []
         for band in bands.sorted(by: { ($0.name, $0.from, $0.to) < ($1.name, $1.from, $1.to) }) {
@@ -119,7 +120,7 @@ struct ComparedSide {
             let columns = run.series.columns.filter { names.contains($0.name) }
             for place in 0..<(columns.map(\.values.count).min() ?? 0) {
                 if place == sums.count { sums.append((0, 0)) }
-                // What no run measures could not be drawn.
+                // Skip values that no real run produces, because they cannot be drawn.
                 let values = columns.compactMap { $0.values[place] }.filter { (0...1e15).contains($0) }
                 if !values.isEmpty { sums[place] = (sums[place].total + values.reduce(0, +), sums[place].runs + 1) }
             }

@@ -1,6 +1,6 @@
 import PatinaSimMeasures
 
-/// What a comparison comes to, in one sentence.
+/// The one-sentence summary at the top of a comparison.
 extension ComparisonPage {
     /// With fewer runs on a side a difference may be chance, whatever its interval says.
     private static let runsForEvidence = 10
@@ -8,10 +8,10 @@ extension ComparisonPage {
     var verdict: Fragment {
         let void = unusable
         let checks = checksClause
-        // Times of a machine that did not keep up say nothing of the code.
+        // Timings from an overloaded machine say nothing about the code.
         let speed = void.isEmpty ? speedClause : "the times cannot be compared"
         let isSame = !left.traceHashes.isEmpty && left.traceHashes.count == left.side.runs.count && left.traceHashes == right.traceHashes
-        let sentence = "\(checks.text); \(isSame ? "a and b have the same trace hashes: exactly the same happened" : speed)."
+        let sentence = "\(checks.text); \(isSame ? "a and b have the same trace hashes, so the runs are identical" : speed)."
         let banner = void.isEmpty ? "" : Fragment.headline(id: "unusable", style: "void", void)
         return "\(banner)\(Fragment.headline(id: "verdict", style: void.isEmpty ? checks.style : "open", [sentence]))"
     }
@@ -25,7 +25,7 @@ extension ComparisonPage {
         }
         return ["⚠ Unusable: \(Wording.list(which)). Do not rely on the times and distances on this page."]
             + void.map { letter, side in "In \(letter), \(side.shortcomings[0])." }
-            + ["Run again on a quieter machine or with fewer nodes, or take the unusable runs out of the folder."]
+            + ["Run again on a less busy machine or with fewer nodes, or remove the unusable runs from the directory."]
     }
 
     private var checksClause: (text: String, style: String) {
@@ -34,11 +34,11 @@ extension ComparisonPage {
             guard let tally = folder.tally(like: check) else {
                 return folder.reported == 0 ? "is unknown in \(letter)" : "is not in \(letter)"
             }
-            if tally.failingSeeds.isEmpty { return tally.held > 0 ? "holds in \(letter)" : "was not judged in \(letter)" }
+            if tally.failingSeeds.isEmpty { return tally.held > 0 ? "passes in \(letter)" : "was not evaluated in \(letter)" }
             return "fails in \(letter)" + (folder.reported > 1 ? " (\(tally.failingSeeds.count) of \(folder.reported) runs)" : "")
         }
         let failing = allTallies.filter { failures($0, in: left) + failures($0, in: right) > 0 }
-        // One that tells the sides apart says more than one that fails on both.
+        // A check that fails on only one side is more informative than one that fails on both.
         if let check = failing.first(where: { failures($0, in: left) == 0 || failures($0, in: right) == 0 }) ?? failing.first {
             let others = failing.count > 1 ? ", and \(Wording.count(failing.count - 1, "other check")) failed somewhere" : ""
             let isMended = right.reported > 0 && failing.allSatisfy { (right.tally(like: $0)?.held ?? 0) == right.side.runs.count }
@@ -47,10 +47,10 @@ extension ComparisonPage {
         }
         if sides.contains(where: { $0.folder.reported < $0.folder.side.runs.count }) { return ("Not all checks are known", "open") }
         if sides.contains(where: { !$0.folder.tallies.contains { $0.held > 0 } }) {
-            return ("One side has no check that was judged", "open")
+            return ("No check was evaluated on one side", "open")
         }
         let isComplete = (left.tallies + right.tallies).allSatisfy { $0.unjudged == 0 }
-        return ("Every check \(isComplete ? "" : "that was judged ")holds on both sides", "valid")
+        return ("Every \(isComplete ? "" : "evaluated ")check passes on both sides", "valid")
     }
 
     private var speedClause: String {
@@ -64,12 +64,12 @@ extension ComparisonPage {
         let tail = row("p99_ms")
         let figures =
             "a typical write reaches another node in \(time(median.left)) in a and \(time(median.right)) in b"
-            + (tail.map { " (99 of 100 within \(time($0.left)) and \(time($0.right)))" } ?? "")
+            + (tail.map { " (p99: \(time($0.left)) and \(time($0.right)))" } ?? "")
         guard min(left.side.runs.count, right.side.runs.count) >= Self.runsForEvidence else {
-            return "\(figures), in too few runs to tell a difference from chance"
+            return "\(figures), but there are too few runs to rule out chance"
         }
-        let judged = [("the typical one", median)] + (tail.map { [("the slowest ones", $0)] } ?? [])
+        let judged = [("typical writes", median)] + (tail.map { [("the slowest writes", $0)] } ?? [])
         let findings = judged.filter(\.1.isDifferent).map { what, row in "\(row.delta > 0 ? "slower" : "faster") for \(what)" }
-        return findings.isEmpty ? "\(figures), which chance can explain" : "\(figures), so b is \(Wording.list(findings))"
+        return findings.isEmpty ? "\(figures), which is not a significant difference" : "\(figures), so b is \(Wording.list(findings))"
     }
 }

@@ -2,13 +2,13 @@ import PatinaJSON
 import PatinaProtocol
 import PatinaSimMeasures
 
-/// Two results on one page. Its notes and tables of numbers are those of the comparison's text, whatever rows that has.
+/// The HTML page of `patina compare`. Its notes and tables are the same as in the text output.
 struct ComparisonPage {
     let comparison: Comparison
     let left: ComparedSide
     let right: ComparedSide
 
-    /// Values of one setting that are shown, where the runs of a side have several.
+    /// The maximum number of values shown for a setting that differs between the runs of one side.
     private static let valuesShown = 4
 
     var sides: [(letter: String, folder: ComparedSide)] { [("a", left), ("b", right)] }
@@ -17,7 +17,7 @@ struct ComparisonPage {
         let names = sides.map { letter, folder -> Fragment in "<dt>\(letter)</dt><dd>\(Self.described(folder.side))</dd>" }
         let floor: Fragment = comparison.floor.map { "<dt>floor</dt><dd>\(Self.described($0))</dd>" } ?? ""
         let heading: Fragment = "<h1>a against b</h1><dl id=\"sides\">\(names)\(floor)</dl>\n"
-        let words: Fragment = "<h2>Words</h2>\n\(Glossary.all)"
+        let words: Fragment = "<h2>Glossary</h2>\n\(Glossary.all)"
         let parts = [heading, verdict, notes, inputs, checks, ratios, distributions, series, numbers, words]
         return Fragment.page(title: "\(left.side.name) against \(right.side.name)", parts).html
     }
@@ -52,32 +52,32 @@ struct ComparisonPage {
         if isSame {
             remarks.append(rows.isEmpty ? "Nothing: engine, scenario and seeds are the same." : "The scenario is the same.")
             if rows.isEmpty, !left.traceHashes.isEmpty, !right.traceHashes.isEmpty, Set(left.traceHashes) != Set(right.traceHashes) {
-                remarks.append("Yet the simulated runs differ, so another build of Patina made them, or a mutant.")
+                remarks.append("The simulated runs still differ, so they used a different build of Patina or an injected bug.")
             }
         } else if !unread.isEmpty {
-            remarks.append("The scenarios differ. In what cannot be said: \(Wording.list(unread)) has no scenario.toml that fits its runs.")
+            remarks.append("The scenarios differ, but cannot be compared: \(Wording.list(unread)) has no scenario.toml that matches its runs.")
         } else {
             rows += ScenarioSettings.differences(left.settings, right.settings).map {
                 [.code($0.path), Self.cell($0.left), Self.cell($0.right)]
             }
             if sides.contains(where: { $0.folder.settings.count == ComparedSide.scenariosMaximum }) {
-                remarks.append("The first \(ComparedSide.scenariosMaximum) different scenarios of a side were looked at.")
+                remarks.append("Only the first \(ComparedSide.scenariosMaximum) distinct scenarios of each side were compared.")
             }
         }
         let table = rows.isEmpty ? "" : PageTable(id: "inputs", columns: [.word("input"), .prose("a"), .prose("b")], rows: rows).fragment
-        return "<h2>What differs in the inputs</h2>\n\(remarks.map(Fragment.paragraph))\(table)"
+        return "<h2>Differences in the inputs</h2>\n\(remarks.map(Fragment.paragraph))\(table)"
     }
 
     private static func cell(_ values: [String?]) -> Fragment {
         let shown = values.prefix(valuesShown).enumerated().map { place, value -> Fragment in
-            "\(place == 0 ? "" : " or ")\(value.map(Fragment.code) ?? Fragment(markup: "<i>not there</i>"))"
+            "\(place == 0 ? "" : " or ")\(value.map(Fragment.code) ?? Fragment(markup: "<i>not set</i>"))"
         }
         return "\(shown)\(values.count > valuesShown ? " …" : "")"
     }
 
     // MARK: Checks
 
-    /// Those of a, then those that b alone has.
+    /// The checks of a, followed by those that only b has.
     var allTallies: [ComparedSide.Tally] { left.tallies + right.tallies.filter { left.tally(like: $0) == nil } }
 
     private var checks: Fragment {
@@ -100,16 +100,16 @@ struct ComparisonPage {
             let which = "\(tally.failingSeeds.count) of \(runs) runs (\(Wording.numbered("seed", tally.failingSeeds)))"
             return "<span class=\"invalid\">✗ failed in \(which)</span><small>seed \(String(first)): \(seen)</small>"
         }
-        guard tally.held > 0 else { return .explained("– not judged", seen) }
-        guard runs > 1 else { return "<span class=\"valid\">✓ holds</span><small>\(seen)</small>" }
-        let others = tally.unjudged == 0 ? "" : "; the others were not judged"
-        return "<span class=\"valid\">✓ holds in \(tally.held) of \(runs) runs</span>\(others)"
+        guard tally.held > 0 else { return .explained("– not evaluated", seen) }
+        guard runs > 1 else { return "<span class=\"valid\">✓ passed</span><small>\(seen)</small>" }
+        let others = tally.unjudged == 0 ? "" : "; the others were not evaluated"
+        return "<span class=\"valid\">✓ passed in \(tally.held) of \(runs) runs</span>\(others)"
     }
 
     // MARK: Charts
 
     private var distributions: Fragment {
-        guard !comparison.distances.isEmpty else { return "<h2>How long things take</h2>\n<p>No time was measured on both sides.</p>\n" }
+        guard !comparison.distances.isEmpty else { return "<h2>Latency</h2>\n<p>No latency was measured on both sides.</p>\n" }
         let shown = [("a", left.side), ("b", right.side)] + (comparison.floor.map { [("floor", $0)] } ?? [])
         let charts = comparison.distances.map { row -> String in
             let pooled = shown.map { letter, side in
@@ -124,19 +124,19 @@ struct ComparisonPage {
             return LineChart(
                 id: "cdf-\(row.name.split(separator: ".").joined(separator: "_"))", title: row.name,
                 explanation: Wording.meaning(of: row.name).map { "T\($0.dropFirst())." } ?? "", xTitle: "duration (ms)",
-                yTitle: "at most so long (%)", xMaximum: end * 1.02, yMaximum: 105, lines: lines
+                yTitle: "share of samples (%)", xMaximum: end * 1.02, yMaximum: 105, lines: lines
             ).html
         }
         return """
-            <h2>How long things take</h2>
-            <p>A curve says what share of the measurements of all runs took at most so long: further left is faster. The axis ends where \
-            99 of 100 of the slower side are.</p>
+            <h2>Latency</h2>
+            <p>Each curve shows the share of samples, over all runs, that took at most the given time. Further left is faster. The axis \
+            ends at the 99th percentile of the slower side.</p>
             <div class="charts">\(Fragment(markup: charts.joined()))</div>
-            <section><h3>How far the curves are apart</h3>
-            <p>KS is the largest vertical gap between two curves, from 0 (the same) to 1 (no overlap). Wasserstein is the mean horizontal \
-            gap. “95%” is where the figure lies in 95 of 100 draws of whole runs; a floor is what two results of one kind differ by.</p>
+            <section><h3>Distance between the curves</h3>
+            <p>KS is the largest vertical gap between two curves, from 0 (identical) to 1 (no overlap). Wasserstein is the mean \
+            horizontal gap. “95%” is the confidence interval from resampling whole runs. The floor is the distance between two results of \
+            the same kind.</p>
             \(Self.table("distances", comparison.distanceCells))</section>
-
             """
     }
 
@@ -155,19 +155,19 @@ struct ComparisonPage {
             }
             return kind.chart(lines, seconds: seconds, bands: bands).html
         }
-        var remarks = ["Of missing writes the worst node is shown, of the slowest ones p99, and of messages and bytes all kinds together."]
+        var remarks = ["Missing writes are shown for the worst node, the slowest writes as p99, and traffic summed over all kinds."]
         if sides.contains(where: { $0.folder.side.runs.count > 1 }) {
             remarks.append(
-                "A line is the mean over the runs of its side. A fault is shaded where it was active in one of the first "
+                "Each line is the mean over the runs of its side. A fault is shaded where it was active in any of the first "
                     + "\(ComparedSide.scenariosMaximum) runs.")
         }
-        if bands.contains(where: { $0.line != nil }) { remarks.append("A fault of one side only has a bar in that side’s colour on top.") }
+        if bands.contains(where: { $0.line != nil }) { remarks.append("A fault that only one side has is marked with a bar in that side’s colour.") }
         for (letter, folder) in sides {
             if folder.settings.isEmpty {
-                remarks.append("The faults of \(letter) are not marked: it has no scenario.toml that fits its runs.")
+                remarks.append("The faults of \(letter) are not marked: it has no scenario.toml that matches its runs.")
             }
             if Set(folder.side.runs.map(\.series.interval)).count > 1 {
-                remarks.append("Of \(letter) only the runs that are as long as its first one are drawn.")
+                remarks.append("For \(letter), only the runs with the same duration as its first run are drawn.")
             }
         }
         return
@@ -205,8 +205,8 @@ struct ComparisonPage {
         guard !cells.isEmpty else { return "" }
         return """
             <h2>While no fault is active</h2>
-            <p>How long a write takes to reach another node in b, as a multiple of the same in a: 1 means the same. p50 is a typical \
-            write, p99 the slowest of a hundred.</p>
+            <p>The time for a write to reach another node in b, as a multiple of that time in a. A ratio of 1 means no difference. p50 is \
+            the median and p99 the 99th percentile.</p>
             \(Self.table("ratios", cells))
             """
     }
@@ -218,12 +218,12 @@ struct ComparisonPage {
         let differing = cells.dropFirst().filter { !isEqual($0) }
         let same =
             equal.isEmpty
-            ? "" : Fragment.folded("\(Wording.count(equal.count, "number")) equal on both sides", Self.table("equal", header + equal))
+            ? "" : Fragment.folded("\(Wording.count(equal.count, "metric")) equal on both sides", Self.table("equal", header + equal))
         return """
-            <h2>Numbers</h2>
-            <p>Means over the runs; delta is b − a. Its interval comes from drawing whole runs again and again, and so needs two on each \
-            side; “differs” says that it does not include zero. The picture has the change as a dot and its interval as a line, from \
-            −100 % to +100 % of a. Point at a name for its meaning.</p>
+            <h2>Metrics</h2>
+            <p>Values are means over the runs, and delta is b − a. Its confidence interval comes from resampling whole runs, which needs \
+            at least two on each side. “differs” means that the interval excludes zero. The last column shows the change as a dot and its \
+            interval as a line, from −100 % to +100 % of a. Hover over a name to see its meaning.</p>
             \(differing.isEmpty ? "" : Self.table("metrics", header + differing, pictures: picture))\(same)
             """
     }

@@ -1,9 +1,8 @@
-/// A piece of HTML. Its literal parts are markup; every text that is put into it is escaped, so no name, query or row of a user can be
-/// forgotten.
+/// A piece of HTML. Literal parts are markup and every interpolated string is escaped, so user data cannot be left unescaped by accident.
 struct Fragment: ExpressibleByStringInterpolation, Hashable {
     private(set) var html: String
 
-    /// - Parameter html: is taken as it is.
+    /// - Parameter html: is not escaped.
     init(markup html: String) { self.html = html }
     init(stringLiteral html: String) { self.html = html }
     init(stringInterpolation: StringInterpolation) { html = stringInterpolation.html }
@@ -31,7 +30,7 @@ struct Fragment: ExpressibleByStringInterpolation, Hashable {
         return "\(name)<small>\(meaning)</small>"
     }
 
-    /// Closed until somebody asks.
+    /// A collapsed section.
     static func folded(_ title: String, _ content: Fragment) -> Fragment { "<details><summary>\(title)</summary>\(content)</details>\n" }
 
     /// The box at the head of a page; its first sentence is the verdict.
@@ -41,7 +40,7 @@ struct Fragment: ExpressibleByStringInterpolation, Hashable {
         "<div id=\"\(id)\" class=\"headline \(style)\">\(sentences.map(paragraph))</div>\n"
     }
 
-    /// A whole page: one file without scripts, fonts or images from elsewhere.
+    /// A self-contained page without external scripts, fonts or images.
     static func page(title: String, _ body: [Fragment]) -> Fragment {
         """
         <!DOCTYPE html>

@@ -1,19 +1,19 @@
 import PatinaSimMeasures
 
-/// Who sent what to whom around one moment: a lifeline for each node, time downwards, an arrow for each message (Lamport, 1978).
+/// A space-time diagram (Lamport, 1978) of the messages around one moment, with a lifeline for each node and an arrow for each message.
 ///
-/// The distance between two rows is the same whatever time passed between them; the times stand at the left.
+/// Rows are evenly spaced regardless of the time between them. Times are labelled on the left.
 struct LamportDiagram {
     let recorder: RunRecorder
     /// What was violated, in a sentence; nil when nothing was.
     let violation: String?
-    /// What failed is about rows: the nodes' questions who is alive would only hide the messages that carry them.
+    /// True if the failure concerns rows. Membership messages are then omitted, because they would hide the relevant ones.
     var isAboutRows = false
 
-    /// Lifelines and messages that are drawn.
+    /// The maximum numbers of lifelines and messages.
     static let nodesMaximum = 10
     static let messagesMaximum = 48
-    /// Of these, so many follow the moment.
+    /// How many of the messages come after the moment.
     private static let following = 14
 
     private static let width = 760.0

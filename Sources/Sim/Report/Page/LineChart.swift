@@ -1,5 +1,5 @@
-/// A chart of lines over a common x axis, as inline SVG. Both axes begin at zero. Every line has a colour, a dash pattern and a marker, so
-/// that it can be told from the others without colours.
+/// A line chart rendered as inline SVG. Both axes start at zero. Each line has a colour, a dash pattern and a marker, so that lines can be
+/// distinguished without colour.
 struct LineChart {
     struct Line {
         var name: String
@@ -13,7 +13,7 @@ struct LineChart {
         var name: String
         var from: Double
         var to: Double
-        /// The number of the one line that it concerns; nil: all.
+        /// The index of the only line that the band applies to, or nil for all lines.
         var line: Int?
     }
 
@@ -38,7 +38,7 @@ struct LineChart {
     private static let bottom = 46.0
     /// Markers on each line.
     private static let markers = 9
-    /// Bands that are drawn; further ones would only be a smear.
+    /// The maximum number of bands. More would be illegible.
     static let bandsMaximum = 200
 
     /// Dash patterns by number of the line; colours and markers go with them in the style sheet.
@@ -138,7 +138,7 @@ struct LineChart {
                 text += "<rect x=\"\(Markup.point(from))\" y=\"\(Int(Self.top) + 4 * line)\" width=\"\(Markup.point(to - from))\" "
                 text += "height=\"3\" class=\"m\(line)\"/>"
             }
-            // A name only where it does not run into the one before.
+            // Draw the name only if it does not overlap the previous one.
             let length = Double(band.name.count) * 7
             if from >= free, from + length <= Self.width {
                 text +=

@@ -1,4 +1,4 @@
-/// A table of a page. A column is aligned as a whole, so that a heading stands over its cells.
+/// An HTML table. Alignment is set per column, so that headings line up with their cells.
 struct PageTable {
     enum Column {
         /// Words that are not broken.
@@ -17,7 +17,7 @@ struct PageTable {
     }
 
     enum Layout: String {
-        /// On a narrow screen the cells of a row stand below each other.
+        /// On a narrow screen the cells of a row are stacked.
         case stack
         /// As wide as its cells; on a narrow screen it scrolls.
         case rows
@@ -27,7 +27,7 @@ struct PageTable {
     var id: String
     var layout = Layout.stack
     var columns: [Column]
-    /// A row with fewer cells than columns has its last one go on to the end.
+    /// If a row has fewer cells than columns, its last cell spans the rest.
     var rows: [[Fragment]]
 
     var fragment: Fragment {

@@ -4,7 +4,7 @@ import PatinaSimMeasures
 import PatinaSimScenario
 
 extension ReportPage {
-    /// From what an application sees to what the protocol does.
+    /// Ordered from what an application observes to what the protocol does.
     var charts: Fragment {
         let classes: [TrafficClass] = [.membership, .broadcast, .sync]
         let first = failed.first.map { report.checks[$0] }
@@ -14,7 +14,7 @@ extension ReportPage {
             DistributionChart.propagation(metrics).html,
             chart(.median, [("propagation.p50_ms", "p50")]),
             chart(.tail, [("propagation.p99_ms", "p99"), ("propagation.max_ms", "max")]),
-            chart(.agreement, [("membership.agreement", "opinions that are right")]),
+            chart(.agreement, [("membership.agreement", "correct views")]),
             chart(.messages, classes.map { ("\($0.word).messages_per_second", $0.word) }),
             chart(.bytes, classes.map { ("\($0.word).bytes_per_second", $0.word) }),
             LamportDiagram(

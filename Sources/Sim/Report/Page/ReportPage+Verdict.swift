@@ -2,14 +2,14 @@ import PatinaProtocol
 import PatinaSimMeasures
 import PatinaSimScenario
 
-/// The head of the page: what came out, what that means, and what to do next.
+/// The top of the page: the result, what it means, and the next steps.
 extension ReportPage {
     /// Faults that the headline describes.
     private static let faultsNamed = 2
-    /// Characters of what was seen that the headline has; the rest stands below.
+    /// The maximum number of characters of the observation in the headline. The full text appears below.
     private static let headlineLength = 200
 
-    /// The places of the failed checks; the one that was violated first leads.
+    /// The indices of the failed checks, starting with the one that was violated first.
     var failed: [Int] {
         let places = report.checks.indices.filter { !report.checks[$0].valid }
         guard let moment = recorder.violation.moment.map(Instant.init(nanoseconds:)) else { return places }
@@ -51,30 +51,30 @@ extension ReportPage {
     var verdict: Fragment {
         let void = shortcomings.isEmpty ? "" : Fragment.headline(id: "unusable", style: "void", unusable)
         let unjudged = report.checks.count { !$0.isJudged }
-        let left = unjudged == 0 ? [] : ["\(Wording.count(unjudged, "check")) could not be judged; the table says why."]
+        let left = unjudged == 0 ? [] : ["\(Wording.count(unjudged, "check")) could not be evaluated; the table says why."]
         if let first = failed.first {
             let tally = "\(failed.count) of \(Wording.count(report.checks.count, "check")) failed."
             let sentences = ["✗ \(sentence(about: first))"] + circumstances + [tally] + left
             return "\(void)\(Fragment.headline(id: "verdict", style: "invalid", sentences))"
         }
         let held = report.checks.count - unjudged
-        guard held > 0 else { return "\(void)\(Fragment.headline(id: "verdict", style: "open", ["– No check could be judged."]))" }
+        guard held > 0 else { return "\(void)\(Fragment.headline(id: "verdict", style: "open", ["– No check could be evaluated."]))" }
         let struck = report.faults.filter { $0.strikes > 0 }.map { "“\($0.id)”" }
         let sentences = [
-            "✓ Every check \(unjudged == 0 ? "" : "that was judged ")holds: \(held) of \(report.checks.count), on "
+            "✓ Every \(unjudged == 0 ? "" : "evaluated ")check passed: \(held) of \(report.checks.count), on "
                 + "\(Wording.count(scenario.topology.nodes, "node")), "
                 + (struck.isEmpty ? "without a fault." : "under the fault\(struck.count == 1 ? "" : "s") \(Wording.list(struck))."),
-            "This is one run, with seed \(report.seed). Another seed has other timings, and may fail.",
+            "This is one run, with seed \(report.seed). Other seeds have different timings and may fail.",
         ]
         return "\(void)\(Fragment.headline(id: "verdict", style: shortcomings.isEmpty ? "valid" : "open", sentences + left))"
     }
 
     private var unusable: [String] {
-        ["⚠ This run is unusable: do not rely on its times, nor on checks that depend on them."]
-            + shortcomings.map { "Why: \($0)." } + ["Run it again on a quieter machine or with fewer nodes, or simulate it."]
+        ["⚠ This run is unusable: do not rely on its timings or on checks that depend on them."]
+            + shortcomings.map { "Why: \($0)." } + ["Run it again on a less busy machine or with fewer nodes, or simulate it."]
     }
 
-    /// What was broken when the first check failed. That it was the cause is not said: `patina sim why` finds out.
+    /// The faults that were active when the first check failed. This does not claim that they caused it; `patina sim why` determines that.
     private var circumstances: [String] {
         guard let moment = recorder.violation.moment else { return [] }
         let opening = "The first violation was seen at \(Wording.seconds(moment))"
@@ -91,7 +91,7 @@ extension ReportPage {
         return "the fault “\(id)” (\(fault.kind)\(fault.place.isEmpty ? "" : ": \(Self.place(of: fault))"))"
     }
 
-    /// The bar between the sides of a partition, in words.
+    /// Describes the nodes that a fault affects, such as the sides of a partition.
     static func place(of fault: SimulationReport.FaultOutcome) -> String {
         let sides = fault.place.split(separator: " | ").map { side -> String in
             var text = side.allSatisfy(\.isNumber) ? "node" : "nodes"
@@ -100,7 +100,7 @@ extension ReportPage {
             }
             return text
         }
-        return sides.joined(separator: " apart from ")
+        return sides.joined(separator: " separated from ")
     }
 
     // MARK: What failed
@@ -110,7 +110,7 @@ extension ReportPage {
         let sections = failed.map { place -> Fragment in
             let check = report.checks[place]
             let demand: Fragment = words(of: place).map { .paragraph("Expected: \($0.demand).") } ?? ""
-            let seen = Fragment.paragraph("Seen: \(Wording.seen(check.detail))")
+            let seen = Fragment.paragraph("Observed: \(Wording.seen(check.detail))")
             let body: Fragment
             if let section = section(of: place) {
                 body = "\(section.finding == nil ? seen : "")\(section.fragment)"
@@ -132,32 +132,31 @@ extension ReportPage {
         guard !workloads.isEmpty else { return "" }
         let tables = Fragment.folded("The tables", .block(scenario.schema.map(\.text).joined(separator: "\n")))
         let hint =
-            "A transaction sees and changes one node’s copy only. The copies are merged later, column by column, and the merge knows no "
-            + "rule of yours: one that every transaction keeps can break by it. "
-            + "docs/guides/application-design.md has the ten usual ways, each with its repair."
+            "A transaction reads and writes only one node’s replica, and replicas are merged later, column by column. Merging "
+                + "does not enforce your invariants: one that holds in every transaction can still break after a merge. "
+                + "docs/guides/application-design.md describes ten common mistakes and how to fix them."
         let isRuleBroken = failed.contains { section(of: $0)?.finding != nil }
         return """
-            <section id="transactions"><h3>What the clients did</h3><p>What stands in braces is filled in for each client.</p>
+            <section id="transactions"><h3>What the clients did</h3><p>Placeholders in braces are filled in for each client.</p>
             \(workloads)\(isRuleBroken ? Fragment.paragraph(hint) : "")\(tables)</section>
-
             """
     }
 
     // MARK: What to do next
 
-    /// They name the files beside the page, so they hold wherever its folder is moved.
+    /// The commands use relative paths, so they still work after the directory is moved.
     var commands: Fragment {
         let same = "scenario.toml --seed \(report.seed)"
         let mistake = report.mutant.map { " --mutant \($0)" } ?? ""
         var steps: [(purpose: String, command: String)] = []
         if metrics.engine == .live {
             steps = [
-                ("Run it again; real agents never do exactly the same twice:", "patina live run \(same) --out again"),
+                ("Run it again (live runs are never exactly repeatable):", "patina live run \(same) --out again"),
                 ("Simulate the same writes and faults, which can be repeated exactly:", "patina sim run \(same) --out simulated"),
-                ("Then put both side by side:", "patina compare simulated . --html comparison.html"),
+                ("Then compare the two:", "patina compare simulated . --html comparison.html"),
             ]
         } else {
-            steps = [("Run exactly this again:", "patina sim run \(same)\(mistake)")]
+            steps = [("Reproduce this run exactly:", "patina sim run \(same)\(mistake)")]
         }
         if report.valid {
             if report.mutant == nil {
@@ -166,7 +165,7 @@ extension ReportPage {
         } else if failed.contains(where: { report.checks[$0].name != SimulationReport.idleFaultsCheck }) {
             let condition = metrics.engine == .live ? ", if the simulated run fails too" : ""
             if metrics.engine == .sim, recorder.violation.moment != nil {
-                steps.append(("Stop at the violation and see what each node knows:", "patina sim replay . --until violation"))
+                steps.append(("Stop at the violation and inspect each node:", "patina sim replay . --until violation"))
             }
             steps += [
                 ("Find the event that made the failure likely\(condition):", "patina sim why \(same)\(mistake) --out why"),
@@ -174,6 +173,6 @@ extension ReportPage {
             ]
         }
         let list = steps.map { step -> Fragment in "\(Fragment.paragraph(step.purpose))\(Fragment.block(step.command))" }
-        return "<h2>What to do next</h2><div id=\"commands\"><p>Type these in the folder of this page.</p>\n\(list)</div>\n"
+        return "<h2>What to do next</h2><div id=\"commands\"><p>Run these in the directory of this page.</p>\n\(list)</div>\n"
     }
 }

@@ -1,20 +1,20 @@
 import PatinaSimMeasures
 import PatinaSimScenario
 
-/// A broken rule in SQL: its query, and what each node answered.
+/// The report section for a violated SQL check. It shows the query and each node's result.
 struct RuleSection {
     let rule: OwnRule
     let answers: RuleAnswers
-    /// Tells its tables from those of other rules.
+    /// Distinguishes this section's tables from those of other checks.
     let id: String
 
-    /// Who found what, and when; nil where no row was found, because the query failed or nobody answered.
+    /// Which nodes returned which rows, and when. Nil if the query failed or no node responded.
     var finding: String? {
         let moment = Wording.seconds(answers.moment.nanoseconds)
         let when =
             switch rule.timing {
             case .always: "at \(moment)"
-            case .eventually: "at \(moment), when the time was up,"
+            case .eventually: "at the deadline, \(moment),"
             case .atRest: "at the end, when all nodes had all writes,"
             }
         var offending: [(nodes: [Int], table: RuleAnswers.Table)] = []
@@ -24,11 +24,11 @@ struct RuleSection {
         }
         if rule.isOfWhole {
             guard let whole = answers.whole, whole.count > 0 else { return nil }
-            return "\(when) the answers of the nodes together gave \(Self.count(whole)) that must not exist\(Self.example(whole))"
+            return "\(when) the nodes’ combined results gave \(Self.count(whole)) that must not exist\(Self.example(whole))"
         }
         guard let first = offending.first else { return nil }
         let who = "\(when) \(Wording.numbered("node", first.nodes)) had \(Self.count(first.table)) that must not exist"
-        return who + Self.example(first.table) + (offending.count > 1 ? "; other nodes had others" : "")
+        return who + Self.example(first.table) + (offending.count > 1 ? "; other nodes had different rows" : "")
     }
 
     private static func count(_ table: RuleAnswers.Table) -> String {
@@ -45,18 +45,17 @@ struct RuleSection {
         let moment = Wording.seconds(answers.moment.nanoseconds)
         guard let each = rule.each else {
             return """
-                \(Fragment.block(rule.query))\
-                <p>What each node answered at \(moment), from its own copy of the database:</p>\(byNode)
+                \(Fragment.block(rule.query))<p>The result on each node’s own replica at \(moment):</p>\(byNode)
                 """
         }
         var parts: [Fragment] = [
-            "<p>Each node is asked:</p>", .block(each), "<p>Their answers at \(moment):</p>", byNode,
-            "<p>Over these, as the table <code>answers</code>, this query must find no row:</p>", .block(rule.query),
+            "<p>Each node runs:</p>", .block(each), "<p>The results at \(moment):</p>", byNode,
+            "<p>With these results as the table <code>answers</code>, this query must return no rows:</p>", .block(rule.query),
         ]
         if let whole = answers.whole, whole.count > 0 {
             let rows = whole.rows.map { $0.map(Fragment.code) } + Self.rest(of: whole).map { [$0] }
             parts += [
-                "<p>It found:</p>",
+                "<p>It returned:</p>",
                 PageTable(id: "\(id)-whole", layout: .rows, columns: whole.columns.map { .word($0) }, rows: rows).fragment,
             ]
         }
@@ -69,12 +68,12 @@ struct RuleSection {
         for group in answers.groups {
             let who = Fragment.text(Wording.numbered("node", group.nodes))
             switch group.reply {
-            case .silence: rows.append([who, "<i>no answer: down, or not to be asked</i>"])
+            case .silence: rows.append([who, "<i>no response: down or unavailable</i>"])
             case .failure(let reason): rows.append([who, "<span class=\"invalid\">cannot run the query: \(reason)</span>"])
             case .rows(let table) where table.count == 0: rows.append([who, "<i>no row</i>"])
             case .rows(let table):
                 if columns.isEmpty { columns = table.columns }
-                // Nodes may have different schemas; a row with other columns must not stand under these.
+                // Nodes may have different schemas, so a row with other columns must not appear under these headings.
                 let cells = table.rows.map { row -> [Fragment] in
                     if table.columns == columns { return row.map(Fragment.code) }
                     return [.code(zip(table.columns, row).map { "\($0) = \($1)" }.joined(separator: ", "))]
@@ -83,7 +82,7 @@ struct RuleSection {
                 for (place, row) in (cells + Self.rest(of: table).map { [$0] }).enumerated() { rows.append([place == 0 ? name : ""] + row) }
             }
         }
-        if answers.nodesLeftOut > 0 { rows.append(["<i>\(Wording.count(answers.nodesLeftOut, "node")) with further answers</i>"]) }
+        if answers.nodesLeftOut > 0 { rows.append(["<i>\(Wording.count(answers.nodesLeftOut, "node")) with other results</i>"]) }
         let titles = ["asked"] + (columns.isEmpty ? ["answer"] : columns)
         return PageTable(id: id, layout: .rows, columns: titles.map { .word($0) }, rows: rows).fragment
     }

@@ -1,6 +1,6 @@
 import PatinaSimScenario
 
-/// Every value of a scenario under its path, such as `link.0.latency` or `fault.cut.for`.
+/// A scenario flattened into values by path, such as `link.0.latency` or `fault.cut.for`, so that two scenarios can be compared.
 struct ScenarioSettings {
     /// A path at which two sides differ, with the values that each has there; nil where a scenario has none.
     struct Difference {
@@ -20,7 +20,7 @@ struct ScenarioSettings {
         } else if case .array(let elements) = value, case .table? = elements.first {
             for (place, element) in elements.enumerated() { add(element, at: "\(path).\(Self.id(of: element) ?? "\(place)")") }
         } else if !path.hasPrefix("run.seeds") {
-            // The seeds that a file suggests change no run; those that were run have a row of their own.
+            // The seeds listed in the file do not affect a run. The seeds that were run have their own row.
             paths.append(path)
             valueAt[path] = Self.text(value)
         }
@@ -40,7 +40,7 @@ struct ScenarioSettings {
         case .table(let entries): return "{ \(entries.map { "\($0.key) = \(text($0.value))" }.joined(separator: ", ")) }"
         case .array(let elements):
             let texts = elements.map(text)
-            // Texts with blanks are statements, which are read one below the other.
+            // Strings with spaces are SQL statements, which are shown one per line.
             return texts.contains { $0.contains(" ") } ? texts.joined(separator: "\n") : "[\(texts.joined(separator: ", "))]"
         }
     }

@@ -1,37 +1,36 @@
-/// A chart over the time of a run, and how to read it: the same on the page of a run and on that of a comparison.
+/// The definition and caption of a time series chart, shared by the report page and the comparison page.
 struct SeriesChart {
     let id: String
     let title: String
     let explanation: String
     let unit: String
-    /// What the values of the series are multiplied with.
+    /// The factor applied to the values of the series.
     var scale = 1.0
     var isStep = true
     var maximum: Double?
 
     static let missing = SeriesChart(
         id: "convergence", title: "Writes that have not arrived yet",
-        explanation: "Committed transactions that a live node lacks. Above zero, nodes may give different answers; back at zero, all have "
-            + "all writes.", unit: "missing transactions")
+        explanation: "Committed transactions that a live node is missing. Above zero, nodes may return different results. At zero, every "
+            + "node has every write.", unit: "missing transactions")
     static let median = SeriesChart(
         id: "latency-median", title: "How long a typical write took to arrive",
-        explanation: "The median, by the moment at which the write was committed. There is a gap where nothing was written, or nothing "
-            + "ever arrived.", unit: "median (ms)", isStep: false)
+        explanation: "The median latency, by commit time. A gap means that nothing was written or that no write arrived.", unit: "median (ms)", isStep: false)
     static let tail = SeriesChart(
         id: "latency-tail", title: "How long the slowest writes took to arrive",
-        explanation: "99 of 100 deliveries were as fast as p99 or faster. A write that has to wait for the end of a fault shows here.",
+        explanation: "99% of deliveries took at most p99. Writes that have to wait for the end of a fault show up here.",
         unit: "latency (ms)", isStep: false)
     static let agreement = SeriesChart(
-        id: "agreement", title: "Whether nodes know who is alive",
+        id: "agreement", title: "Membership agreement",
         explanation:
-            "Each live node has an opinion whether each other one runs. Below 100 %, a node has not noticed a crash or a start yet, "
-            + "or takes one that is cut off for down.", unit: "right opinions (%)", scale: 100, maximum: 105)
+            "Each live node has a view of which other nodes are running. Below 100 %, a node has not yet noticed a crash or a "
+                + "start, or considers a partitioned node down.", unit: "correct views (%)", scale: 100, maximum: 105)
     static let messages = SeriesChart(
-        id: "messages", title: "Messages that all nodes sent",
-        explanation: "Membership asks who is alive, broadcast carries new writes, sync fetches those that were missed.", unit: "messages/s")
+        id: "messages", title: "Messages sent by all nodes",
+        explanation: "Membership detects failures, broadcast carries new writes, and sync fetches missed writes.", unit: "messages/s")
     static let bytes = SeriesChart(
-        id: "bytes", title: "Bytes that all nodes sent",
-        explanation: "The load on the network. A peak after a fault is nodes catching up.", unit: "kB/s", scale: 0.001)
+        id: "bytes", title: "Bytes sent by all nodes",
+        explanation: "The load on the network. A peak after a fault means that nodes are catching up.", unit: "kB/s", scale: 0.001)
 
     /// - Parameter interval: seconds from one value to the next.
     func line(_ name: String, _ values: [Double?], interval: Double) -> LineChart.Line {

@@ -1,5 +1,5 @@
-/// The style of report pages. Colours are those of Okabe and Ito, which people with every common colour vision can tell apart; dashes,
-/// markers and hatching say the same once more. The dark set has the light members of the same palette.
+/// The CSS of report pages. It uses the colour-blind-safe palette of Okabe and Ito, and repeats each distinction with dashes, markers or
+/// hatching. Dark mode uses the palette's lighter colours.
 enum Stylesheet {
     static let text = """
         :root{color-scheme:light dark;--paper:#fff;--ink:#1b1f24;--soft:#57606a;--line:#d0d7de;--panel:#f6f8fa;--grid:#e4e8ec;

@@ -1,6 +1,6 @@
 import PatinaSimMeasures
 
-/// A row for each fault and each machine, over the time of the run: up, down and paused, and when which fault was active.
+/// A Gantt chart of a run that shows when each fault was active and when each node was up, down or paused.
 struct TimelineChart {
     let recorder: RunRecorder
     /// Names of regions by node; empty when there are none.
@@ -23,7 +23,7 @@ struct TimelineChart {
     }
 
     var html: String {
-        // Machines whose state changes are the interesting ones: they come first where not all have room.
+        // If not all nodes fit, prefer those whose state changed most often.
         var changes = [Int](repeating: 0, count: recorder.nodes)
         for change in recorder.changes { changes[change.node] += 1 }
         let order = (0..<recorder.nodes).sorted { (changes[$1], $0) < (changes[$0], $1) }

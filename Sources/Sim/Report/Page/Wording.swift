@@ -1,7 +1,7 @@
 import PatinaProtocol
 import PatinaSimMeasures
 
-/// Parts of sentences for pages.
+/// Formats counts, lists, times and metric descriptions for report pages.
 enum Wording {
     /// "1 row", "3 rows".
     static func count(_ number: Int, _ noun: String) -> String { "\(Markup.number(Double(number))) \(noun)\(number == 1 ? "" : "s")" }
@@ -63,7 +63,7 @@ enum Wording {
         return "\(number) \(rest)"
     }
 
-    /// What a number of a report, or a distribution, is; nil for one that another module declares.
+    /// Describes a metric or distribution. Nil if another module declares it.
     static func meaning(of metric: String) -> String? {
         for distribution in ReportMetrics.distributions {
             let what = distribution.meaning.split(separator: " … ").joined(separator: " until ")
@@ -73,15 +73,15 @@ enum Wording {
             if metric == distribution.name { return "the time \(span)" }
             guard let figure = distribution.figures.first(where: { metric == "\(distribution.name).\($0.rawValue)" }) else { continue }
             return switch figure {
-            case .count: "how often the time was measured \(span)"
-            case .p10: "10 of 100 of the times of \(distribution.name) are at most so many ms"
-            case .p50: "half of the times of \(distribution.name) are at most so many ms"
-            case .p90: "90 of 100 of the times of \(distribution.name) are at most so many ms"
-            case .p99: "99 of 100 of the times of \(distribution.name) are at most so many ms"
-            case .max: "the longest of the times of \(distribution.name), in ms"
+            case .count: "the number of samples of the time \(span)"
+            case .p10: "the 10th percentile of \(distribution.name), in ms"
+            case .p50: "the median of \(distribution.name), in ms"
+            case .p90: "the 90th percentile of \(distribution.name), in ms"
+            case .p99: "the 99th percentile of \(distribution.name), in ms"
+            case .max: "the maximum of \(distribution.name), in ms"
             }
         }
         if let definition = ReportMetrics.all.first(where: { $0.name == metric }) { return definition.meaning.filter { $0 != "`" } }
-        return metric.hasPrefix("live.") ? "how fast and exact the machine was in a live run; see docs/guides/live-runs.md" : nil
+        return metric.hasPrefix("live.") ? "the machine's speed and timing accuracy in a live run; see docs/guides/live-runs.md" : nil
     }
 }

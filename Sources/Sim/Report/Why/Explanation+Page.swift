@@ -1,7 +1,7 @@
 import PatinaJSON
 import PatinaProtocol
 
-/// `why.html`: one file without scripts, fonts or images from elsewhere.
+/// Renders `why.html`, a self-contained page.
 extension Explanation {
     package var html: String {
         let title = Markup.escape("Why \(scenario) fails with seed \(seed)")
@@ -42,21 +42,21 @@ extension Explanation {
             LineChart.Line(name: name, points: points.map { (x: Self.x($0.at), y: Double($0.percent)) }, isStep: true)
         }
         return LineChart(
-            id: "futures", title: "Futures that fail",
-            explanation: "The run is repeated up to a moment and goes on with new randomness. In a calm future nothing more is written and "
-                + "no other fault begins. Between two moments that were tried, the line keeps the earlier value.",
-            xTitle: "seconds of the run that are repeated", yTitle: "% of futures", xMaximum: Self.x(end) * 1.02, yMaximum: 100,
-            lines: [line("as the scenario goes", open), line("if all stays calm\(witness.map { ", for \($0)" } ?? "")", calm)],
+            id: "futures", title: "Forked runs that fail",
+            explanation: "Each forked run repeats the run up to a point and continues with new random choices. A quiet fork has no further "
+                + "writes or faults. Between two sampled points, the line keeps the earlier value.",
+            xTitle: "time of the fork (s)", yTitle: "% of forked runs", xMaximum: Self.x(end) * 1.02, yMaximum: 100,
+            lines: [line("normal forks", open), line("quiet forks\(witness.map { ", for \($0)" } ?? "")", calm)],
             bands: faults.map { LineChart.Band(name: $0.id, from: Self.x($0.from), to: Self.x($0.to)) })
     }
 
     private var measurements: String {
         func cell(_ points: [Point], _ step: Int) -> String {
-            let text = points.first { $0.step == step }.map { $0.isFact ? "has failed" : "\($0.failed) of \($0.futures)" } ?? ""
+            let text = points.first { $0.step == step }.map { $0.isFact ? "already failed" : "\($0.failed) of \($0.futures)" } ?? ""
             return "<td class=\"number\">\(text)</td>"
         }
-        var text = "<figure><figcaption><h3>The moments that were tried</h3></figcaption><table><tr>"
-        for name in ["after step", "at", "as the scenario goes", "if all stays calm", "event"] {
+        var text = "<figure><figcaption><h3>Sampled points</h3></figcaption><table><tr>"
+        for name in ["after step", "at", "normal forks", "quiet forks", "event"] {
             text += "<th class=\"number\">\(name)</th>"
         }
         text += "</tr>\n"

@@ -1,12 +1,12 @@
 import PatinaProtocol
 
-/// An explanation for a terminal, and the sentences that the page has, too.
+/// The terminal output of an explanation, and the sentences that it shares with the HTML page.
 extension Explanation {
-    /// Columns of the chart, and faults that get a row in it.
+    /// The width of the chart in columns, and the maximum number of fault rows.
     private static let width = 64
     private static let faultsShown = 6
 
-    /// The answer, if there is room for one sentence only.
+    /// The explanation in one sentence.
     package var sentence: String {
         guard let first = candidates.first, let finding = first.findings.first else { return outlook }
         return "\(opening(first)): \(words(finding))."
@@ -16,13 +16,14 @@ extension Explanation {
     var outlook: String {
         let runs = "\(open[0].failed) of \(open[0].futures) runs"
         if calm[0].percent >= Self.certain {
-            return "No write and no fault is to blame: the check fails in \(calm[0].failed) of \(calm[0].futures) runs without any."
+            return "No write or fault is to blame: the check fails in \(calm[0].failed) of \(calm[0].futures) runs without any."
         }
         if open[0].percent >= Self.certain {
-            return "It was not bad luck: with other randomness from the start the check fails in \(runs). This is how it came about here."
+            return "It was not bad luck: with different random choices from the start, the check fails in \(runs). This is how it "
+                + "happened in this run."
         }
         let hasJump = candidates.contains { $0.findings.contains { $0.kind == "likely" } }
-        return "With other randomness from the start the check fails in \(runs)." + (hasJump ? "" : " No single event made it likely.")
+        return "With different random choices from the start, the check fails in \(runs)." + (hasJump ? "" : " No single event made it likely.")
     }
 
     func opening(_ candidate: Candidate) -> String {
@@ -33,24 +34,24 @@ extension Explanation {
     func words(_ finding: Finding) -> String {
         switch finding {
         case .likely(let before, let after):
-            return "from here on the check fails in \(after.percent) % of futures, \(before.percent) % before"
+            return "after this event the check fails in \(after.percent) % of forked runs, up from \(before.percent) %"
         case .decided(let before, let after):
             return (after.percent >= Self.certain ? "the point of no return. Even if" : "if")
-                + " nothing more is written and no other fault begins, the check fails\(witness.map { " for (\($0))" } ?? "") in "
-                + "\(after.percent) % of futures, \(before.percent) % before"
-        case .needed(let without): return "it takes this one, too. Without it \(without.failed) of \(without.futures) such futures fail"
-        case .unheard(let node): return "this one is about the same value, and node:\(node) had not heard of it when it wrote"
-        case .neglected(let duty): return "here Patina first fails in a duty: \(duty)"
-        case .shows(let flaw): return "here it first shows: \(flaw.hasSuffix(", …") ? flaw.dropLast(3) + " and more" : flaw[...])"
-        case .setsOff: return "this led to the event at which it first shows"
+                + " no further writes or faults occur, the check fails\(witness.map { " for (\($0))" } ?? "") in "
+                    + "\(after.percent) % of forked runs, up from \(before.percent) %"
+        case .needed(let without): return "also required: without this write, \(without.failed) of \(without.futures) forked runs fail"
+        case .unheard(let node): return "this write concerns the same value, and node:\(node) had not received it when it wrote"
+        case .neglected(let duty): return "here Patina first violates a liveness obligation: \(duty)"
+        case .shows(let flaw): return "the problem first appears here: \(flaw)"
+        case .setsOff: return "this led to the event at which the problem first appears"
         }
     }
 
     var costs: String {
-        var parts = ["\(cost.futures) futures were run, with \(cost.work / max(1, cost.budget / 100)) % of the budget"]
+        var parts = ["\(cost.futures) forked runs used \(cost.work / max(1, cost.budget / 100)) % of the budget"]
         if cost.isExhausted { parts.append("a larger --budget narrows it down further") }
-        if cost.died > 0 { parts.append("\(cost.died) of them ended their process, and count as not failing") }
-        if cost.givenUp > 0 { parts.append("\(cost.givenUp) of them cost far more than the run, were given up, and count as not failing") }
+        if cost.died > 0 { parts.append("\(cost.died) of them crashed and count as passing") }
+        if cost.givenUp > 0 { parts.append("\(cost.givenUp) of them were abandoned as too expensive and count as passing") }
         return parts.joined(separator: "; ") + "."
     }
 
@@ -63,7 +64,7 @@ extension Explanation {
         return lines + (candidates.isEmpty ? [] : [""]) + chart + ["", costs, "reproduce with: \(reproduction)"]
     }
 
-    /// When the run has failed.
+    /// The time of the failure.
     var end: Instant { open[open.count - 1].at }
 
     private func column(_ time: Instant) -> Int {
@@ -84,8 +85,8 @@ extension Explanation {
         let blank = [Character](repeating: " ", count: Self.width)
         let last = Self.seconds(end)
         var rows = [
-            row("futures that fail", Array("0 s" + String(repeating: " ", count: Self.width - 3 - last.count) + last)),
-            row("  as the scenario goes", curve(open)), row("  if all stays calm", curve(calm)),
+            row("forked runs that fail", Array("0 s" + String(repeating: " ", count: Self.width - 3 - last.count) + last)),
+            row("  normal forks", curve(open)), row("  quiet forks", curve(calm)),
         ]
         let names = faults.map(\.id).reduce(into: [String]()) { if !$0.contains($1) { $0.append($1) } }
         for name in names.prefix(Self.faultsShown) {
@@ -96,7 +97,7 @@ extension Explanation {
             rows.append(row("fault \(name)", cells))
         }
         var marks = blank
-        // The weightier one stays where two share a column.
+        // If two events share a column, the more important one is shown.
         for (index, candidate) in candidates.prefix(9).enumerated().reversed() { marks[column(candidate.at)] = Character("\(index + 1)") }
         return rows + (candidates.isEmpty ? [] : [row("events", marks)])
     }

@@ -1,14 +1,14 @@
 import PatinaJSON
 import PatinaProtocol
 
-/// What `patina sim why` has found out about a run that fails.
+/// The result of `patina sim why`: the events that caused a run to fail, with the evidence for each.
 package struct Explanation: Hashable, Sendable {
-    /// How the futures fared that begin after a step of the run.
+    /// The results of the runs that were forked after one step.
     package struct Point: Hashable, Sendable {
-        /// Entries of the heap that have happened.
+        /// The number of simulator events before the fork.
         package let step: Int
         package let at: Instant
-        /// The run has failed by then, and no future was asked.
+        /// True if the run has already failed at this point, so no forks were needed.
         package let isFact: Bool
         package var failed = 0
         package var futures = 0
@@ -18,21 +18,21 @@ package struct Explanation: Hashable, Sendable {
         package var percent: Int { isFact ? 100 : futures == 0 ? 0 : (200 * failed + futures) / (2 * futures) }
     }
 
-    /// What speaks for an event.
+    /// Evidence that an event contributed to the failure.
     package enum Finding: Hashable, Sendable {
-        /// More futures fail after it than before.
+        /// More forked runs fail after the event than before it.
         case likely(before: Point, after: Point)
-        /// The same of futures in which nothing more is written and no other fault begins.
+        /// The same for quiet forks, which have no further writes or faults.
         case decided(before: Point, after: Point)
-        /// The event that decides does no harm in a run without this one.
+        /// The decisive event is harmless without this one.
         case needed(without: Point)
-        /// It has a value in common with the transaction that decides, whose node did not have it yet.
+        /// This write shares a value with the decisive transaction, whose node had not received it.
         case unheard(by: Int)
-        /// A node or its store owed something in it, and did not do it.
+        /// A node or its store violated a liveness obligation in this event.
         case neglected(String)
-        /// Something is wrong after it that was not before.
+        /// A problem first appears after this event.
         case shows(String)
-        /// It led to the event at which that shows.
+        /// This event led to the one at which the problem first appears.
         case setsOff
     }
 
@@ -48,7 +48,7 @@ package struct Explanation: Hashable, Sendable {
             (self.step, self.at, self.node, findings) = (step, at, node, [finding])
         }
 
-        /// Where the search ended before it was down to this event: the last point before it.
+        /// The last sampled point before this event, if the search stopped before it isolated a single event.
         var after: Point? {
             var latest: Point?
             for finding in findings {
@@ -73,11 +73,11 @@ package struct Explanation: Hashable, Sendable {
         package let budget: Int
         package var work = 0
         package var futures = 0
-        /// Futures that ended their process; they count as futures in which the check holds.
+        /// Forked runs that crashed. They count as passing.
         package var died = 0
-        /// Futures that cost too much to be run to their end; they count so, too.
+        /// Forked runs that were abandoned as too expensive. They also count as passing.
         package var givenUp = 0
-        /// Some question was not asked for want of budget.
+        /// True if the budget ran out before the search finished.
         package var isExhausted = false
 
         package init(budget: Int) { self.budget = budget }
@@ -87,9 +87,9 @@ package struct Explanation: Hashable, Sendable {
     let seed: UInt64
     package let check: String
     let objection: String
-    /// The row that calm futures must fail with: `seat = 1`.
+    /// The row that a quiet fork must fail with, such as `seat = 1`.
     package let witness: String?
-    /// The weightiest first.
+    /// Most important first.
     package let candidates: [Candidate]
     /// Ascending, from the beginning to the failure.
     package let open: [Point]
@@ -107,7 +107,7 @@ package struct Explanation: Hashable, Sendable {
         (self.cost, self.reproduction) = (cost, reproduction)
     }
 
-    /// Percent of futures from which on a failure counts as certain.
+    /// The percentage of failing forks at which a failure counts as certain.
     package static let certain = 90
 
     /// `2.258 s`

@@ -4,7 +4,7 @@ import PatinaProtocol
 import PatinaSim
 import PatinaStore
 
-/// What `patina live run` does: runs a scenario on real agents, judges it, writes the results.
+/// Implements `patina live run`, which runs a scenario on real agents, evaluates its checks and writes the results.
 public struct LiveCommand: Sendable {
     /// The scenario, a TOML file.
     public var file: String
@@ -14,15 +14,15 @@ public struct LiveCommand: Sendable {
     public var overrides: [String] = []
     /// Receives `report.html`, `report.json`, `metrics.json`, `trace.json` and `scenario.toml`; nil: nothing is written.
     public var output: String?
-    /// Leave the agents' files, logs and recordings behind.
+    /// Keep the agents' files, logs and recordings.
     public var keepsFiles = false
-    /// Once it is set, a run is unusable for being late when its delay error has a larger 99th percentile, and only then. Until then a run
-    /// is unusable when being late may have changed its answer.
+    /// If this is set, timing makes a run unusable exactly when the 99th percentile of the delay error exceeds it. Otherwise a run is
+    /// unusable when the delay error may have changed its result.
     public var delayErrorBound = LiveCommand.delayErrorBound { didSet { isDelayErrorBounded = true } }
     private var isDelayErrorBounded = false
     /// The executable that has the command `agent`.
     public var executable: String
-    /// Told how the run goes, a line each time.
+    /// Receives progress messages.
     public var progress: @Sendable (String) -> Void = { _ in }
 
     /// A strict bound of the delay error: half of the shortest latency of the scenarios that are compared.
@@ -33,29 +33,28 @@ public struct LiveCommand: Sendable {
         self.executable = executable
     }
 
-    /// What a run showed.
+    /// The result of a live run.
     public struct Outcome: Sendable {
         public var report: SimulationReport
-        /// Why the machine did not keep up, a sentence each; the report says little then.
+        /// How the machine failed to keep up. If this is not empty, the report is unreliable.
         public var shortcomings: [String]
         /// The folder of the agents' files, when they are kept.
         public var kept: String?
 
-        /// 0: every check that was judged holds. 1: one does not. 2: the machine did not keep up.
+        /// 0 if every evaluated check passed, 1 if one failed, 2 if the machine did not keep up.
         public var exitCode: Int32 { !shortcomings.isEmpty ? 2 : report.valid ? 0 : 1 }
     }
 
-    /// Runs the scenario; takes as long as the scenario says, and some seconds more.
+    /// Runs the scenario, which takes its duration plus a few seconds. No process is left running afterwards.
     ///
-    /// - Throws: `ScenarioError` or `LiveError` when the scenario cannot be run or judged, `CancellationError` when the task was cancelled.
-    ///   No process is left behind in any case.
+    /// - Throws: `ScenarioError` or `LiveError` if the scenario cannot be run or evaluated, or `CancellationError`.
     public func run() async throws -> Outcome {
         let scenario = try Scenario.load(path: file, overrides: overrides)
         let plan = try LivePlan(scenario, seed: seed ?? scenario.seeds.first)
         let evidence = try await LiveRun(
             plan: plan, executable: executable, directory: keepsFiles ? output : nil, keepsFiles: keepsFiles, progress: progress
         ).run()
-        progress("judging")
+        progress("evaluating the checks")
         let verdict = LiveJudge(evidence.forJudge).judge()
         let shortcomings = evidence.relay.shortcomings(isDelayErrorBounded ? delayErrorBound : nil, judged: verdict.shortcomings)
         let outcome = Outcome(report: verdict.report, shortcomings: shortcomings, kept: keepsFiles ? evidence.files.root : nil)
@@ -69,7 +68,7 @@ public struct LiveCommand: Sendable {
 }
 
 extension LiveCommand.Outcome {
-    /// The report with what only a live run has in front of it.
+    /// The report as JSON, preceded by the fields that only live runs have.
     public var json: String {
         let reasons = shortcomings.map { "\"" + $0.replacing("\"", with: "'") + "\"" }.joined(separator: ", ")
         return "{\n  \"engine\": \"live\",\n  \"usable\": \(shortcomings.isEmpty),\n  \"shortcomings\": [\(reasons)],"
@@ -78,7 +77,7 @@ extension LiveCommand.Outcome {
 }
 
 extension LiveRun.Evidence {
-    /// What the judge needs to know, in its words.
+    /// Converts the run's records into the input of `LiveEvaluator`.
     var forJudge: LiveEvidence {
         var evidence = LiveEvidence(scenario: plan.scenario, seed: plan.seed, faults: plan.faults, zero: zero)
         for life in lives {
@@ -98,7 +97,7 @@ extension LiveRun.Evidence {
                 evidence.pauses[index].to = life.at
             }
         }
-        // A process that ended before its node was made, because its database is damaged or it was killed, has recorded nothing.
+        // A process that exited before it created its node, because it was killed or its database is corrupted, has no event log.
         evidence.lives.removeAll { life in
             guard life.ended != nil, case .file(let path) = life.log else { return false }
             return !Files.exists(path)

@@ -1,4 +1,4 @@
-/// Why a live run cannot begin or was given up, as one sentence for its user.
+/// Why a live run could not start or was aborted, as a message for the user.
 public struct LiveError: Error, Hashable, Sendable, CustomStringConvertible {
     public let description: String
 

@@ -2,7 +2,7 @@ import Glibc
 import PatinaIO
 import PatinaProtocol
 
-/// The clock that every process of this machine shares: what the relay, the agents and their recordings measure by.
+/// The machine-wide monotonic clock, which the relay, the agents and their recordings all use.
 enum Monotonic {
     /// Nanoseconds of `CLOCK_MONOTONIC`, the clock that the agents' instants come from.
     static var now: Instant { .now }

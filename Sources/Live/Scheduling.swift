@@ -2,22 +2,22 @@ import Glibc
 import PatinaIO
 import PatinaProtocol
 
-/// What the relay and the agents ask of the kernel's scheduler, so that they run when they are due although the machine has other work.
-/// None of it needs a privilege. What a kernel refuses or ignores makes a run later, and that is measured.
+/// Tunes the kernel scheduler for the relay and the agents, so that they run on time on a busy machine. None of this needs privileges. If
+/// the kernel ignores a setting, the resulting delay is measured.
 package enum Scheduling {
     /// In the environment of a process that is an agent of a live run.
     static let agentVariable = "PATINA_LIVE_AGENT"
 
-    /// Agents give way to the relay, which stands for a network that nobody has to wait for.
+    /// Agents yield to the relay, because a real network does not wait for a CPU.
     private static let agentNiceness: Int32 = 5
-    /// Since Linux 6.12 a thread that wakes goes before those with a longer slice, and gets no larger a share for it. The relay has the
-    /// shortest that there is; that of an agent is enough for a datagram.
+    /// Since Linux 6.12, a waking thread runs before those with a longer time slice, without getting a larger share. The relay uses the
+    /// shortest possible slice, and an agent's is long enough for one datagram.
     private static let relaySlice: Duration = .microseconds(100)
     private static let agentSlice: Duration = .microseconds(300)
 
     /// For the calling thread.
     static func becomeRelay() {
-        // Otherwise the kernel may put off each wakeup by 50 µs, to save others.
+        // Otherwise the kernel may delay each wakeup by 50 µs to coalesce timers.
         control(.timerSlack, 1)
         ThreadNumber.current.ask(forSlice: relaySlice)
     }
@@ -29,10 +29,11 @@ package enum Scheduling {
         let threads = __priority_which_t(PRIO_PROCESS.rawValue)
         setpriority(threads, 0, getpriority(threads, 0) + agentNiceness)
         ThreadNumber.current.ask(forSlice: agentSlice)
-        // An agent that stands still when the run is killed must go on, to see its input end. The kernel does that in one session only.
+        // An agent that is paused when the run is killed must resume to notice the end of its input. The kernel does this automatically
+        // only within one session.
         guard control(.signalWhenParentEnds, Int(SIGCONT)) else { return }
-        // Most systems share the processors among sessions first (sched(7), "autogroup"). In one session, all agents and the relay would
-        // wait together for what a few of them have used. Who leads a process group cannot begin a session.
+        // Most systems divide CPU time between sessions first (see "autogroup" in sched(7)). In a shared session, all agents and the relay
+        // would be throttled for what a few of them used. A process group leader cannot start a session.
         if setpgid(0, getpgid(getppid())) == 0, setsid() < 0 { setpgid(0, 0) }
     }
 

@@ -1,14 +1,14 @@
 import PatinaAgent
 import PatinaTOML
 
-/// The certificates of a run: an authority of its own, and for each agent what it shows as a server and as a client, so that both sides
-/// of a connection are verified. For agents whose certificates are to expire there are expired ones besides.
+/// The certificates of a live run: its own CA, and a server and a client certificate for each agent, so that all connections use mTLS.
+/// Agents that are affected by an expiry fault also get expired certificates.
 struct AgentCertificates: Sendable {
     let files: AgentFiles
 
     private enum State: String { case valid, expired }
 
-    /// How long ago the expired ones ceased to be valid: clocks of one machine do not differ by that.
+    /// How long ago the expired certificates expired. Clocks on one machine differ by less.
     private static let expiredSince = Duration.seconds(60)
     private static let names = [
         Certificates.serverCertificateFile, Certificates.serverKeyFile, Certificates.clientCertificateFile, Certificates.clientKeyFile,
@@ -16,9 +16,9 @@ struct AgentCertificates: Sendable {
 
     private var authorityFolder: String { files.root + "/authority" }
 
-    /// Makes them all.
+    /// Generates all certificates.
     ///
-    /// - Parameter expiring: the agents that get expired ones, too.
+    /// - Parameter expiring: the agents that also get expired certificates.
     func make(_ addresses: LoopbackPlan, expiring: Set<Int>) throws(LiveError) {
         try AgentFiles.makeDirectory(authorityFolder)
         let authority = AgentConfiguration.KeyPair(
@@ -31,7 +31,7 @@ struct AgentCertificates: Sendable {
                     let folder = folder(node, state)
                     try AgentFiles.makeDirectory(folder)
                     let validity = state == .expired ? .zero - Self.expiredSince : nil
-                    // Peers compare the address that they call.
+                    // Peers verify the address that they connect to.
                     let host = addresses.advertised(node).description.split(separator: ":")[0]
                     try Certificates.generateServer(
                         hosts: [String(host)], authority: authority, certificate: "\(folder)/\(Certificates.serverCertificateFile)",
@@ -45,14 +45,14 @@ struct AgentCertificates: Sendable {
         } catch let error as LiveError {
             throw error
         } catch {
-            throw LiveError("the agents' certificates cannot be made: \(error)")
+            throw LiveError("cannot generate the agents' certificates: \(error)")
         }
     }
 
-    /// The next process of the agent shows expired certificates.
+    /// The agent's next process presents expired certificates.
     func expire(_ node: Int) throws(LiveError) { try install(.expired, at: node) }
 
-    /// The next process of the agent shows valid ones again.
+    /// The agent's next process presents valid certificates again.
     func renew(_ node: Int) throws(LiveError) { try install(.valid, at: node) }
 
     /// The section of an agent's configuration.

@@ -2,7 +2,7 @@ import Glibc
 import PatinaProtocol
 import Synchronization
 
-/// The errors of the agents' wall clocks, each in a small file that its agent looks into whenever it asks for the time.
+/// Controls the offsets of the agents' wall clocks. Each offset is stored in a small file that the agent reads whenever it needs the time.
 final class AgentClocks: Sendable {
     private struct Entry {
         var offset: Int64 = 0
@@ -14,7 +14,7 @@ final class AgentClocks: Sendable {
         }
     }
 
-    /// How often a drifting clock is moved on.
+    /// How often the offset of a drifting clock is updated.
     private static let period: Duration = .milliseconds(100)
 
     private let files: AgentFiles
@@ -48,7 +48,7 @@ final class AgentClocks: Sendable {
         write(node)
     }
 
-    /// The clock is set right: what it gained is taken back at once.
+    /// Ends a drift and immediately removes the offset that it accumulated.
     func endDrift(_ node: Int, of partsPerMillion: Int) {
         entries.withLock { entries in
             guard let index = entries[node].drifts.firstIndex(where: { $0.partsPerMillion == partsPerMillion }) else { return }
@@ -65,7 +65,7 @@ final class AgentClocks: Sendable {
         }
     }
 
-    /// Eight bytes, written over the old ones at once.
+    /// Overwrites the eight bytes in a single write.
     private func write(_ node: Int) {
         let nanoseconds = entries.withLock { $0[node].nanoseconds(at: Monotonic.now) }
         let descriptor = open(files.clock(node), O_WRONLY | O_CREAT | O_CLOEXEC, 0o600)

@@ -2,29 +2,29 @@ import PatinaIO
 import PatinaProtocol
 import PatinaSim
 
-/// What faults do to the files of agents' databases. An agent that runs must stand still meanwhile.
+/// Applies disk faults to the agents' database files. A running agent must be paused meanwhile.
 struct AgentDisk: Sendable {
     let files: AgentFiles
 
-    /// What a machine would have after its power came back: the shared memory file is gone.
+    /// The files that survive a power loss, which excludes the shared-memory file.
     private static let parts = DiskFault.File.allCases.map(\.suffix)
     private static let all = parts + ["-shm"]
 
     private func copy(_ node: Int, _ mark: UInt64) -> String { "\(files.folder(node))/copy-\(mark)" }
 
-    /// Removes everything that a database is made of.
+    /// Removes all files of a database.
     func wipe(_ node: Int) {
         for suffix in Self.all { AgentFiles.remove(files.database(node) + suffix) }
     }
 
-    /// Keeps a copy, byte by byte.
+    /// Saves a byte-for-byte backup.
     func keep(_ node: Int, mark: UInt64) throws(LiveError) {
         for suffix in Self.parts where Files.exists(files.database(node) + suffix) {
             try AgentFiles.copy(files.database(node) + suffix, to: copy(node, mark) + suffix)
         }
     }
 
-    /// Puts a copy back, byte by byte.
+    /// Restores a backup byte for byte.
     func restore(_ node: Int, mark: UInt64, _ reservation: DiskFault.Reservation) throws(LiveError) {
         for suffix in Self.all {
             let isReservation = suffix == DiskFault.File.reservation.suffix
@@ -35,7 +35,7 @@ struct AgentDisk: Sendable {
         }
     }
 
-    /// Turns over random bits of a file, unless it is empty or not there.
+    /// Flips random bits in a file, unless it is empty or missing.
     func flip(_ node: Int, _ file: DiskFault.File, bits: Int, using random: inout Random) throws(LiveError) {
         let path = files.database(node) + file.suffix
         guard var bytes = try? Files.read(path), !bytes.isEmpty else { return }

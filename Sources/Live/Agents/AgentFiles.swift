@@ -5,30 +5,30 @@ import PatinaSim
 import PatinaStore
 import PatinaTOML
 
-/// Where the agents of one run keep their files.
+/// The directory layout and configuration files of the agents in one live run.
 struct AgentFiles: Sendable {
     let root: String
-    /// In memory where the system has a place for that, so that recording does not make the disk slower than it is.
+    /// On a memory file system if there is one, so that recording does not slow down the disk.
     let recordings: String
     let nodes: Int
 
     /// - Parameters:
-    ///   - directory: nil: a new temporary folder.
-    ///   - keeps: the recordings are to stay, and so are not in memory.
-    /// - Throws: `LiveError` when a folder cannot be made.
+    ///   - directory: defaults to a new temporary directory.
+    ///   - keeps: true if the recordings are kept, and so must be on disk.
+    /// - Throws: `LiveError` if a directory cannot be created.
     init(nodes: Int, directory: String?, keeps: Bool) throws(LiveError) {
         self.nodes = nodes
         do throws(SystemError) {
             root = if let directory { directory + "/agents" } else { try Files.makeTemporaryDirectory(prefix: "patina-live-") }
         } catch {
-            throw LiveError("no temporary folder can be made: \(error.reason)")
+            throw LiveError("cannot create a temporary directory: \(error.reason)")
         }
         recordings =
             Files.isDirectory("/dev/shm") && !keeps
             ? "/dev/shm/patina-live-\(getpid())-\(UInt32.random(in: 0...UInt32.max))" : root + "/recordings"
         // Longer paths than this cannot be bound as a Unix socket.
         guard recordings.utf8.count <= 90 else {
-            throw LiveError("the path \(recordings) is too long for the agents' admin sockets: choose a shorter folder")
+            throw LiveError("the path \(recordings) is too long for the agents' admin sockets; choose a shorter directory")
         }
         try Self.makeDirectory(root)
         try Self.makeDirectory(recordings)
@@ -39,10 +39,10 @@ struct AgentFiles: Sendable {
     func configuration(_ node: Int) -> String { folder(node) + "/config.toml" }
     func database(_ node: Int) -> String { folder(node) + "/state.db" }
     func log(_ node: Int) -> String { folder(node) + "/agent.log" }
-    /// Of the process of that number; each has a folder of its own.
+    /// Each process of an agent records to its own directory.
     func recording(_ node: Int, life: Int) -> String { "\(recordings)/node-\(node)/\(life)" }
     func clock(_ node: Int) -> String { folder(node) + "/clock" }
-    /// Settings of the protocol that are not the default ones; not there when all are.
+    /// The file with non-default protocol settings. It does not exist if there are none.
     func settings(_ node: Int) -> String { folder(node) + "/settings" }
     var certificates: AgentCertificates { AgentCertificates(files: self) }
     var disk: AgentDisk { AgentDisk(files: self) }
@@ -120,7 +120,7 @@ struct AgentFiles: Sendable {
 
     private static func write(_ bytes: [UInt8], to path: String) throws(LiveError) {
         do throws(SystemError) {
-            // At once, for an agent that starts meanwhile; what a power loss does to it matters to nobody.
+            // Replace the file atomically, because an agent may be starting. It does not need to be durable.
             try Files.write(bytes, to: path + ".new")
             guard rename(path + ".new", path) == 0 else { throw SystemError("rename") }
         } catch {
@@ -142,7 +142,7 @@ struct AgentFiles: Sendable {
         do throws(SystemError) {
             try Files.makeDirectory(path)
         } catch {
-            throw LiveError("cannot make the folder \(path): \(error.reason)")
+            throw LiveError("cannot create the directory \(path): \(error.reason)")
         }
     }
 }

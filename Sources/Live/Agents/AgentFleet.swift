@@ -4,10 +4,10 @@ import PatinaClient
 import PatinaIO
 import PatinaProtocol
 
-/// The agent processes of a run: started, killed, stopped and ended here, and never left behind. Each watches its standard input, so that
-/// it ends even when this process is killed.
+/// Starts, pauses, kills and stops the agent processes of a live run. Each agent watches its standard input, so that it exits even if this
+/// process is killed.
 actor AgentFleet {
-    /// What was done to a process, and when: what its recording cannot say.
+    /// A change of a process's state, which its own event log cannot record.
     struct LifeEvent: Sendable {
         enum Kind: Sendable { case started, ended, paused, resumed }
 
@@ -17,14 +17,14 @@ actor AgentFleet {
     }
 
     private enum Patience {
-        /// Until an agent answers over HTTP.
+        /// For an agent to respond over HTTP.
         static let start: Duration = .seconds(60)
-        /// Until an agent that was asked to has ended; an agent promises five seconds.
+        /// For an agent to exit after SIGTERM. Agents promise five seconds.
         static let end: Duration = .seconds(8)
         static let poll: Duration = .milliseconds(20)
-        /// Until a process stands still after SIGSTOP.
+        /// For a process to stop after SIGSTOP.
         static let stop: Duration = .seconds(2)
-        /// How long a process that is slow runs before it stands still again.
+        /// How long a slowed process runs between two stops.
         static let slice: Duration = .milliseconds(1)
     }
 
@@ -32,17 +32,17 @@ actor AgentFleet {
     private let files: AgentFiles
     private let addresses: LoopbackPlan
     private var children: [Int: ChildProcess] = [:]
-    /// Ends that were asked for.
+    /// The processes that were told to exit.
     private var expected: Set<Int32> = []
     private var heldDownBy: [Int]
     private var pausedBy: [Int]
-    /// By agent for how long each fault lets it stand still again and again, and who sees to it.
+    /// For each agent, the stop durations of its active slowdown faults, and the task that applies them.
     private var slowedBy: [[Duration]]
     private var slowing: [Int: Task<Void, any Error>] = [:]
-    /// Agents whose processes may end by themselves: their files were damaged.
+    /// Agents whose files were corrupted, and which may therefore exit by themselves.
     private var damaged: Set<Int> = []
     private(set) var lives: [LifeEvent] = []
-    /// Ends that nobody asked for, and what else no fault asked for, each a sentence.
+    /// Unexpected exits and other failures that no fault caused.
     private(set) var incidents: [String] = []
     private var isEnding = false
 
@@ -73,7 +73,7 @@ actor AgentFleet {
         }
     }
 
-    /// Starts a process, unless one runs, or a fault holds it down.
+    /// Starts a process, unless one is running or a fault keeps the agent down.
     func start(_ node: Int) throws(LiveError) {
         guard !isEnding, heldDownBy[node] == 0, children[node]?.hasEnded ?? true else { return }
         let child: ChildProcess
@@ -84,14 +84,14 @@ actor AgentFleet {
                 Task { await self?.ended(node, "\(ending)", at: now) }
             }
         } catch {
-            throw LiveError("agent \(node) cannot be started: \(error)")
+            throw LiveError("cannot start agent \(node): \(error)")
         }
         children[node] = child
         lives.append(LifeEvent(node: node, at: Monotonic.now, kind: .started))
     }
 
-    /// Starts an agent from a thread that lasts as long as it does: the agent is sent SIGCONT when that thread ends (`Scheduling`), which
-    /// must not be in the middle of a pause.
+    /// Starts an agent from a thread that lives as long as the agent. The agent receives SIGCONT when that thread exits (see `Scheduling`),
+    /// which must not happen during a pause.
     private static func spawn(
         _ executable: String, _ arguments: [String], output: String, ended: @escaping @Sendable (ChildProcess.Ending) -> Void
     ) throws(ChildProcess.Failure) -> ChildProcess {
@@ -127,9 +127,9 @@ actor AgentFleet {
         let deadline = Monotonic.now + Patience.start
         while (try? await client.health()) == nil {
             try Task.checkCancellation()
-            if children[node]?.hasEnded ?? true { throw LiveError("agent \(node) ended before it answered:\n\(files.endOfLog(node))") }
+            if children[node]?.hasEnded ?? true { throw LiveError("agent \(node) exited during startup:\n\(files.endOfLog(node))") }
             guard Monotonic.now < deadline else {
-                throw LiveError("agent \(node) does not answer after \(Patience.start.components.seconds) s:\n\(files.endOfLog(node))")
+                throw LiveError("agent \(node) did not respond within \(Patience.start.components.seconds) s:\n\(files.endOfLog(node))")
             }
             try await Task.sleep(for: Patience.poll)
         }
@@ -139,15 +139,15 @@ actor AgentFleet {
         lives.append(LifeEvent(node: node, at: now, kind: .ended))
         guard let child = children[node], child.hasEnded, expected.remove(child.identifier) == nil, !isEnding, !damaged.contains(node)
         else { return }
-        incidents.append("node:\(node) \(how) without having been asked to; its log ends:\n\(files.endOfLog(node))")
+        incidents.append("node:\(node) \(how) unexpectedly; last lines of its log:\n\(files.endOfLog(node))")
     }
 
-    /// Something went wrong that no fault asked for.
+    /// Records a failure that no fault caused.
     func note(_ incident: String) { incidents.append(incident) }
 
     // MARK: Faults
 
-    /// Ends a process at once and waits until it is gone.
+    /// Kills a process and waits until it has exited.
     func kill(_ node: Int) async {
         heldDownBy[node] += 1
         guard let child = children[node], !child.hasEnded else { return }
@@ -156,13 +156,13 @@ actor AgentFleet {
         _ = await child.waitUntilEnded()
     }
 
-    /// A fault that held a process down is over.
+    /// Called when a fault that kept an agent down ends.
     func revive(_ node: Int) throws(LiveError) {
         heldDownBy[node] -= 1
         try start(node)
     }
 
-    /// Asks a process to end.
+    /// Asks an agent to leave gracefully.
     func leave(_ node: Int) {
         guard let child = children[node], !child.hasEnded else { return }
         expected.insert(child.identifier)
@@ -183,9 +183,9 @@ actor AgentFleet {
         lives.append(LifeEvent(node: node, at: Monotonic.now, kind: .resumed))
     }
 
-    /// Does something while the process of an agent, if there is one, does not run.
+    /// Runs `body` while the agent's process, if any, is stopped.
     ///
-    /// - Throws: what `body` throws, `LiveError` when the system does not stop the process.
+    /// - Throws: what `body` throws, or `LiveError` if the process does not stop.
     func whileStopped(_ node: Int, _ body: @Sendable () throws(LiveError) -> Void) throws(LiveError) {
         guard let child = children[node], !child.hasEnded else { return try body() }
         child.signal(SIGSTOP)
@@ -193,7 +193,7 @@ actor AgentFleet {
         let deadline = Monotonic.now + Patience.stop
         while !child.hasEnded, !Self.isStopped(child.identifier) {
             guard Monotonic.now < deadline else {
-                throw LiveError("agent \(node) does not stand still \(Patience.stop.components.seconds) s after SIGSTOP")
+                throw LiveError("agent \(node) did not stop within \(Patience.stop.components.seconds) s of SIGSTOP")
             }
             usleep(200)
         }
@@ -207,19 +207,19 @@ actor AgentFleet {
         return text[end...].dropFirst(2).first == "T"
     }
 
-    /// The files of an agent were damaged: from now on its processes may end by themselves.
+    /// Records that an agent's files were corrupted, so that its exits are no longer incidents.
     func noteDamage(_ node: Int) { damaged.insert(node) }
 
-    /// Agents whose files were damaged and that do not run.
+    /// Agents whose files were corrupted and that are not running.
     var broken: Set<Int> { damaged.filter { children[$0]?.hasEnded ?? true } }
 
-    /// Lets a process stand still for so long, run for a moment (`Patience.slice`), and so on.
+    /// Alternates between stopping a process for `time` and letting it run for `Timeouts.slice`.
     func slowDown(_ node: Int, by time: Duration) {
         slowedBy[node].append(time)
         slow(node)
     }
 
-    /// The fault that made it slow by that is over.
+    /// Removes a slowdown of this duration.
     func speedUp(_ node: Int, by time: Duration) {
         if let index = slowedBy[node].firstIndex(of: time) { slowedBy[node].remove(at: index) }
         slow(node)
@@ -250,14 +250,14 @@ actor AgentFleet {
 
     // MARK: The end
 
-    /// Ends all of them: first with a request, then, or at once, without.
+    /// Stops all agents. A graceful stop sends SIGTERM first, and SIGKILL after a timeout.
     func stop(gracefully: Bool) async {
         isEnding = true
         for task in slowing.values { task.cancel() }
         let running = children.values.filter { !$0.hasEnded }
         for child in running {
             if gracefully { child.signal(SIGTERM) }
-            // What stands still hears nothing.
+            // A stopped process cannot handle SIGTERM.
             child.signal(gracefully ? SIGCONT : SIGKILL)
         }
         let deadline = Task {

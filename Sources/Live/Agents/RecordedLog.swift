@@ -1,8 +1,8 @@
 import PatinaIO
 
-/// Where an agent puts its event log.
+/// Locates the event log that an agent process recorded.
 enum RecordedLog {
-    /// The only log in a folder that an agent was told to record to; a name that nobody has when there is none.
+    /// The only log in a recording directory, or a nonexistent path if there is none.
     static func find(in folder: String) -> String {
         let names = (try? Files.list(folder)) ?? []
         return "\(folder)/\(names.first ?? "no event log")"

@@ -2,7 +2,7 @@ import PatinaProtocol
 import PatinaSim
 import PatinaStore
 
-/// Everything of a live run that is known before it starts: the same plans that the simulator makes of the scenario and the seed.
+/// The schedule of a live run, computed in advance. The simulator derives the same faults and workload from the same scenario and seed.
 struct LivePlan: Sendable {
     let scenario: Scenario
     let seed: UInt64
@@ -10,12 +10,12 @@ struct LivePlan: Sendable {
     let network: NetworkTimeline
     let processes: [ProcessStep]
     let workload: [DueTransaction]
-    /// For each agent those that it knows when it starts.
+    /// The bootstrap peers of each agent.
     let contacts: [[Int]]
     /// For each agent how far its wall clock is off when it starts, and how many microseconds it gains in a second.
     let skews: [Duration]
     let drifts: [Int]
-    /// For each agent what `[node]` and `[[node.where]]` say.
+    /// Each agent's settings from `[node]` and `[[node.where]]`.
     let settings: [NodeSettings]
 
     /// A transaction and when it is due.
@@ -25,7 +25,7 @@ struct LivePlan: Sendable {
     }
 
     enum Bounds {
-        /// Transactions of one run, all planned before it starts.
+        /// The maximum number of transactions, all of which are planned in advance.
         static let transactions = 1_000_000
         /// How long a run may take.
         static let duration: Duration = .seconds(3_600)
@@ -40,7 +40,7 @@ struct LivePlan: Sendable {
         }
     }
 
-    /// - Throws: `LiveError` when the scenario asks for something that real agents cannot be made to do.
+    /// - Throws: `LiveError` if the scenario uses a feature that live runs do not support.
     init(_ scenario: Scenario, seed: UInt64) throws(LiveError) {
         let root = Random(seed: seed)
         self.scenario = scenario
@@ -53,7 +53,7 @@ struct LivePlan: Sendable {
         var contacts: [[Int]] = []
         var skews: [Duration] = []
         var drifts: [Int] = []
-        // The draws of the simulator's machines, in its order.
+        // Make the same random choices as the simulator's hosts, in the same order.
         let random = root.fork("host")
         settings = scenario.nodeSettings(random.fork("where"))
         for index in 0..<scenario.topology.nodes {
@@ -72,59 +72,59 @@ struct LivePlan: Sendable {
         self.drifts = drifts
     }
 
-    /// The draws of the links, as the simulator makes them.
+    /// A network model that makes the same random choices as the simulator's.
     func makeNetwork() -> Network { Network(scenario: scenario, random: Random(seed: seed).fork("link")) }
 
     private static func demandAgents(_ scenario: Scenario) throws(LiveError) {
         let file = scenario.file
         guard scenario.topology.nodes <= LoopbackPlan.agentsMaximum else {
             throw LiveError(
-                "\(file): \(scenario.topology.nodes) agents do not fit on one machine, \(LoopbackPlan.agentsMaximum) may; try --nodes 16")
+                "\(file): a live run supports at most \(LoopbackPlan.agentsMaximum) agents, not \(scenario.topology.nodes); try --nodes 16")
         }
         guard scenario.duration <= Bounds.duration else {
-            throw LiveError("\(file): a live run takes as long as the scenario says, and an hour at most; try --set run.duration=60s")
+            throw LiveError("\(file): a live run takes real time and is limited to an hour; try --set run.duration=60s")
         }
         guard !scenario.hasChaos else {
-            throw LiveError("\(file): the live engine cannot make the points of [chaos] strike, because agents have none; take them out")
+            throw LiveError("\(file): live runs do not support [chaos], because real agents have no chaos points; remove the section")
         }
         guard !scenario.sharesVersions, !scenario.topology.join.isFormed else {
-            throw LiveError("\(file): real_stores, preloaded and via = \"formed\" are short cuts of the simulator; take them out")
+            throw LiveError("\(file): real_stores, preloaded and via = \"formed\" work only in the simulator; remove them")
         }
         if let index = scenario.workloads.firstIndex(where: { $0.kind == .schemaGrowth }) {
             throw LiveError(
-                "\(file): the live engine sends transactions only, and workload \(index + 1), kind schema-growth, gives nodes new schemas, "
-                    + "too; a fault of kind schema-change can do that")
+                "\(file): live runs do not support workload \(index + 1), kind schema-growth, because it changes schemas; use "
+                    + "a fault of kind schema-change")
         }
         if let index = scenario.workloads.firstIndex(where: { $0.confirmations > 0 }) {
-            throw LiveError("\(file): the live engine does not ask for confirmations, as workload \(index + 1) wants; take its confirm out")
+            throw LiveError("\(file): live runs do not support confirmations; remove confirm from workload \(index + 1)")
         }
         if let index = scenario.workloads.firstIndex(where: { $0.kind == .subscribe }) {
-            throw LiveError("\(file): the live engine has no clients that follow queries, as workload \(index + 1) wants; take it out")
+            throw LiveError("\(file): live runs do not support subscribers; remove workload \(index + 1)")
         }
         for fault in scenario.faults {
             guard let kind = FaultKind.named(fault.kind), let reason = kind.notLive else { continue }
             let able = FaultKind.all.filter { $0.engines.contains(.live) }.map(\.name).joined(separator: ", ")
             throw LiveError(
-                "\(file): the live engine cannot bring about \(fault.kind) (fault \"\(fault.id)\"): \(reason). It can: \(able)")
+                "\(file): live runs cannot inject \(fault.kind) (fault \"\(fault.id)\"): \(reason). Supported kinds: \(able)")
         }
     }
 
-    /// Agents take every setting of the protocol, and of their machine what a real one can be given.
+    /// Agents support every protocol setting, but only those machine settings that can be applied to a real machine.
     private static func demandMachine(_ machine: NodeSettings.Machine, of node: Int, _ scenario: Scenario) throws(LiveError) {
         let key: (name: String, reason: String)? =
             if machine.hasDisk {
                 ("disk.simulated", DiskFault.needsOwnDisk)
             } else if machine.tombstones != .zero || machine.maintenance != MaintenanceConfiguration() {
-                ("disk.tombstone_retention or disk.maintenance_interval", "it is for hours in an agent, not for a run")
+                ("disk.tombstone_retention or disk.maintenance_interval", "agents configure it in hours, which is too long for a run")
             } else if machine.connectTimeout != NodeSettings.Machine().connectTimeout {
-                ("transport.connect_timeout", "an agent has no key for it")
+                ("transport.connect_timeout", "agents have no such configuration key")
             } else {
                 nil
             }
         if let key {
             throw LiveError(
-                "\(scenario.file): node:\(node) cannot be given \(key.name) of [node] or [[node.where]] by the live engine: \(key.reason); "
-                    + "take it out, or override it with --set")
+                "\(scenario.file): live runs cannot apply \(key.name) from [node] or [[node.where]] to node:\(node): "
+                    + "\(key.reason); remove it, or override it with --set")
         }
     }
 
@@ -132,7 +132,7 @@ struct LivePlan: Sendable {
         var plan = WorkloadPlan(scenario: scenario, faults: faults, random: random)
         var due: [DueTransaction] = []
         while true {
-            // The earliest; of equal ones the first source.
+            // The earliest transaction, with ties going to the first source.
             var first: (source: Int, at: Instant)?
             for (index, source) in plan.sources.enumerated() {
                 if let next = source.next, first.map({ next < $0.at }) ?? true { first = (index, next) }

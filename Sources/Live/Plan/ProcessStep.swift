@@ -2,38 +2,38 @@ import PatinaProtocol
 import PatinaSim
 import PatinaStore
 
-/// Something that the live engine does to agent processes at a time of the run.
+/// A scheduled action on agent processes or their files, which implements part of a fault in a live run.
 struct ProcessStep: Sendable {
     enum Kind: Sendable {
         /// SIGKILL. The process is started again when every fault that holds it down has ended.
         case kill([Int])
         case revive([Int])
-        /// SIGTERM: the agent says goodbye to the others and ends.
+        /// SIGTERM: the agent leaves gracefully and exits.
         case leave([Int])
         /// SIGSTOP and SIGCONT.
         case pause([Int])
         case resume([Int])
-        /// SIGSTOP for so long, a millisecond of running, and so on.
+        /// Alternates between SIGSTOP for this long and a millisecond of running.
         case slowDown([Int], Duration)
         case speedUp([Int], Duration)
         /// Agents are told to close their connections.
         case reset([Int])
-        /// SIGKILL, and the database is gone.
+        /// SIGKILL, and the database is deleted.
         case wipe([Int])
-        /// The files of databases are copied, to be put back later.
+        /// Backs up the database files for a later restore.
         case keepCopy([Int], mark: UInt64)
-        /// SIGKILL, and the files are what they were when the copy of that mark was made.
+        /// SIGKILL, and the backup with this mark is restored.
         case restoreCopy([Int], mark: UInt64, DiskFault.Reservation)
-        /// Bits of a file of agents that do not run are turned over, and they are started again.
+        /// Flips bits in a file of stopped agents, and restarts them.
         case damage([Int], DiskFault.File, bits: Int)
-        /// SIGKILL, and the next process shows expired certificates, or valid ones again.
+        /// SIGKILL, and the next process presents expired certificates, or valid ones again.
         case expireCertificates([Int])
         case renewCertificates([Int])
-        /// Wall clocks jump by so many nanoseconds.
+        /// Steps wall clocks by this many nanoseconds.
         case stepClock([(node: Int, nanoseconds: Int64)])
-        /// Wall clocks gain so many microseconds in a second from now on.
+        /// Wall clocks gain this many microseconds per second from now on.
         case driftClock([Int], partsPerMillion: Int)
-        /// What they gained is taken back.
+        /// Ends the drift and removes the accumulated offset.
         case endDrift([Int], partsPerMillion: Int)
         /// New schema files, and a reload.
         case changeSchema([Int], [SchemaFile], allowDestructive: Bool)
@@ -43,9 +43,9 @@ struct ProcessStep: Sendable {
     let at: Instant
     let kind: Kind
 
-    /// The steps of all faults that are not about the network, in order.
+    /// The steps of all faults except network faults, in time order.
     ///
-    /// - Throws: `LiveError` for a fault that is none of ours; `FaultKind.engines` should have said so.
+    /// - Throws: `LiveError` for an unsupported fault, which `FaultKind.engines` should have excluded.
     static func all(of plan: FaultPlan, _ scenario: Scenario) throws(LiveError) -> [ProcessStep] {
         var steps: [ProcessStep] = []
         for occurrence in plan.occurrences {
@@ -69,8 +69,8 @@ struct ProcessStep: Sendable {
         case let action as BackupAction: return (.keepCopy(action.nodes, mark: action.mark), nil)
         case let action as DiskAction where action.losesNothing:
             throw LiveError(
-                "\(scenario.file): the live engine cannot see what other agents have, as loses = \"nothing\" of fault "
-                    + "\"\(scenario.faults[occurrence.fault].id)\" wants; take it out")
+                "\(scenario.file): live runs do not support loses = \"nothing\" in fault "
+                    + "\"\(scenario.faults[occurrence.fault].id)\", because they cannot see what other agents have; remove it")
         case let action as DiskAction:
             switch action.fault {
             case .wipe: return (.wipe(action.nodes), .revive(action.nodes))
@@ -94,6 +94,6 @@ struct ProcessStep: Sendable {
     }
 
     private static func unknown(_ occurrence: FaultPlan.Occurrence, _ scenario: Scenario) -> LiveError {
-        LiveError("\(scenario.file): the live engine does not know how to do what fault \"\(scenario.faults[occurrence.fault].id)\" does")
+        LiveError("\(scenario.file): live runs do not support the fault \"\(scenario.faults[occurrence.fault].id)\"")
     }
 }

@@ -3,31 +3,30 @@ import PatinaIO
 import PatinaProtocol
 import PatinaSim
 
-/// The network between the agents of a live run: it owns the addresses that they advertise, and forwards every datagram as the
-/// scenario's links and faults say, by the same `Network` and `LinkModel` as the simulator.
+/// The network between the agents of a live run. It owns their advertised addresses and forwards each datagram according to the scenario's
+/// links and faults, using the same `Network` and `LinkModel` as the simulator.
 ///
-/// It has a thread of its own that waits for datagrams and for the next one that is due. A datagram's way begins at the time that the
-/// kernel stamped on it, so that a thread that wakes late makes up for it as long as the latency lasts; what is late all the same is
-/// the delay error, and is reported.
+/// A dedicated thread waits for incoming datagrams and for the next due one. Latency counts from the kernel's receive timestamp, so a late
+/// wakeup does no harm unless it exceeds the latency. Any remaining lateness is reported as the delay error.
 ///
-/// Not checked for races: everything but `control` belongs to the relay's thread between `start` and `stop`.
+/// Sendability is unchecked: between `start` and `stop`, only the relay's thread may touch anything but `control`.
 final class Relay: @unchecked Sendable {
     enum Bounds {
-        /// Datagrams that are on their way at the same time.
+        /// The maximum number of datagrams in flight.
         static let heldDatagrams = 262_144
-        /// Their bytes together.
+        /// Their maximum total size.
         static let heldBytes = 256 << 20
-        /// Datagrams that are taken from one socket before the others get their turn.
+        /// The maximum number of datagrams read from one socket before the others are served.
         static let batch = 64
-        /// How long the thread sleeps at most: it looks for its end in between.
+        /// The longest sleep between two checks for a stop request.
         static let sleep: Duration = .milliseconds(50)
     }
 
     private struct Control {
         var isStopping = false
-        /// When the scenario began; until then links work, and nothing is counted and no fault strikes.
+        /// The start of the scenario. Before it, links work, but nothing is counted and no fault fires.
         var zero: Instant?
-        /// The report, as somebody who asked for it gets it at the next turn.
+        /// The report that the thread publishes in response to `wantsSnapshot`.
         var snapshot: RelayReport?
         var wantsSnapshot = false
         /// The thread is gone.
@@ -54,14 +53,14 @@ final class Relay: @unchecked Sendable {
     private var dropsAtZero: UInt64 = 0
     private var buffer: UnsafeMutableRawBufferPointer
     private var ancillary: UnsafeMutableRawBufferPointer
-    /// Where bits of corrupted datagrams are turned over.
+    /// Chooses the bits to flip in corrupted datagrams.
     private var flips: Random
     /// Slows the thread down by this much at each turn, to see whether the measurement notices. For tests only.
     private let stall: Duration
 
-    /// Binds the addresses of all agents, at a port that nobody uses.
+    /// Binds the addresses of all agents on a free port.
     ///
-    /// - Throws: `LiveError` when there is none.
+    /// - Throws: `LiveError` if there is none.
     init(nodes: Int, network: Network, timeline: NetworkTimeline, random: Random, stall: Duration = .zero) throws(LiveError) {
         self.nodes = nodes
         self.network = network
@@ -87,10 +86,10 @@ final class Relay: @unchecked Sendable {
         }
     }
 
-    /// The scenario begins: from now on faults strike and everything is counted.
+    /// Starts the scenario. From then on, faults fire and traffic is counted.
     func begin(at zero: Instant) { control.withLock { $0.zero = zero } }
 
-    /// What it did until now; it goes on.
+    /// The statistics so far. The relay keeps running.
     func snapshot() -> RelayReport {
         control.withLock {
             $0.wantsSnapshot = true
@@ -99,7 +98,7 @@ final class Relay: @unchecked Sendable {
         return control.wait { $0.hasEnded ? $0.snapshot ?? RelayReport() : $0.snapshot }
     }
 
-    /// Ends the thread and says what it did. Must be called once after `start`.
+    /// Stops the thread and returns its statistics. Must be called once after `start`.
     func stop() -> RelayReport {
         control.withLock { $0.isStopping = true }
         control.wait { $0.hasEnded ? () : nil }
@@ -164,14 +163,14 @@ final class Relay: @unchecked Sendable {
         }
     }
 
-    /// Decides what becomes of a datagram that was sent to agent `to`.
+    /// Decides whether and when to deliver a datagram that was sent to agent `to`.
     private func take(_ arrival: RelaySocket.Arrival, to: Int, wallOffset: Int64) {
         guard let from = LoopbackPlan.index(ofBound: arrival.from, among: nodes), arrival.fromPort == plan.port, from != to else {
             count { $0.unroutable += 1 }
             return
         }
         let now = Monotonic.now
-        // A wall clock that was set meanwhile makes stamps of any kind: the way never begins in the future.
+        // A step of the wall clock can make the timestamp arbitrary, so never let it lie in the future.
         let began = min(now, arrival.stamp.map { Instant(nanoseconds: $0 - wallOffset) } ?? now)
         let zero = zero ?? began
         let scenario = Instant.zero + (began - zero)
@@ -202,7 +201,7 @@ final class Relay: @unchecked Sendable {
         held.push(Held(from: from, to: to, bytes: bytes), at: due.nanoseconds)
     }
 
-    /// The faults of the network whose time has come.
+    /// Applies the network faults that are due.
     private func strike(until now: Instant) {
         guard zero != nil else { return }
         while nextChange < timeline.count, timeline.time(of: nextChange) <= now {
@@ -211,7 +210,7 @@ final class Relay: @unchecked Sendable {
         }
     }
 
-    /// Turns over up to eight bits.
+    /// Flips up to eight bits.
     private func damaged(_ bytes: [UInt8]) -> [UInt8] {
         var bytes = bytes
         guard !bytes.isEmpty else { return bytes }

@@ -1,7 +1,7 @@
 import PatinaProtocol
 import PatinaSim
 
-/// What the relay saw and did since the run began, and how exact it was.
+/// The relay's traffic counters and timing accuracy since the start of the run.
 package struct RelayReport: Sendable {
     /// Datagrams that were handed to their receiver, and their bytes.
     package internal(set) var delivered: UInt64 = 0
@@ -13,33 +13,33 @@ package struct RelayReport: Sendable {
     package internal(set) var queueFull: UInt64 = 0
     /// Dropped by a partition.
     package internal(set) var cut: UInt64 = 0
-    /// From or to an address that is no agent's.
+    /// Sent from or to an address that belongs to no agent.
     package internal(set) var unroutable: UInt64 = 0
     /// When the first datagram was lost to the link's rate of loss; nil when none was.
     package internal(set) var firstLoss: Instant?
 
-    // How exact it was.
+    // Timing accuracy.
 
-    /// By how much the moment of sending missed the moment that the link's model asked for.
+    /// How much later than the link model required each datagram was sent.
     package internal(set) var delayError = Histogram()
     /// The same for each datagram.
     package internal(set) var passes = RelayPasses()
-    /// Datagrams that the kernel dropped because the relay did not take them out of its socket in time.
+    /// Datagrams that the kernel dropped because the relay did not read them in time.
     package internal(set) var socketDrops: UInt64 = 0
-    /// Datagrams that the kernel would not take from the relay.
+    /// Datagrams that the kernel refused to send.
     package internal(set) var refused: UInt64 = 0
-    /// Datagrams that were dropped because the relay held as many as it may.
+    /// Datagrams dropped because the relay's buffer was full.
     package internal(set) var overflow: UInt64 = 0
 
     package init() {}
 }
 
 extension RelayReport {
-    /// In what the machine did not keep up, a sentence each: then the run says little of the agents.
+    /// How the machine failed to keep up. If the result is not empty, the run is unreliable.
     ///
     /// - Parameters:
-    ///   - bound: of the 99th percentile of the delay error, if the user has named one. It stands in the place of `judged`.
-    ///   - judged: what lateness has done to the answer of the run.
+    ///   - bound: the user's limit for the 99th percentile of the delay error, if any. It replaces `judged`.
+    ///   - judged: how the delay error may have affected the result of the run.
     func shortcomings(_ bound: Duration?, judged: [String] = []) -> [String] {
         var reasons = bound == nil ? judged : []
         let error = delayError.milliseconds(percentile: 990)
@@ -47,8 +47,8 @@ extension RelayReport {
             reasons.append("the 99th percentile of the relay's delay error is \(error) ms, more than \(most) ms")
         }
         for (count, what) in [
-            (socketDrops, "were dropped at the relay's sockets"), (refused, "were not taken by the kernel"),
-            (overflow, "were dropped because the relay held as many as it may"),
+            (socketDrops, "were dropped at the relay's sockets"), (refused, "were refused by the kernel"),
+            (overflow, "were dropped because the relay's buffer was full"),
         ] where count > 0 {
             reasons.append("\(count) datagrams \(what)")
         }

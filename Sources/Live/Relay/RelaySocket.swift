@@ -1,7 +1,7 @@
 import Glibc
 import PatinaProtocol
 
-/// One UDP socket of the relay, with the kernel's own time stamp on everything that it receives.
+/// One UDP socket of the relay. It reports the kernel's receive timestamp for each datagram.
 final class RelaySocket {
     /// A datagram that arrived; its bytes are in the caller's buffer.
     struct Arrival {
@@ -9,7 +9,7 @@ final class RelaySocket {
         let from: UInt32
         let fromPort: UInt16
         let count: Int
-        /// When the kernel took it in, by the wall clock in nanoseconds; nil when the kernel did not say.
+        /// The kernel's receive timestamp in wall clock nanoseconds, if available.
         let stamp: Int64?
         /// Datagrams that the socket's full buffer has dropped since it was made.
         let dropped: UInt32?
@@ -18,7 +18,7 @@ final class RelaySocket {
     /// What became of a datagram that was sent.
     enum Outcome { case sent, refused }
 
-    /// Bytes that wait in the kernel; the system caps it at `net.core.rmem_max`.
+    /// The size of the kernel's socket buffers, which the system caps at `net.core.rmem_max`.
     private static let bufferBytes: CInt = 8 << 20
 
     let descriptor: CInt
@@ -38,7 +38,7 @@ final class RelaySocket {
 
     private static func open(_ asked: Address) throws(LiveError) -> CInt {
         let descriptor = socket(AF_INET, CInt(SOCK_DGRAM.rawValue) | CInt(SOCK_CLOEXEC.rawValue) | CInt(SOCK_NONBLOCK.rawValue), 0)
-        guard descriptor >= 0 else { throw LiveError("no socket for \(asked): \(reason)") }
+        guard descriptor >= 0 else { throw LiveError("cannot create a socket for \(asked): \(reason)") }
         for (option, value) in [(SO_RCVBUF, bufferBytes), (SO_SNDBUF, bufferBytes), (SO_TIMESTAMPNS, 1), (SO_RXQ_OVFL, 1)] {
             var value = value
             setsockopt(descriptor, SOL_SOCKET, option, &value, socklen_t(MemoryLayout<CInt>.size))
@@ -52,14 +52,14 @@ final class RelaySocket {
         guard code == 0 else {
             let reason = reason
             close(descriptor)
-            throw LiveError("the address \(asked) cannot be bound: \(reason)")
+            throw LiveError("cannot bind \(asked): \(reason)")
         }
         return descriptor
     }
 
     deinit { Glibc.close(descriptor) }
 
-    /// Takes one datagram in; nil when there is none.
+    /// Receives one datagram, or returns nil if none is waiting.
     func receive(into buffer: UnsafeMutableRawBufferPointer, control: UnsafeMutableRawBufferPointer) -> Arrival? {
         var name = sockaddr_in()
         var vector = iovec(iov_base: buffer.baseAddress, iov_len: buffer.count)

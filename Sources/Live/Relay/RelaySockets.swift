@@ -5,7 +5,7 @@ import PatinaProtocol
 final class RelaySockets {
     /// Attempts to find a port that is free at all addresses.
     private static let attempts = 100
-    /// `select` knows no larger descriptors.
+    /// The descriptor limit of `select`.
     private static let descriptorsMaximum: CInt = 1_024
 
     private let sockets: [RelaySocket]
@@ -21,15 +21,15 @@ final class RelaySockets {
         dropped = Array(repeating: 0, count: sockets.count)
     }
 
-    /// Binds all advertised addresses to one port that the agents' own addresses have free as well.
+    /// Binds all advertised addresses to one port that is also free on the agents' own addresses.
     ///
-    /// - Throws: `LiveError` when there is none.
+    /// - Throws: `LiveError` if there is none.
     static func bind(_ nodes: Int) throws(LiveError) -> (RelaySockets, LoopbackPlan) {
         var last = LiveError("no port was tried")
         for _ in 0..<attempts {
             do throws(LiveError) { return try bindAll(nodes) } catch { last = error }
         }
-        throw LiveError("no port is free at all loopback addresses of \(nodes) agents; the last attempt: \(last)")
+        throw LiveError("no port is free on all loopback addresses of \(nodes) agents; last attempt: \(last)")
     }
 
     private static func bindAll(_ nodes: Int) throws(LiveError) -> (RelaySockets, LoopbackPlan) {
@@ -40,12 +40,12 @@ final class RelaySockets {
         guard sockets.allSatisfy({ $0.descriptor < descriptorsMaximum }) else {
             throw LiveError("this process has too many open files for the relay's sockets")
         }
-        // Held for a moment only, to see that the agents can have them.
+        // Bind briefly, only to check that the addresses are available to the agents.
         for index in 0..<nodes { _ = try RelaySocket(bind: plan.bound(index)) }
         return (RelaySockets(sockets), plan)
     }
 
-    /// Sleeps until a datagram arrives, at most so long.
+    /// Waits until a datagram arrives or the limit expires.
     func wait(_ limit: Duration) {
         var set = fd_set()
         var highest: CInt = -1
@@ -67,7 +67,7 @@ final class RelaySockets {
         return withUnsafeBytes(of: &readable) { $0.bindMemory(to: UInt64.self)[descriptor / 64] >> UInt64(descriptor % 64) & 1 == 1 }
     }
 
-    /// Takes in one datagram that was sent to the agent; nil when there is none.
+    /// Receives one datagram that was sent to the agent, or returns nil if none is waiting.
     func receive(
         at index: Int, into buffer: UnsafeMutableRawBufferPointer, control: UnsafeMutableRawBufferPointer
     ) -> RelaySocket.Arrival? {

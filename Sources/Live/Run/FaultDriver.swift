@@ -1,7 +1,7 @@
 import PatinaAgent
 import PatinaProtocol
 
-/// Does to the processes what the plan says, at its times. What is about the network is the relay's.
+/// Injects the planned process, disk and clock faults at their scheduled times. The relay injects network faults.
 struct FaultDriver: Sendable {
     let plan: LivePlan
     let fleet: AgentFleet
@@ -11,7 +11,7 @@ struct FaultDriver: Sendable {
 
     /// Runs until the last fault, or until the task is cancelled.
     ///
-    /// - Returns: by how much the latest fault missed its time.
+    /// - Returns: the largest delay in injecting a fault.
     func run(zero: Instant) async throws -> Duration {
         var latest: Duration = .zero
         for step in plan.processes {
@@ -23,7 +23,7 @@ struct FaultDriver: Sendable {
         return latest
     }
 
-    /// Kills a process, does something to its files, and starts another one.
+    /// Kills a process, changes its files, and starts a new process.
     private func restart(_ node: Int, _ change: () throws(LiveError) -> Void) async throws {
         await fleet.kill(node)
         try change()
@@ -46,7 +46,7 @@ struct FaultDriver: Sendable {
         case .speedUp(let nodes, let time): for node in nodes { await fleet.speedUp(node, by: time) }
         case .reset(let nodes):
             await withTaskGroup(of: Void.self) { group in
-                // An agent that stands still or is down has nothing to say, and nobody waits for it.
+                // Skip agents that are paused or down, because they would not respond.
                 for node in nodes where await fleet.responsive.contains(node) {
                     group.addTask { _ = try? await AdminClient(path: files.adminSocket(node)).send(.reconnect) }
                 }
@@ -83,8 +83,8 @@ struct FaultDriver: Sendable {
                 do throws(AdminClient.Failure) {
                     _ = try await AdminClient(path: files.adminSocket(node)).send(.reload(allowDestructive: allowDestructive))
                 } catch {
-                    // One that is killed meanwhile reads them when it starts.
-                    if case .refused(let reason) = error { await fleet.note("node:\(node) does not take its new schema files: \(reason)") }
+                    // An agent that was killed meanwhile reads the files when it restarts.
+                    if case .refused(let reason) = error { await fleet.note("node:\(node) rejected its new schema files: \(reason)") }
                 }
             }
         }

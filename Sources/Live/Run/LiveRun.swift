@@ -4,9 +4,9 @@ import PatinaProtocol
 import PatinaSim
 import PatinaStore
 
-/// One run: agents behind a relay, the workload and the faults at their times, and what all of them showed.
+/// Performs one live run: it starts the agents behind a relay, drives the workload and the faults, and collects the evidence.
 struct LiveRun: Sendable {
-    /// What a run leaves behind for the judge.
+    /// The records of a run, from which its checks are evaluated.
     struct Evidence: Sendable {
         let plan: LivePlan
         let files: AgentFiles
@@ -21,9 +21,9 @@ struct LiveRun: Sendable {
         let tables: [TableDump?]
         /// What the verification of each database found after the agents had ended; nil where it was not made.
         let verification: [[String]?]
-        /// By how much the latest fault of a process missed its time.
+        /// The largest delay in injecting a process fault.
         let faultLateness: Duration
-        /// Share of the run's processors that was busy during it, by whatever; nil where the system does not say.
+        /// The utilisation of the run's CPUs by all processes, or nil if the system does not report it.
         let busyShare: Double?
     }
 
@@ -31,10 +31,10 @@ struct LiveRun: Sendable {
     let executable: String
     /// Where the agents' files go; nil for a temporary folder.
     let directory: String?
-    /// Leave everything behind that the agents wrote.
+    /// Keep the files that the agents wrote.
     let keepsFiles: Bool
     let progress: @Sendable (String) -> Void
-    /// For tests: the relay sleeps so long before each look.
+    /// For tests: the relay sleeps this long in each iteration.
     var stall: Duration = .zero
 
     /// - Returns: the evidence, whose files the caller removes.
@@ -73,7 +73,7 @@ struct LiveRun: Sendable {
         relay.begin(at: zero)
         try await Monotonic.sleep(until: zero)
         let before = ProcessorTime.now
-        progress("all agents answer; the scenario begins and takes \(plan.scenario.duration.components.seconds) s")
+        progress("all agents are ready; running the scenario for \(plan.scenario.duration.components.seconds) s")
         let end = zero + plan.scenario.duration
         let workload = WorkloadDriver(scenario: plan.scenario, addresses: relay.plan, clocks: clocks)
         let rules = RuleDriver(plan: plan, fleet: fleet, addresses: relay.plan)
@@ -126,7 +126,7 @@ struct LiveRun: Sendable {
 
     /// Verifies each database as `patina db verify` would.
     ///
-    /// - Parameter broken: agents that ended because a fault damaged their files.
+    /// - Parameter broken: agents that exited because a fault corrupted their files.
     private func verified(_ files: AgentFiles, except broken: Set<Int>) -> [[String]?] {
         (0..<plan.nodes).map { node in
             guard !broken.contains(node), Files.exists(files.database(node)) else { return nil }
@@ -135,7 +135,7 @@ struct LiveRun: Sendable {
                 defer { store.close() }
                 return try store.verify().map { "\($0)" }
             } catch {
-                return ["it cannot be verified: \(error)"]
+                return ["cannot verify the database: \(error)"]
             }
         }
     }
@@ -146,7 +146,7 @@ struct LiveRun: Sendable {
         while next < end {
             try await Monotonic.sleep(until: next)
             let up = await fleet.responsive.count
-            progress("\((next - zero).components.seconds) s: \(up) agents run, \(workload.results.entries.count) transactions answered")
+            progress("\((next - zero).components.seconds) s: \(up) agents running, \(workload.results.entries.count) transactions completed")
             next = next + interval
         }
     }

@@ -1,7 +1,7 @@
 import PatinaIO
 
-/// What the processors that this process may use have done since the machine started. The others are no help to its agents: a container
-/// that has two of sixty-four is busy when those two are.
+/// The cumulative time counters of the CPUs that this process may use. Other CPUs do not help its agents: a container limited to two of 64
+/// CPUs is saturated when those two are.
 struct ProcessorTime: Sendable {
     private var idle: UInt64 = 0
     private var total: UInt64 = 0
@@ -12,7 +12,7 @@ struct ProcessorTime: Sendable {
         return ProcessorTime(stat: stat, status: (try? Files.text("/proc/self/status")) ?? "")
     }
 
-    /// Of the texts of `/proc/stat` and `/proc/self/status`. All processors count where the first has none that the second allows.
+    /// Parses `/proc/stat` and `/proc/self/status`. If none of the listed CPUs is allowed, all of them count.
     init?(stat: String, status: String) {
         let allowed = Self.allowed(status)
         let rows: [[Substring]] = stat.split(separator: "\n").filter { $0.hasPrefix("cpu") }.map { $0.split(separator: " ") }
@@ -42,7 +42,7 @@ struct ProcessorTime: Sendable {
     }
 
     func busyShare(since start: ProcessorTime) -> Double? {
-        // The count of iowait may go back (proc_stat(5)), and the processors may have become others.
+        // The iowait counter can decrease (see proc_stat(5)), and the set of CPUs can change.
         guard total > start.total else { return nil }
         return min(1, max(0, 1 - (Double(idle) - Double(start.idle)) / Double(total - start.total)))
     }

@@ -3,19 +3,19 @@ import PatinaProtocol
 import PatinaSim
 import Synchronization
 
-/// Asks the agents over HTTP what the scenario's checks in SQL want to know.
+/// Runs the queries of the scenario's SQL checks on the agents over HTTP.
 final class RuleDriver: Sendable {
     enum Bounds {
-        /// From one round of questions to the next.
+        /// The interval between two rounds of queries.
         static let pause: Duration = .milliseconds(100)
-        /// How long an answer is waited for while the run goes on, and at its end.
+        /// The query timeouts during the run and at its end.
         static let answer: Duration = .seconds(2)
         static let lastAnswer: Duration = .seconds(30)
     }
 
     private let fleet: AgentFleet
     private let addresses: LoopbackPlan
-    /// Knows which errors come of a schema that is on its way.
+    /// Recognises errors that are caused by a schema rollout in progress.
     private let tally: OwnTally
     private let state: Mutex<RuleBoard>
 
@@ -28,7 +28,7 @@ final class RuleDriver: Sendable {
 
     var board: RuleBoard { state.withLock { $0 } }
 
-    /// Asks again and again, until the task is cancelled.
+    /// Queries the agents repeatedly until the task is cancelled.
     func run(zero: Instant) async throws {
         let moments = board.moments
         guard !moments.isEmpty else { return }
@@ -40,7 +40,7 @@ final class RuleDriver: Sendable {
         }
     }
 
-    /// One round: the nodes are asked at the same time, so that their answers are of nearly one moment.
+    /// Runs one round. The nodes are queried concurrently, so that their results are from nearly the same moment.
     func ask(at now: Instant, isEnd: Bool) async {
         for (rule, question, nodes) in board.due(at: now, isEnd: isEnd) {
             let responsive = await fleet.responsive
@@ -52,7 +52,7 @@ final class RuleDriver: Sendable {
                     }
                 }
             }
-            // A round that was broken off has not heard all.
+            // A cancelled round is incomplete.
             guard !Task.isCancelled else { return }
             state.withLock { $0.judge(rule, at: now) }
         }
@@ -73,7 +73,7 @@ final class RuleDriver: Sendable {
 
 extension QueryAnswer {
     init(to query: Statement, from client: AgentClient) async throws(AgentClientError) {
-        // There may be rows without end.
+        // The result may be unbounded.
         let sql = "SELECT * FROM (\(query.sql)) LIMIT \(Self.rowsMaximum + 1)"
         let (columns, rows) = try await client.query(sql, query.parameters).table()
         self.init(columns: columns)
@@ -82,7 +82,7 @@ extension QueryAnswer {
 }
 
 extension AgentClientError {
-    /// What an agent had against a statement; nil when the agent, or the way to it, was at fault.
+    /// The agent's reason for rejecting a statement. Nil if the agent or the connection failed instead.
     var objection: String? {
         if case .refused(_, _, let reason) = self, !isTemporary { reason } else { nil }
     }

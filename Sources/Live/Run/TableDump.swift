@@ -2,14 +2,14 @@ import PatinaClient
 import PatinaProtocol
 import PatinaSim
 
-/// What the tables of a scenario hold at one agent, asked over HTTP.
+/// The contents of a scenario's tables on one agent, read over HTTP.
 struct TableDump: Sendable {
     /// For each table its rows: key columns first, then the others, in the order of the keys.
     var tables: [[[Value]]] = []
     /// Why they could not be read; nil when they could.
     var failure: String?
 
-    /// How long the answer to one question is waited for.
+    /// The timeout of one query.
     private static let patience: Duration = .seconds(30)
 
     /// The tables of all agents that are running.

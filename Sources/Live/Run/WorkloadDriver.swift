@@ -3,24 +3,24 @@ import PatinaProtocol
 import PatinaSim
 import Synchronization
 
-/// Sends the planned transactions over HTTP, each when it is due, whether or not the earlier ones were answered.
+/// An open-loop load generator: it sends each planned transaction over HTTP when it is due, without waiting for earlier responses.
 final class WorkloadDriver: Sendable {
     enum Bounds {
-        /// Transactions without an answer; the next one is refused here.
+        /// The maximum number of transactions in flight.
         static let outstanding = 4_096
         /// A transaction that is sent later than this after its time is late.
         static let lateness: Duration = .milliseconds(10)
-        /// How long an answer is waited for.
+        /// The response timeout.
         static let answer: Duration = .seconds(30)
     }
 
     /// What became of a transaction.
     enum Outcome: Sendable {
-        /// The agent said that it is committed, as this version; nil: it changed nothing. `rows` are those that it changed.
+        /// The agent committed it as this version, which is nil if nothing changed. `rows` are the changed rows.
         case acknowledged(actor: ActorID?, version: UInt64?, rows: [RowWrite])
         /// It was never begun.
         case refused
-        /// The connection broke before the answer came: it may be committed or not.
+        /// The connection broke before the response, so it may or may not be committed.
         case unknown
     }
 
@@ -75,7 +75,7 @@ final class WorkloadDriver: Sendable {
     private func send(_ transaction: PlannedTransaction, zero: Instant) async {
         var client = AgentClient(address: addresses.bound(transaction.node))
         client.timeout = Bounds.answer
-        // Simulated clients ask once too.
+        // Simulated clients do not retry either.
         client.retries = 0
         var options = ExecuteOptions()
         options.retries = 0

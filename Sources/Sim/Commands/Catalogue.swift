@@ -4,8 +4,8 @@ import PatinaSimEngine
 import PatinaSimMeasures
 import PatinaSimScenario
 
-/// What `patina sim faults` and `patina sim checks` print, from the code. The tables in `docs/reference/scenarios.md` are the same, which a
-/// test verifies.
+/// Generates the tables that `patina sim faults`, `patina sim checks` and related commands print. A test verifies that
+/// `docs/reference/scenarios.md` contains the same tables.
 public enum Catalogue {
     // MARK: Faults
 
@@ -50,7 +50,7 @@ public enum Catalogue {
 
     /// A table of everything that can be checked, in Markdown.
     public static var checks: String {
-        var lines = ["| check | holds when |", "|---|---|"]
+        var lines = ["| check | passes when |", "|---|---|"]
         for entry in CheckEntry.all { lines.append("| `\(entry.check)` | \(entry.summary) |") }
         return lines.joined(separator: "\n") + "\n"
     }
@@ -74,7 +74,7 @@ public enum Catalogue {
     /// A table of all mutants in Markdown.
     public static var mutants: String {
         let lines = Mutant.allCases.map { "| `\($0.rawValue)` | \($0.summary) |" }
-        return (["| mutant | what is wrong |", "|---|---|"] + lines).joined(separator: "\n") + "\n"
+        return (["| mutant | injected bug |", "|---|---|"] + lines).joined(separator: "\n") + "\n"
     }
 
     // MARK: Chaos
@@ -105,7 +105,7 @@ public enum Catalogue {
     }
 }
 
-/// A line of the table of checks.
+/// One row of the table that `patina sim checks` prints.
 struct CheckEntry {
     let check: String
     let summary: String
@@ -113,15 +113,15 @@ struct CheckEntry {
     static var all: [CheckEntry] {
         Check.Invariant.allCases.map { CheckEntry(check: "always = \"\($0.rawValue)\"", summary: $0.summary) }
             + Check.Goal.allCases.map { CheckEntry(check: "eventually = \"\($0.rawValue)\"", summary: $0.summary) }
-            + Check.Occasion.allCases.map { CheckEntry(check: "never = \"\($0.rawValue)\"", summary: "it does not happen: \($0.summary)") }
+            + Check.Occasion.allCases.map { CheckEntry(check: "never = \"\($0.rawValue)\"", summary: "this never happens: \($0.summary)") }
             + [
-                CheckEntry(check: "sometimes = …", summary: "one of the words of `never`: it happens in one of the scenario's seeds"),
-                CheckEntry(check: "metric = …", summary: "a number of the report is `at_most` and `at_least` what the check says"),
-                CheckEntry(check: "always = \"empty\"", summary: "`query` gives no row at any live node, whatever has just changed there"),
+                CheckEntry(check: "sometimes = …", summary: "any value of `never`: it happens with at least one of the scenario's seeds"),
+                CheckEntry(check: "metric = …", summary: "a metric of the report is within the bounds `at_least` and `at_most`"),
+                CheckEntry(check: "always = \"empty\"", summary: "`query` returns no rows on any live node, after every change on that node"),
                 CheckEntry(
-                    check: "eventually = \"empty\"", summary: "`query` gives no row at any live node at some moment of the window"),
+                    check: "eventually = \"empty\"", summary: "`query` returns no rows on any live node at some point in the window"),
                 CheckEntry(
-                    check: "at-rest = \"empty\"", summary: "`query` gives no row at the end, when all live nodes have the same versions"),
+                    check: "at-rest = \"empty\"", summary: "`query` returns no rows at the end, when all live nodes have the same versions"),
             ]
     }
 }
@@ -130,26 +130,26 @@ extension Check.Invariant {
     var summary: String {
         switch self {
         case .noAcknowledgedWriteLost:
-            "at the end every acknowledged version is complete at every live node and its cells are there or were superseded; on the way, "
-                + "at the node that acknowledged it"
+            "at the end, every live node has every acknowledged version, and its cells are present or superseded; during the "
+                + "run, the same holds on the node that acknowledged it"
         case .bookkeepingMatchesRows:
-            "rows, clocks and bookkeeping of a store agree: looked at once a second at one node in turn, and at the end at all"
+            "each store's rows, clocks and bookkeeping agree; one node is checked per second, in turn, and all nodes at the end"
         case .eventsMatchQuery:
-            "what every client of a workload of kind subscribe was told is the result of its query, each time that it was told something"
-        case .confirmedIsHeld: "a node that says to the writer of a transaction that it has it, has it"
+            "after each event that it receives, every client of a `subscribe` workload has the correct result of its query"
+        case .confirmedIsHeld: "a node that confirms a transaction to its writer really has it"
         case .matchesOracle:
-            "at the end the rows of every live node that has all versions are what an independent model of the merge says; no live node "
-                + "having them all is a failure"
-        case .ledgerMatchesStore: "at the end a node with no store operation under way knows exactly the versions that its store has"
+            "at the end, every live node that has all versions has the rows that an independent model of the merge predicts; "
+                + "the check fails if no live node has all versions"
+        case .ledgerMatchesStore: "at the end, the ledger of each node without pending store operations lists exactly the versions in its store"
         case .gapsWellFormed:
-            "what a node says of an actor's versions fits together: ranges ascend and do not touch, and what is partial is not complete"
-        case .noVersionFromNowhere: "no node knows a version of an actor that this actor's own store never had"
-        case .noDuplicateApply: "no process says twice that a version became complete"
-        case .incarnationAscends: "each objection of a process to a suspicion has a higher incarnation than the one before"
+            "each node's ledger is well-formed: ranges are ascending and not adjacent, and no version is both partial and complete"
+        case .noVersionFromNowhere: "no node has a version that its origin's store never had"
+        case .noDuplicateApply: "no process reports the same version as complete twice"
+        case .incarnationAscends: "each refutation by a process has a higher incarnation than the previous one"
         case .noResurrection:
-            "no process that left, or was declared down and has not objected, comes back at the same observer with the same generation"
-        case .queuesBounded: "the queues and caches of a node hold at most what `limits` allows"
-        case .bytesBounded: "the queues and caches of a node hold at most the bytes that `limits` allows"
+            "a process that left, or was declared down without refuting it, never reappears with the same generation at the same observer"
+        case .queuesBounded: "a node's queues and caches hold no more entries than `limits` allows"
+        case .bytesBounded: "a node's queues and caches hold no more bytes than `limits` allows"
         }
     }
 }
@@ -157,9 +157,9 @@ extension Check.Invariant {
 extension Check.Goal {
     var summary: String {
         switch self {
-        case .converged: "all live nodes have equal ledgers and equal rows at some moment between `after` and `within` later"
-        case .membersAgree: "each live node believes in the live nodes and no others, and knows their regions, at some moment of the window"
-        case .caughtUp: "all live nodes know every version that any live node knew at `after`; holds under writes, too"
+        case .converged: "all live nodes have equal ledgers and equal rows at some point in the window, which starts at `after` and lasts for `within`"
+        case .membersAgree: "each live node lists exactly the live nodes as members, with their regions, at some point in the window"
+        case .caughtUp: "all live nodes have every version that any live node had at `after`; this can pass while writes continue"
         }
     }
 }
@@ -167,18 +167,18 @@ extension Check.Goal {
 extension Check.Occasion {
     var summary: String {
         switch self {
-        case .declaredDown: "a live node is declared down by one that it has exchanged traffic with undisturbed for `grace` (10s)"
+        case .declaredDown: "a live node is declared down by a node that could reach it undisturbed for `grace` (10s)"
         case .suspected: "a node is suspected"
         case .refuted: "a node refutes a suspicion"
-        case .lazyRepair: "a chunk comes in answer to a graft"
-        case .syncRepair: "a sync session brings something"
+        case .lazyRepair: "a chunk arrives in response to a graft"
+        case .syncRepair: "a sync session delivers data"
         case .datagramLost: "a datagram is lost"
         case .limitReached: "a bound of `Limits` is reached"
-        case .malformedInput: "a node gets what it cannot read"
-        case .chunkRefused: "a store refuses a chunk"
+        case .malformedInput: "a node receives malformed input"
+        case .chunkRefused: "a store rejects a chunk"
         case .storeFailed: "a store fails"
-        case .laterKindSkipped: "a message, record, item or frame of a later wire version is skipped"
-        case .versionReused: "two acknowledged transactions have one version of one actor; recorded where nodes have disks"
+        case .laterKindSkipped: "a message, record, item or frame of a newer wire version is skipped"
+        case .versionReused: "two acknowledged transactions get the same version of one actor; recorded only if nodes have simulated disks"
         }
     }
 }

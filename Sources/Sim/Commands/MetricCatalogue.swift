@@ -5,7 +5,7 @@ import PatinaSimMeasures
 /// What `patina sim metrics` prints, and the tables of `docs/reference/simulation-metrics.md` and `docs/guides/live-runs.md`, which tests
 /// compare with it.
 extension Catalogue {
-    /// Every number of a report, in its order: what a check may name. A table in Markdown.
+    /// A Markdown table of the metrics that a check can refer to, in report order.
     public static var metrics: String { table(of: ReportMetrics.all) }
 
     /// The same as a JSON object with the array `metrics`.

@@ -3,11 +3,12 @@ import PatinaSimEngine
 import PatinaSimScenario
 import PatinaTOML
 
-/// Runs scenarios with the mutants that they name, until each is found: the table of `patina sim mutants FILE...`.
+/// Implements `patina sim mutants FILE...`, which runs each scenario with the mutants (injected bugs) that it lists until a check detects
+/// each one.
 public struct MutantHunt {
     /// The scenarios, each with a line `# mutants: NAME, NAME`.
     public let files: [String]
-    /// Seeds, from 1, that a mutant may survive.
+    /// The number of seeds, starting at 1, within which a mutant must be detected.
     public let seeds: UInt64
 
     public init(files: [String], seeds: UInt64) {
@@ -15,11 +16,11 @@ public struct MutantHunt {
         self.seeds = seeds
     }
 
-    public static let header = "| mutant | scenario | dies at seed | what is found |\n|---|---|---:|---|\n"
+    public static let header = "| mutant | scenario | detected at seed | failing checks |\n|---|---|---:|---|\n"
 
-    /// - Parameter show: is given each line of the table when it is known.
-    /// - Returns: true when every mutant was found, with a seed that holds without it.
-    /// - Throws: when a file cannot be read, or names a mutant that there is not.
+    /// - Parameter show: receives each row of the table as soon as it is known.
+    /// - Returns: true if every mutant was detected with a seed that passes without it.
+    /// - Throws: if a file cannot be read or names an unknown mutant.
     public func run(_ show: (String) -> Void) throws(ScenarioError) -> Bool {
         var isComplete = true
         for file in files {
@@ -30,7 +31,7 @@ public struct MutantHunt {
                         Simulation(scenario: scenario, seed: seed, mutant: mutant).run().checks.filter { !$0.valid }.map(\.name)
                     }
                     let checks = failing(with: mutant)
-                    // A run that fails without the mistake, too, has not found it.
+                    // A run that also fails without the mutant has not detected it.
                     return !checks.isEmpty && failing(with: mutant.bystander).isEmpty ? (seed, checks) : nil
                 }.first
                 if found == nil { isComplete = false }

@@ -2,7 +2,8 @@ import PatinaProtocol
 import PatinaSimEngine
 import PatinaSimScenario
 
-/// Whether a mutant did anything at a step of a run: what `patina sim why` is measured against, and must know nothing of.
+/// Tells whether a mutant changed the behaviour at a given step. This is the ground truth for measuring `patina sim why`, which must not
+/// use it.
 package struct MutantMisdeeds {
     private let scenario: Scenario
     private let seed: UInt64
@@ -10,10 +11,10 @@ package struct MutantMisdeeds {
 
     package init(scenario: Scenario, seed: UInt64, mutant: Mutant) { (self.scenario, self.seed, self.mutant) = (scenario, seed, mutant) }
 
-    /// True when a sound cluster in the same state would have come out of this step otherwise.
+    /// True if a correct cluster in the same state would have behaved differently in this step.
     ///
-    /// A mistake that is built in cannot be taken out of a run. Of these the first step counts that differs from the sound run, one that
-    /// takes a queue beyond its bound, and one in which a node declares a member down that runs and that it can reach.
+    /// A built-in mutant cannot be disabled during a run. For those, a step counts if it is the first that differs from the correct run, if
+    /// it takes a queue over its limit, or if a node declares a running, reachable member down.
     package func happened(at step: Int) -> Bool {
         guard step > 0 else { return false }
         let wrong = Simulation(scenario: scenario, seed: seed, mutant: mutant)
@@ -22,7 +23,7 @@ package struct MutantMisdeeds {
         if !mutant.isBuiltIn { sound.cure() }
         let (wasSame, before) = (wrong.stateDigest == sound.stateDigest, symptoms(in: wrong))
         guard let happening = wrong.nextHappening() else { return false }
-        // A fault that ends brings members into reach, which is no deed of a node.
+        // The end of a fault makes members reachable, which is not the action of a node.
         let isOfNode = wrong.node(at: happening) != nil
         wrong.process(happening)
         sound.advance(steps: 1)

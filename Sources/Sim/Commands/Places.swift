@@ -9,29 +9,29 @@ import PatinaSimScenario
     import Glibc
 #endif
 
-/// What a long command asks of its paths before it begins, so that its work is not lost at its end.
+/// Validates the paths of a long-running command before it starts, so that its results are not lost at the end.
 package enum Places {
-    /// Makes the folder of a file that is to be written.
+    /// Creates the parent directory of an output file.
     package static func prepare(file: String) throws(ScenarioError) {
-        guard !FileAccess.isDirectory(file) else { throw ScenarioError(file: file, line: nil, message: "this is a folder; name a file") }
+        guard !FileAccess.isDirectory(file) else { throw ScenarioError(file: file, line: nil, message: "this is a directory; specify a file") }
         if access(file, F_OK) == 0 { try requireWritable(file) } else { try SimulationCommand.prepare(parent(of: file)) }
     }
 
-    /// Of a path that is not there yet, the nearest folder above it that is.
+    /// If the path does not exist yet, its nearest existing ancestor must be writable.
     static func requireWritable(_ path: String) throws(ScenarioError) {
         var nearest = path
         while access(nearest, F_OK) != 0, parent(of: nearest) != nearest { nearest = parent(of: nearest) }
         guard access(nearest, W_OK) != 0 else { return }
         let reason = String(cString: strerror(errno))
-        throw ScenarioError(file: path, line: nil, message: "nothing can be written there: \(reason); name another place with --out")
+        throw ScenarioError(file: path, line: nil, message: "cannot write to this path: \(reason); choose another with --out")
     }
 
-    /// Each worker reads the scenario for itself. A pipe is empty by then, and a worker's standard input is its requests.
+    /// Each worker reads the scenario itself. A pipe would be empty by then, and a worker's standard input carries its requests.
     static func requireRereadable(_ file: String) throws(ScenarioError) {
         var status = stat()
         let isPipe = stat(file, &status) == 0 && status.st_mode & S_IFMT == S_IFIFO
         guard isPipe || ["/dev/stdin", "/dev/fd/", "/proc/self/"].contains(where: { file.hasPrefix($0) }) else { return }
-        throw ScenarioError(file: file, line: nil, message: "several processes read the scenario: write it to a file, and name that")
+        throw ScenarioError(file: file, line: nil, message: "several worker processes need to read the scenario, so it cannot be a pipe; save it to a file")
     }
 
     private static func parent(of path: String) -> String {

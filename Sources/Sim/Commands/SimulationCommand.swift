@@ -13,19 +13,19 @@ import PatinaSimScenario
     import Glibc
 #endif
 
-/// What `patina sim run` does: reads a scenario, runs it, measures how long that took, writes the results.
+/// Implements `patina sim run`, which loads a scenario, runs and times it, and writes the results.
 public enum SimulationCommand {
     /// Runs a scenario file once.
     ///
     /// - Parameters:
     ///   - file: the scenario.
-    ///   - seed: nil: the scenario's first seed.
-    ///   - overrides: `path=value` each, as with `--set`.
-    ///   - draws: draw the knobs that the scenario's `[swarm]` names from the seed, as a swarm does.
-    ///   - mutant: a mistake that all nodes are to have.
-    ///   - directory: made when it is missing; receives `report.html`, `report.json`, `metrics.json`, `trace.json`, `trace.digests` and the
-    ///     canonical `scenario.toml`. Nil: nothing is written, and nothing is recorded.
-    /// - Throws: when the scenario cannot be judged: exit code 2.
+    ///   - seed: defaults to the scenario's first seed.
+    ///   - overrides: `path=value` settings, as with `--set`.
+    ///   - draws: randomise the parameters listed in `[swarm]` from the seed, as a swarm does.
+    ///   - mutant: a bug to inject into all nodes.
+    ///   - directory: is created if necessary, and receives `report.html`, `report.json`, `metrics.json`, `trace.json`, `trace.digests` and
+    ///     the canonical `scenario.toml`. If it is nil, nothing is recorded or written.
+    /// - Throws: if the scenario cannot be run, which corresponds to exit code 2.
     public static func run(
         file: String, seed: UInt64? = nil, overrides: [String] = [], draws: Bool = false, mutant: Mutant? = nil,
         out directory: String? = nil
@@ -49,10 +49,10 @@ public enum SimulationCommand {
         return report
     }
 
-    /// From so many nodes on, holes in the heap matter more than the time to give memory back: the lists of members grow at all nodes at
-    /// once, and each growth leaves a hole. At 4,453 nodes they make the difference between more and less than 4 GiB.
+    /// From this many nodes on, heap fragmentation costs more than returning memory to the system. The member lists of all nodes grow at
+    /// once, and each reallocation leaves a hole. At 4,453 nodes this decides whether the run fits into 4 GiB.
     private static let manyNodes = 1_000
-    /// Bytes from which on a piece of memory goes back to the system when it is freed.
+    /// Allocations of at least this size are returned to the system when they are freed.
     private static let largePiece: Int32 = 64 * 1_024
 
     /// The command line that runs the same thing again.
@@ -95,7 +95,7 @@ public enum SimulationCommand {
         do {
             try FileAccess.makeDirectory(directory)
         } catch {
-            throw ScenarioError(file: directory, line: nil, message: "the directory cannot be made: \(error.reason)")
+            throw ScenarioError(file: directory, line: nil, message: "cannot create the directory: \(error.reason)")
         }
         try Places.requireWritable(directory)
     }
@@ -106,11 +106,11 @@ public enum SimulationCommand {
         do {
             try FileAccess.write(bytes, to: path)
         } catch {
-            throw ScenarioError(file: path, line: nil, message: "the file cannot be written: \(error.reason)")
+            throw ScenarioError(file: path, line: nil, message: "cannot write the file: \(error.reason)")
         }
     }
 
-    /// The only clock that this module reads: it says how long a run took and has no part in it.
+    /// The only real clock that this module reads. It times runs and does not influence them.
     static func monotonicNanoseconds() -> Int64 {
         var time = timespec()
         clock_gettime(CLOCK_MONOTONIC, &time)

@@ -2,30 +2,30 @@ import PatinaProtocol
 import PatinaSimMeasures
 import PatinaSimScenario
 
-/// Whether a live run would have said something else on a machine that is never late.
+/// Decides whether the relay's delay error may have changed the result of a live run.
 ///
-/// A late relay only ever adds time. So each check that has a bound in time gets a twin whose bound is later by what the relay may have
-/// added, and both are judged: where they disagree, the relay may have decided.
+/// A late relay can only add time. Each check with a time bound therefore gets a relaxed variant, whose bound is extended by the delay that
+/// the relay may have added. If the two variants disagree, the result is uncertain.
 struct LiveDoubts {
     enum Bounds {
-        /// Datagrams, one after the other, whose errors add up: as many hops has a write in the largest cluster that runs live.
+        /// The number of consecutive datagrams whose errors add up: the hops of a write in the largest live cluster.
         static let chain = 3
-        /// QUIC allows a peer so long for an acknowledgement. What is later is sent again, so that the run is another one, not a later one.
+        /// QUIC's maximum acknowledgement delay. Later packets are retransmitted, which changes the run instead of only delaying it.
         static let starvation: Duration = .milliseconds(25)
-        /// The median as measured may be so many times what it is without the relay's error, or so many milliseconds more.
+        /// The measured median may exceed the corrected one by this factor, or by this many milliseconds.
         static let factor = 1.25
         static let negligibleMilliseconds = 1.0
-        /// A missed deadline that no twin can put to the test is in doubt when the relay may have taken one of so many parts of its time.
+        /// A missed deadline that no relaxed check can test is uncertain if the relay may have used more than 1/n of its window.
         static let partsOfWindow = 10
     }
 
     private let scenario: Scenario
     private let faults: FaultPlan
     private let error: Histogram
-    /// Each with the place of the check that it is the twin of.
+    /// The relaxed checks, each with the index of its original.
     let twins: [(of: Int, check: Check)]
 
-    /// - Parameter error: the relay's.
+    /// - Parameter error: the relay's delay error.
     init(scenario: Scenario, faults: FaultPlan, error: Histogram) {
         self.scenario = scenario
         self.faults = faults
@@ -48,12 +48,12 @@ struct LiveDoubts {
         }
     }
 
-    /// The places of the verdicts that the relay may have decided.
+    /// The indices of the results that the relay's delay error may have decided.
     ///
     /// - Parameters:
-    ///   - results: of the scenario's checks, then of its rules in SQL, as far as they were judged.
-    ///   - others: of the twins.
-    ///   - corrected: `propagation.undisturbed` without the relay's error.
+    ///   - results: the results of the scenario's checks, followed by those of its SQL checks.
+    ///   - others: the results of the relaxed checks.
+    ///   - corrected: `propagation.undisturbed` without the relay's delay error.
     func doubtful(_ results: [SimulationReport.CheckResult], twins others: [SimulationReport.CheckResult], corrected: Histogram) -> [Int] {
         var parted = zip(twins, others).filter { $1.valid != results[$0.of].valid }.map(\.0.of)
         for (place, check) in scenario.checks.enumerated() where !parted.contains(place) {
@@ -68,21 +68,22 @@ struct LiveDoubts {
         return (parted + provoked + cutShort + overdue.map(\.1)).filter { results[$0].isJudged }.sorted()
     }
 
-    /// From a point in time to the end of the run; nil when it does not come.
+    /// The time from an anchor to the end of the run. Nil if the anchor is never reached.
     private func rest(after anchor: TimeAnchor) -> Duration? {
         faults.time(of: anchor).map { (Instant.zero + scenario.duration) - max(Instant.zero, $0) }
     }
 
     private func mayHaveUsedUp(_ window: Duration) -> Bool { error.maximum * Bounds.chain * Bounds.partsOfWindow > window }
 
-    /// True for a deadline whose twin the end of the run leaves no more time, if the relay may have decided it.
+    /// True if the run ends too early to test the relaxed deadline, and the relay may have caused the miss.
     private func isCutShort(_ check: Check) -> Bool {
         if case .only(let inner, _) = check { return isCutShort(inner) }
         guard case .eventually(_, let after, let within) = check, let left = rest(after: after) else { return false }
         return within + error.maximum * Bounds.chain > left && mayHaveUsedUp(min(within, left))
     }
 
-    /// Nil for a check of something else. One stall is in no percentile of the relay's error, and may be all of the tail of few writes.
+    /// Evaluates a latency check on the corrected samples; nil for other checks. A single stall does not show in the percentiles of the
+    /// relay's error, but can make up the whole tail when there are few writes.
     private static func verdict(of check: Check, on corrected: Histogram) -> Bool? {
         let figures: [Histogram.Figure] = [.p50, .p99, .max]
         guard case .metric(let name, let atMost, let atLeast) = check, corrected.count > 0,
@@ -92,11 +93,11 @@ struct LiveDoubts {
         return thousandths <= (atMost ?? Int.max) && thousandths >= (atLeast ?? 0)
     }
 
-    /// True for what a node does when something is overdue, if the relay was once late by as much as a node waits.
+    /// True if the check forbids a reaction to a timeout, and the relay was once late by as much as that timeout.
     private func mayHaveProvoked(_ check: Check) -> Bool {
         switch check {
         case .only(let check, _): mayHaveProvoked(check)
-        // A question and its answer.
+        // A probe takes two datagrams.
         case .never(.suspected, _), .never(.refuted, _), .never(.declaredDown, _):
             error.maximum * 2 >= scenario.node.membership.probeTimeoutFloor
         case .never(.lazyRepair, _), .never(.syncRepair, _): error.maximum >= Bounds.starvation
@@ -104,7 +105,7 @@ struct LiveDoubts {
         }
     }
 
-    /// Why the checks say nothing, a sentence each. A check that fails for certain is an answer, whatever is in doubt beside it.
+    /// Why the check results are unusable. If any check fails for certain, the run is usable even though others are uncertain.
     func reasons(_ results: [SimulationReport.CheckResult], doubtful: [Int]) -> [String] {
         guard results.indices.allSatisfy({ results[$0].valid || doubtful.contains($0) }) else { return [] }
         return doubtful.map {
@@ -112,11 +113,11 @@ struct LiveDoubts {
         }
     }
 
-    /// Why the figures say nothing, a sentence each.
+    /// Why the latency metrics are unusable.
     ///
     /// - Parameters:
-    ///   - measured: the latencies of propagation while no fault is active.
-    ///   - areProcessorsScarce: agents that are late have waited for a processor.
+    ///   - measured: the propagation latencies while no fault is active.
+    ///   - areProcessorsScarce: true if agents were late because they waited for a CPU.
     func starvation(measured: Histogram, _ timings: LiveTimings, areProcessorsScarce: Bool) -> [String] {
         var reasons: [String] = []
         let most = Double(Bounds.starvation.nanoseconds) / 1e6
@@ -127,7 +128,7 @@ struct LiveDoubts {
             reasons.append(
                 "the 99th percentile of the agents' wait for a processor is \(timings.pickups.value(of: .p99)) ms, more than \(most) ms")
         }
-        // Not the tail: that is one or two writes, from which a single stall is taken out well.
+        // Ignore the tail: it consists of one or two writes, and a single stall is corrected accurately.
         let (with, without) = (measured.value(of: .p50), timings.corrected.value(of: .p50))
         if with > without * Bounds.factor, with > without + Bounds.negligibleMilliseconds {
             reasons.append("propagation.undisturbed.p50_ms is \(with), and \(without) without the relay's delay error")

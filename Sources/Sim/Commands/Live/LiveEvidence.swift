@@ -3,7 +3,7 @@ import PatinaSimEngine
 import PatinaSimMeasures
 import PatinaSimScenario
 
-/// What a run of real agents leaves behind: all that its judgement rests on. Times are those of the machine's monotonic clock.
+/// Everything that a live run recorded, as input for evaluating its checks. Times come from the machine's monotonic clock.
 package struct LiveEvidence: Sendable {
     package var scenario: Scenario
     package var seed: UInt64
@@ -13,27 +13,27 @@ package struct LiveEvidence: Sendable {
     /// The processes, in any order.
     package var lives: [Life] = []
     package var pauses: [Pause] = []
-    /// Transactions that agents said are committed, in any order.
+    /// Transactions that agents acknowledged, in any order.
     package var acknowledged: [Acknowledged] = []
-    /// Rows of transactions whose answer never came: they may be there or not.
+    /// The rows of transactions that got no response, and so may or may not be committed.
     package var uncertain: [RowWrite] = []
     package var refused: UInt64 = 0
-    /// By agent what its tables held at the end; nil for one that was not running.
+    /// Each agent's tables at the end, or nil if it was not running.
     package var tables: [Tables?] = []
-    /// By agent what the verification of its database found after the end; nil where there was none.
+    /// The problems found by verifying each agent's database after the run, or nil if it was not verified.
     package var verification: [[String]?] = []
-    /// What the agents answered to the checks in SQL, and what became of the clients of workloads of kind `sql`.
+    /// The agents' results for the SQL checks, and the outcomes of the `sql` workloads.
     package var rules: RuleBoard?
     package var tally: OwnTally?
     package var network = Network()
-    /// By how much the relay was late: with all datagrams, and with each.
+    /// The relay's delay error, as a distribution and per datagram.
     package var delayError = Histogram()
     package var passes = RelayPasses()
-    /// The machine was so busy that agents which are late have waited for a processor; the scenario makes none slow all the time.
+    /// True if the machine was so busy that agents waited for a CPU, and the scenario does not slow any agent permanently.
     package var areProcessorsScarce = false
-    /// What went wrong with agents that no fault asked for, a sentence each.
+    /// Agent failures that no fault caused.
     package var incidents: [String] = []
-    /// Numbers that only a live run has; they follow the others in the report.
+    /// Metrics that only live runs have. The report lists them last.
     package var measurements: [SimulationReport.Metric] = []
 
     package init(scenario: Scenario, seed: UInt64, faults: FaultPlan, zero: Instant) {
@@ -66,7 +66,7 @@ package struct LiveEvidence: Sendable {
         case bytes([UInt8])
     }
 
-    /// A time that an agent stood still.
+    /// A period in which an agent was paused.
     package struct Pause: Sendable {
         package var node: Int
         package var from: Instant
@@ -101,7 +101,7 @@ package struct LiveEvidence: Sendable {
         case rows([[[Value]]])
         case unreadable(String)
 
-        /// Equal for equal rows; nil when there are none to look at.
+        /// A digest of the rows, or nil if they could not be read.
         var digest: Fingerprint? {
             guard case .rows(let tables) = self else { return nil }
             var hasher = Fingerprint.Hasher()

@@ -3,18 +3,18 @@ import PatinaSimMeasures
 import PatinaSimReport
 import PatinaSimScenario
 
-/// What a live run showed, and everything that its report page is made of.
+/// The result of a live run, with everything needed to write its report files.
 package struct LiveVerdict {
     package let report: SimulationReport
     let scenario: Scenario
     let metrics: MetricsDocument
     let recorder: RunRecorder
-    /// Why the run may have said something else on a machine that is never late, a sentence each.
+    /// Why the machine's timing may have changed the result.
     package let shortcomings: [String]
 
-    /// Writes `report.html`, `metrics.json`, `trace.json` (for Perfetto) and the canonical `scenario.toml` to a folder.
+    /// Writes `report.html`, `metrics.json`, `trace.json` (for Perfetto) and the canonical `scenario.toml` to a directory.
     ///
-    /// - Parameter shortcomings: in what the machine did not keep up, a sentence each: the page says so before anything else.
+    /// - Parameter shortcomings: how the machine failed to keep up. The page shows these first.
     package func write(to directory: String, shortcomings: [String] = []) throws(ScenarioError) {
         try SimulationCommand.prepare(directory)
         try SimulationCommand.write(metrics.json, to: "\(directory)/metrics.json")
@@ -45,7 +45,7 @@ extension LiveJudge {
         }
         results += evidence.rules?.results(in: self, hasWrites: !evidence.acknowledged.isEmpty) ?? []
         let doubtful = doubts.doubtful(results, twins: Array(twinned.dropFirst(scenario.checks.count)), corrected: timings.corrected)
-        for index in doubtful { results[index].detail += "; the relay's delay error may have decided that" }
+        for index in doubtful { results[index].detail += "; the relay's delay error may have decided this result" }
         results += evidence.tally?.results ?? []
         if let first = evidence.rules?.firstViolation { referee.checks.violatedElsewhere(at: first) }
         results += ownChecks() + referee.idleFaults
@@ -93,21 +93,21 @@ extension LiveJudge {
         }
     }
 
-    /// Why nothing can be said of a check; nil when it was judged.
+    /// Why a check cannot be evaluated in a live run, or nil if it can.
     private func unjudged(_ check: Check) -> String? {
         switch check {
         case .only(let check, _): unjudged(check)
-        case .always(.matchesOracle): "the oracle follows simulated stores only"
-        case .always(.ledgerMatchesStore): "the store of an agent cannot be asked at the moment of an event"
-        case .always(.noVersionFromNowhere): "what an agent gave out is known from its log alone"
+        case .always(.matchesOracle): "the oracle works only with simulated stores"
+        case .always(.ledgerMatchesStore): "an agent's store cannot be inspected at the time of an event"
+        case .always(.noVersionFromNowhere): "the versions that an agent assigned are known only from its own event log"
         case .always(.bookkeepingMatchesRows) where evidence.verification.allSatisfy { $0 == nil }: "no database was verified"
-        case .never(.versionReused, _), .sometimes(.versionReused): "only simulated disks lose what was acknowledged"
+        case .never(.versionReused, _), .sometimes(.versionReused): "only simulated disks lose acknowledged data"
         case .metric(let name, _, _) where ReportMetrics.onlySimulated.contains(name): "live runs do not measure \(name)"
         default: nil
         }
     }
 
-    /// What no scenario has to ask for: it invalidates every run.
+    /// The implicit checks of every live run.
     private func ownChecks() -> [SimulationReport.CheckResult] {
         let differing = lives.filter { $0.differences > 0 || $0.failure != nil }
         let what = differing.first.map { life in
@@ -118,11 +118,11 @@ extension LiveJudge {
         return [
             SimulationReport.CheckResult(
                 name: "recordings replay", valid: what == nil && unreadable.isEmpty,
-                detail: what ?? unreadable.first ?? "\(steps) events of \(lives.count) processes, and every effect is the same"),
+                detail: what ?? unreadable.first ?? "\(steps) events of \(lives.count) processes replayed with identical effects"),
             SimulationReport.CheckResult(
                 name: "agents run", valid: evidence.incidents.isEmpty,
                 detail: evidence.incidents.first.map { "\(evidence.incidents.count) incidents; first: \($0)" }
-                    ?? "none ended without a fault"),
+                    ?? "no agent exited unexpectedly"),
         ]
     }
 }

@@ -4,10 +4,10 @@ import PatinaSimEngine
 import PatinaSimMeasures
 import PatinaSimScenario
 
-/// Judges a run of real agents by what they recorded: replays the logs of all of them in the order of their instants through the same
-/// `Node`, and hands what the nodes notice and measure to the metrics and checks that a simulated run has.
+/// Evaluates a live run from the agents' event logs. It replays all logs in time order through `Node`, and feeds the nodes' notifications
+/// and measurements to the same metrics and checks that a simulated run uses.
 ///
-/// Times are those of the scenario: the beginning of the run is zero.
+/// Times are relative to the start of the scenario.
 package final class LiveJudge: ClusterView {
     enum Item {
         case step(life: Int)
@@ -37,7 +37,7 @@ package final class LiveJudge: ClusterView {
     let recorder: RunRecorder
     /// Logs that could not be opened.
     var unreadable: [String] = []
-    /// Of the rows that each agent had at the end; nil where there are none to look at.
+    /// A digest of each agent's final rows, or nil if they are unavailable.
     let contentDigests: [Fingerprint?]
     var timings: LiveTimings
     let doubts: LiveDoubts
@@ -109,13 +109,13 @@ package final class LiveJudge: ClusterView {
         referee.acknowledged.exempt(evidence.uncertain)
     }
 
-    /// Another writer after the disk was wiped: what it writes then knows nothing of what was written before. The agent is this modulo
-    /// the number of agents.
+    /// The writer index of a transaction. An agent counts as a new writer after its disk was wiped, because it no longer knows its earlier
+    /// writes. The agent's index is this value modulo the number of agents.
     private func writer(_ entry: LiveEvidence.Acknowledged) -> Int {
         entry.node + agents.count * (agents[entry.node].actors.firstIndex(of: entry.actor) ?? 0)
     }
 
-    /// Goes through everything that happened and judges every check.
+    /// Processes all recorded events and evaluates every check.
     package func judge() -> LiveVerdict {
         let end = Instant.zero + scenario.duration
         while let time = heap.firstTime, time <= end.nanoseconds, let (_, item) = heap.pop() {
@@ -157,7 +157,7 @@ package final class LiveJudge: ClusterView {
         }
     }
 
-    /// Lets one recorded event count.
+    /// Processes one recorded event.
     private func step(_ life: RecordedLife, _ index: Int) {
         guard let step = life.next else { return }
         let agent = agents[life.node]
@@ -173,7 +173,7 @@ package final class LiveJudge: ClusterView {
             let quietSince = activeFaults == 0 ? lastFaultEnd : nil
             delay = timings.note(step, at: life.node, life: index, quietSince: quietSince, time: time) { self.nodeOf[$0] }
         }
-        // The ledger of after this event, while what it led to is looked at.
+        // Advance first, so that the effects are checked against the ledger after this event.
         life.advance()
         for effect in step.replayed {
             switch effect {
@@ -185,7 +185,7 @@ package final class LiveJudge: ClusterView {
         if let next = life.next { heap.push(.step(life: index), at: max(now, time(next.now)).nanoseconds) }
     }
 
-    /// Tells the referee. What counts as a latency there is counted here once more, without what the relay has added to it.
+    /// Passes a notice to the referee. If the referee records a latency, it is also recorded here without the relay's delay error.
     private func noticed(_ notice: Notice, at agent: RecordedAgent, delayedBy delay: Duration) {
         let (all, undisturbed) = (referee.metrics.propagation.count, referee.metrics.undisturbed.count)
         referee.noticed(notice, at: agent, in: self)
@@ -213,7 +213,7 @@ package final class LiveJudge: ClusterView {
         agent.pausedBy = 0
     }
 
-    /// Agents that a fault had ended are started when it is over, and need a moment until they record anything.
+    /// Marks the agents that restart at the end of a fault as starting, because they need a moment before they record anything.
     private func startsAgain(after strike: FaultPlan.Occurrence) {
         for node in strike.whole.nodes ?? [] where !agents[node].isUp && agents[node].downSince >= strike.start {
             agents[node].isStarting = lives.contains { $0.node == node && $0.number > agents[node].lastLife }
@@ -224,7 +224,7 @@ package final class LiveJudge: ClusterView {
 
     package var observed: [RecordedAgent] { agents }
     package func node(of actor: ActorID) -> Int? { agentOf[actor] }
-    /// No fault copies a real agent.
+    /// No fault clones a real agent.
     package func isShared(_ actor: ActorID) -> Bool { false }
     package func schedulePoll(at time: Instant) { heap.push(.poll, at: time.nanoseconds) }
 
@@ -232,7 +232,7 @@ package final class LiveJudge: ClusterView {
         network.wasWhole(between: left, and: right, since: start)
     }
 
-    /// Of the rows at the end of the run, whenever it is asked.
+    /// Always returns the digest of the final rows.
     package func contentDigest(at agent: RecordedAgent) throws(UnreadableContent) -> Fingerprint? {
         guard agent.index < contentDigests.count else { return nil }
         if case .unreadable(let reason)? = evidence.tables[agent.index] { throw UnreadableContent(reason) }

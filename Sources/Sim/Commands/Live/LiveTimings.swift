@@ -2,11 +2,11 @@ import PatinaProtocol
 import PatinaSimMeasures
 import PatinaSimReport
 
-/// What went from agent to agent and how long it took, and how long real agents take for what a scenario gives simulated ones a time for:
+/// Tracks the messages between the agents of a live run, and measures the real durations that correspond to the scenario settings
 /// `disk.write` and `transport.time`.
 struct LiveTimings {
     enum Bounds {
-        /// Messages that are kept for the diagrams and the trace; later ones are counted.
+        /// The maximum number of messages kept for the diagrams and the trace. Later ones are only counted.
         static let messages = 500_000
     }
 
@@ -25,20 +25,21 @@ struct LiveTimings {
         let at: Instant
         /// Its place among `messages`; nil: it is not kept.
         let message: Int?
-        /// By how much the relay had delayed the message that this one follows from.
+        /// The relay's accumulated delay error on the messages that caused this one.
         let carried: Duration
     }
 
     private var stores: [Store: (at: Instant, carried: Duration)] = [:]
     private var flights: [Flight: Departure] = [:]
-    /// From the wish to apply chunks until the store answers, the queue of the writer included.
+    /// The time from a request to apply chunks until the store responds, including the wait in the writer's queue.
     private(set) var applications = Histogram()
-    /// From the wish to send a message or datagram until the other node is handed it, the link's latency included; losses are delays here.
+    /// The time from a request to send a message or datagram until the other node receives it. It includes link latency and
+    /// retransmissions.
     private(set) var hops = Histogram()
     /// Messages and datagrams in the order of sending, without what sync sessions carry. A message whose arrival is nil was lost.
     private(set) var messages: [RecordedMessage] = []
     private(set) var messagesLeftOut: UInt64 = 0
-    /// From the relay's passing a datagram on until the node is handed what was in it, while no fault is active.
+    /// The time from when the relay forwards a datagram until the node receives its contents, while no fault is active.
     var pickups = Histogram()
     /// `propagation.undisturbed` without the relay's error.
     var corrected = Histogram()
@@ -46,15 +47,15 @@ struct LiveTimings {
 
     init(passes: RelayPasses) { self.passes = passes }
 
-    /// Takes in one event and what it led to.
+    /// Records one event and its effects.
     ///
-    /// The relay's error is followed along its consequences: from a datagram to the message in it, to the messages that pass that one on,
-    /// and to the store's answer. Where something waits for a timer or a busy store in between, the error stays in the figures.
+    /// The relay's delay error is propagated causally: from a datagram to its message, to the messages that forward it, and to the store's
+    /// response. If a timer or a busy store intervenes, the error remains in the metrics.
     ///
     /// - Parameters:
-    ///   - quietSince: since when no fault has been active, as a time of the run; nil while one is.
-    ///   - time: of an instant of the recordings, since the run began.
-    /// - Returns: by how much the relay has delayed the event.
+    ///   - quietSince: the run time since which no fault has been active, or nil while one is.
+    ///   - time: converts a recorded instant to run time.
+    /// - Returns: by how much the relay delayed the event.
     mutating func note(
         _ step: NodeReplay.Step, at node: Int, life: Int, quietSince: Instant?, time: (Instant) -> Instant, node index: (Address) -> Int?
     ) -> Duration {
@@ -106,20 +107,20 @@ struct LiveTimings {
 
     static let exactness: [DistributionDefinition<LiveTimings>] = [
         DistributionDefinition(
-            "live.pickup", "the relay passes a datagram on … the node is handed what was in it; while no fault is active", [.p50, .p99]
+            "live.pickup", "the relay forwards a datagram … the node receives its contents; only while no fault is active", [.p50, .p99]
         ) { $0.pickups },
         DistributionDefinition(
             DistributionName.corrected(DistributionName.undisturbed),
-            "as `propagation.undisturbed`, less the relay's error on the way that each write took to each node", [.p50, .p99]
+            "as `propagation.undisturbed`, minus the relay's delay error along the path of each write to each node", [.p50, .p99]
         ) { $0.corrected },
     ]
 
     static let distributions: [DistributionDefinition<LiveTimings>] = [
         DistributionDefinition(
-            "live.apply", "a node wants changes applied … its store answers, the queue of its writer included", [.p10, .p50, .p90, .p99]
+            "live.apply", "a node submits changes to its store … the store responds; includes the wait in the writer's queue", [.p10, .p50, .p90, .p99]
         ) { $0.applications },
         DistributionDefinition(
-            "live.hop", "a node wants a message or datagram sent … the other node is handed it; the link's latency included",
+            "live.hop", "a node sends a message or datagram … the other node receives it; includes the link's latency",
             [.p10, .p50, .p90, .p99]
         ) { $0.hops },
     ]

@@ -1,7 +1,7 @@
 import PatinaProtocol
 import PatinaSimEngine
 
-/// An agent, over all of its processes, as the judge of a live run reconstructs it.
+/// The state of one agent across all of its processes, reconstructed from the event logs of a live run.
 package final class RecordedAgent: ObservedNode {
     package let index: Int
     var process: RecordedLife? { didSet { lastLife = process?.number ?? lastLife } }
@@ -10,7 +10,7 @@ package final class RecordedAgent: ObservedNode {
     package var upSince = Instant.zero
     var pausedBy = 0
     package var lastHindered = Instant(nanoseconds: -1)
-    /// Who wrote here so far, in order; more than one when the disk was wiped.
+    /// The actors that this agent has used, in order. There are several if its disk was wiped.
     var actors: [ActorID] = []
 
     init(index: Int) { self.index = index }
@@ -26,7 +26,7 @@ package final class RecordedAgent: ObservedNode {
     package var isHindered: Bool { pausedBy > 0 }
     package var generation: UInt64? { process?.generation }
     package var ledger: VersionLedger? { process?.ledger }
-    /// A recording shows one of the two.
+    /// A recording has only the node's ledger, not the store's.
     package var believedLedger: VersionLedger? { process?.ledger }
     package var status: NodeStatus? { process?.status }
     package var limits: Limits { process?.limits ?? Limits() }

@@ -1,9 +1,9 @@
 import PatinaProtocol
 
-/// One process of an agent, replayed step by step.
+/// Replays the event log of one agent process, step by step.
 ///
-/// A step is handled by the replayed node when it is read, which is before its turn has come among the steps of the other agents. So
-/// `ledger` and `members` are kept from before it; what else is asked of the node is one event ahead of the time.
+/// The replayed node handles a step as soon as it is read, before that step is due among the steps of other agents. `ledger` and `members`
+/// therefore keep their values from before the step; all other properties are one event ahead.
 final class RecordedLife {
     let node: Int
     let number: Int
@@ -14,15 +14,15 @@ final class RecordedLife {
     private(set) var next: NodeReplay.Step?
     /// What the node knew before `next`.
     private(set) var ledger: VersionLedger
-    /// Whom the node remembered before `next`.
+    /// The node's members before `next`.
     private(set) var members: [Member]
-    /// Steps whose effects are not those that the agent recorded, and what the first one was.
+    /// The number of steps whose effects differ from the recorded ones, and a description of the first.
     private(set) var differences: UInt64 = 0
     private(set) var firstDifference: String?
     /// Why the log could not be read further; nil when it could.
     private(set) var failure: String?
 
-    /// - Throws: when the log has not even a header.
+    /// - Throws: if the log has no header.
     init(_ life: LiveEvidence.Life) throws(NodeReplayError) {
         node = life.node
         number = life.number
@@ -39,12 +39,12 @@ final class RecordedLife {
     }
 
     var steps: UInt64 { replay.steps }
-    /// Where the others believe it to be.
+    /// The advertised address.
     var address: Address { replay.header.configuration.address }
     var generation: UInt64 { replay.header.configuration.generation }
     var limits: Limits { replay.header.configuration.limits }
     var status: NodeStatus { replay.node.status }
-    /// What the node says of itself.
+    /// The node's own attributes.
     var attributes: MemberAttributes { replay.node.configuration.attributes }
 
     /// Moves on to the step after `next`.

@@ -1,8 +1,8 @@
 import PatinaProtocol
 
-/// When the relay passed each datagram on, and how late: what its error is taken out of the figures by.
+/// Records when the relay forwarded each datagram and how late it was, so that its delay error can be subtracted from the latencies.
 package struct RelayPasses: Sendable {
-    /// Datagrams that are remembered, with 24 bytes each. The error of later ones stays in the figures.
+    /// The maximum number of recorded datagrams, at 24 bytes each. The error of later ones is not corrected.
     static let limit = 2_000_000
 
     struct Pass: Sendable {
@@ -27,10 +27,10 @@ package struct RelayPasses: Sendable {
         links[Link(from: from, to: to), default: []].append(Pass(at: at, error: error))
     }
 
-    /// The datagram that brought a message. The relay cannot read them, so it is taken to be the last of its link before the message was
-    /// there. Of its error, no more counts than lies after the message was sent.
+    /// The datagram that carried a message. The relay cannot decrypt datagrams, so this assumes the last one on the link before the message
+    /// arrived. Only the part of its error after the message was sent counts.
     ///
-    /// - Returns: nil when none is known in between.
+    /// - Returns: nil if no datagram was recorded between the two times.
     func carrier(from: Int, to: Int, sent: Instant, arrived: Instant) -> Pass? {
         guard let passes = links[Link(from: from, to: to)] else { return nil }
         var (low, high) = (0, passes.count)

@@ -1,14 +1,15 @@
 import PatinaProtocol
 
-/// Events and effects in one line each, for people: bytes are a number of them and a short digest, so that two that differ look different.
+/// Formats events and effects as single lines. Payloads appear as a length and a short digest, so that different payloads are
+/// distinguishable.
 enum EventWords {
     private static func of(_ command: NodeCommand) -> String {
         switch command {
-        case .audit: "an audit is wanted"
-        case .move(let address): "the node's address is \(address) now"
-        case .reportHealth(let bytes): "the node is told how it is: \(of(bytes))"
-        case .requestLags: "the lags of other members are wanted"
-        case .gossipHealth: "news of conditions is due"
+        case .audit: "audit requested"
+        case .move(let address): "address changed to \(address)"
+        case .reportHealth(let bytes): "health report of \(of(bytes))"
+        case .requestLags: "replication lag of other members requested"
+        case .gossipHealth: "health gossip is due"
         }
     }
 
@@ -19,7 +20,7 @@ enum EventWords {
         case .datagramReceived(let sender, let bytes): "datagram of \(of(bytes)) from \(sender)"
         case .messageReceived(let sender, let bytes): "message of \(of(bytes)) from \(sender)"
         case .sessionOpened(let session, let sender): "\(of(session)) opened by \(sender)"
-        case .sessionReceived(let session, let bytes): "\(of(session)) brings \(of(bytes))"
+        case .sessionReceived(let session, let bytes): "\(of(session)) received \(of(bytes))"
         case .sessionFinished(let session): "\(of(session)) finished by the peer"
         case .sessionLost(let session): "\(of(session)) lost"
         case .peerLost(let address): "connection to \(address) lost"
@@ -27,7 +28,7 @@ enum EventWords {
         case .deadlinePassed(let timer): "deadline \(of(timer)) passed"
         case .transactionCommitted(let chunks): "local transaction committed: \(of(chunks))"
         case .stored(let token, let result): "operation \(token.number) of the store: \(of(result))"
-        case .storeChanged(let changes): "the store changed by itself: \(of(changes))"
+        case .storeChanged(let changes): "unsolicited store change: \(of(changes))"
         case .commanded(let command): "command \(command)"
         }
     }
@@ -41,7 +42,7 @@ enum EventWords {
         case .finishSession(let session): "finish \(of(session))"
         case .resetSession(let session): "reset \(of(session))"
         case .store(let operation, let token): "store operation \(token.number): \(of(StoreTask(operation)))"
-        case .showMembers(let changes): "show \(changes.rows.count) members to queries, and forget \(changes.forgotten.count)"
+        case .showMembers(let changes): "publish \(changes.rows.count) members to queries, and remove \(changes.forgotten.count)"
         case .schedule(let timer, let instant): "schedule \(of(timer)) at \(instant)"
         case .notify(let notice): "notify \(notice)"
         case .measure(let measurement): "measure \(measurement)"

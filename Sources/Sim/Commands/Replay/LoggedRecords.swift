@@ -1,7 +1,7 @@
 import PatinaProtocol
 import PatinaSimScenario
 
-/// The records of an event log, from memory or from a file that is read piece by piece.
+/// Reads the records of an event log from memory, or incrementally from a file.
 struct LoggedRecords {
     enum Source {
         case bytes([UInt8])
@@ -14,7 +14,7 @@ struct LoggedRecords {
 
     init(_ source: Source) { self.source = source }
 
-    /// Bytes that no whole record is made of; at the end, what a kill has cut.
+    /// The number of bytes that do not form a complete record. At the end of the log, these were truncated by a kill.
     var unread: Int { reader.unread }
     /// Where the next record begins.
     var consumed: Int { reader.consumed }

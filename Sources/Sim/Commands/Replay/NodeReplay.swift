@@ -2,17 +2,17 @@ import PatinaProtocol
 import PatinaSimDisk
 import PatinaSimScenario
 
-/// Feeds the log of a recorded node (`docs/reference/event-log.md`) to the same `Node`, event by event, and compares what it wants each
-/// time.
+/// Replays a node's event log (`docs/reference/event-log.md`) through `Node`, and compares the effects of each event with the recorded
+/// ones.
 ///
-/// It goes on after a difference as long as that is possible. The node then knows other things than the one that was recorded, so
-/// more differences follow, until an event comes that cannot happen to it.
+/// Replay continues after a difference for as long as possible. The node's state has then diverged, so more differences follow until an
+/// event is impossible for it.
 public struct NodeReplay {
-    /// One event, and what came of it then and now.
+    /// One event, with its recorded and replayed effects.
     public struct Step: Sendable {
         /// Counts from 1.
         public var number: UInt64
-        /// What the node was told of the time.
+        /// The time that was passed to the node.
         public var now: Instant
         public var event: Event
         public var recorded: RecordedEffects
@@ -23,11 +23,11 @@ public struct NodeReplay {
 
     /// How a log ends. Known once `next()` has returned nil.
     public enum Ending: Hashable, Sendable {
-        /// As the one who wrote it wanted.
+        /// The writer closed the log.
         case finished(EventLogRecord.End)
-        /// Behind a whole record: the process was killed, or is still running.
+        /// The log ends after a complete record: the process was killed or is still running.
         case open
-        /// Within a record, `bytes` of which are there: the process was killed, or the file was cut, at this byte.
+        /// The log ends `bytes` bytes into the record at this offset: the process was killed or the file was truncated.
         case cut(at: Int, bytes: Int)
     }
 
@@ -80,10 +80,10 @@ public struct NodeReplay {
             return nil
         case .end(let end):
             ending = .finished(end)
-            // Nothing may follow; the reader objects to what does.
+            // The reader rejects any record after the end.
             _ = try records.next()
             return nil
-        case .header: preconditionFailure("the reader lets one header pass")
+        case .header: preconditionFailure("the reader accepts only one header")
         case .step(let step):
             steps += 1
             if let reason = contract.objection(to: step.event) { throw .impossible(step: steps, event: step.event, reason: reason) }
@@ -100,26 +100,26 @@ public struct NodeReplay {
     }
 }
 
-/// Why a recorded node cannot be replayed, or not any further.
+/// Why an event log cannot be replayed, or cannot be replayed further.
 public enum NodeReplayError: Error, Sendable, CustomStringConvertible {
     case unreadable(String)
     /// It ends before the first event: the process was killed while it started.
     case noHeader
     case log(EventLogError)
-    /// This event cannot happen to the node that is being replayed: it wants other things than the recorded one did.
+    /// The event is impossible for the replayed node, because its effects have diverged from the recorded ones.
     case impossible(step: UInt64, event: Event, reason: String)
 
     public var description: String {
         switch self {
-        case .unreadable(let reason): "it cannot be read: \(reason)"
-        case .noHeader: "it ends within its header: nothing was recorded"
+        case .unreadable(let reason): "cannot read the event log: \(reason)"
+        case .noHeader: "the event log ends within its header: nothing was recorded"
         case .log(let error): "\(error)"
-        case .impossible(let step, _, let reason): "event \(step) cannot happen to the node that is being replayed: \(reason)"
+        case .impossible(let step, _, let reason): "event \(step) is impossible for the replayed node: \(reason)"
         }
     }
 }
 
-/// What an engine promises a node, and a log of another node may break: a node traps then.
+/// Checks the guarantees that an engine gives a node. A log from a different node may violate them, which would make the node trap.
 private struct EngineContract {
     private enum Kind {
         case apply
@@ -128,7 +128,7 @@ private struct EngineContract {
     }
 
     let own: ActorID
-    /// Store operations that are not answered. A handful.
+    /// The pending store operations. There are only a few.
     private var out: [(token: StoreToken, kind: Kind)] = []
 
     init(own: ActorID) { self.own = own }
@@ -147,16 +147,16 @@ private struct EngineContract {
         switch event {
         case .stored(let token, let result):
             guard let index = out.firstIndex(where: { $0.token == token }) else {
-                return "the store answers operation \(token.number), which is not out"
+                return "the store completes operation \(token.number), which is not pending"
             }
             switch (out.remove(at: index).kind, result) {
             case (.apply, .applied), (.read, .read), (.saveMembers, .savedMembers), (_, .failed): return nil
-            default: return "the store answers operation \(token.number) with the result of another kind of operation"
+            default: return "the store completes operation \(token.number) with the result of a different kind of operation"
             }
         case .transactionCommitted(let chunks):
             guard let first = chunks.first?.id else { return nil }
             let isOwn = chunks.allSatisfy { $0.id.actor == own && $0.id.version == first.version }
-            return isOwn ? nil : "a local transaction is one version of the node's own actor"
+            return isOwn ? nil : "a local transaction must be one version of the node's own actor"
         default: return nil
         }
     }

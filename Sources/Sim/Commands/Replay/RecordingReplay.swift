@@ -1,15 +1,15 @@
 import PatinaProtocol
 import PatinaSimScenario
 
-/// What `patina sim replay` does with logs of real nodes, as `patina agent --record` writes them: feeds each to the same `Node` and
-/// compares every effect; or stops somewhere and shows the node.
+/// Implements `patina sim replay` for event logs written by `patina agent --record`. It replays each log and compares every effect, or
+/// stops at a given point and shows the node's state.
 public struct RecordingReplay: Sendable {
     /// A directory of logs, or one log.
     public var path: String
     /// Where to stop: the number of an event, or a time since the beginning of the log (`12.5s`). Nil: go to the end and compare.
     public var until: String?
 
-    /// Events that are shown before and after the place where it stops, and effects of one event.
+    /// How many events are shown before and after the stopping point, and how many effects of one event.
     private static let before = 20
     private static let after = 10
     private static let effectsMaximum = 40
@@ -27,7 +27,7 @@ public struct RecordingReplay: Sendable {
         return piece.starts(with: EventLog.magic)
     }
 
-    /// In the order of the starts.
+    /// In the order in which the processes started.
     private static func files(in directory: String) -> [String] {
         FileAccess.names(in: directory).filter { EventLog.number(ofFile: $0) != nil }
             .sorted { (EventLog.number(ofFile: $0) ?? 0) < (EventLog.number(ofFile: $1) ?? 0) }
@@ -38,7 +38,7 @@ public struct RecordingReplay: Sendable {
     /// Replays every log.
     public func compare() throws(ScenarioError) -> RecordingReport {
         let files = FileAccess.isDirectory(path) ? Self.files(in: path).map { "\(path)/\($0)" } : [path]
-        guard !files.isEmpty else { throw ScenarioError(file: path, line: nil, message: "there is no event log in this folder") }
+        guard !files.isEmpty else { throw ScenarioError(file: path, line: nil, message: "there is no event log in this directory") }
         return RecordingReport(logs: files.map(Self.replay))
     }
 
@@ -66,7 +66,7 @@ public struct RecordingReplay: Sendable {
         } catch {
             switch error {
             case .impossible(let step, let event, _):
-                // Everything before it was the same, so the log itself holds what no node can be told.
+                // All earlier effects matched, so the log itself is invalid.
                 log.verdict = .unreadable("\(error): \(EventWords.of(event)) (event \(step))")
             case .unreadable, .noHeader, .log: log.verdict = .unreadable("\(error)")
             }
@@ -80,7 +80,7 @@ public struct RecordingReplay: Sendable {
         let replayed = step.replayed.map { EventWords.of($0) }
         switch step.recorded {
         case .digest(_, let count):
-            difference.recorded = ["\(count) effects, of which the log has a digest only"]
+            difference.recorded = ["\(count) effects, recorded only as a digest"]
             difference.replayed = Array(replayed.prefix(effectsMaximum))
         case .whole(let effects):
             let recorded = effects.map { EventWords.of($0) }
@@ -99,14 +99,14 @@ public struct RecordingReplay: Sendable {
         case time(Duration)
     }
 
-    /// Stops at `until` and tells what happened before, what the node is like, and what happens next.
+    /// Stops at `until` and shows the preceding events, the node's state and the following events.
     public func show(until text: String) throws(ScenarioError) -> [String] {
         func failure(_ message: String) -> ScenarioError { ScenarioError(file: path, line: nil, message: message) }
         var file = path
         if FileAccess.isDirectory(path) {
             let files = Self.files(in: path)
             guard files.count == 1 else {
-                throw failure("there are \(files.count) logs in this folder: name the one to stop in, like \(path)/\(files.last ?? "")")
+                throw failure("there are \(files.count) logs in this directory; specify one, such as \(path)/\(files.last ?? "")")
             }
             file = "\(path)/\(files[0])"
         }
@@ -116,7 +116,7 @@ public struct RecordingReplay: Sendable {
         } else if let time = Quantity.duration(text) {
             place = .time(time)
         } else {
-            throw failure("\"\(text)\" is no place in a log; expected the number of an event, or a time since its beginning, like 12.5s")
+            throw failure("\"\(text)\" is not a position in a log; expected an event number, or a time since the start such as 12.5s")
         }
         do throws(NodeReplayError) {
             return try Self.lines(file, until: place)
@@ -131,7 +131,7 @@ public struct RecordingReplay: Sendable {
         var recent: [NodeReplay.Step] = []
         var next: NodeReplay.Step?
         while next == nil, let step = try replay.next() {
-            // Events of the instant itself come before the place.
+            // Stop after the first event that reaches the position.
             let isReached =
                 switch place {
                 case .event(let number): step.number >= number
@@ -144,7 +144,7 @@ public struct RecordingReplay: Sendable {
         guard let last = recent.last else { return ["there is no event in this log"] }
         var lines = ["stopped after event \(last.number), \(words(last.now - start)) after the beginning, at \(last.now)"]
         lines += ["what happened before:"] + recent.map { line($0, start: start) }
-        lines += ["", "what it wanted then:"] + last.replayed.prefix(effectsMaximum).map { "  \(EventWords.of($0))" }
+        lines += ["", "effects of the last event:"] + last.replayed.prefix(effectsMaximum).map { "  \(EventWords.of($0))" }
         if last.replayed.count > effectsMaximum { lines.append("  and \(last.replayed.count - effectsMaximum) more") }
         lines += ["", "the node:"] + state(of: replay.node)
         lines += ["", "what happens next:"]

@@ -2,14 +2,14 @@ import PatinaJSON
 import PatinaProtocol
 import PatinaSimMeasures
 
-/// What came of replaying logs of real nodes.
+/// The result of replaying the event logs of real nodes.
 public struct RecordingReport: Sendable {
     public var logs: [Log]
 
     /// One log, of one start of a node.
     public struct Log: Sendable {
         public var file: String
-        /// Nil when not even that can be read.
+        /// Nil if the header cannot be read.
         public var header: EventLogHeader?
         public var events: UInt64 = 0
         public var effects: UInt64 = 0
@@ -26,11 +26,11 @@ public struct RecordingReport: Sendable {
     public enum Verdict: Sendable {
         case identical
         case different(Difference)
-        /// It is damaged, or of another build.
+        /// The log is corrupted or was written by an incompatible build.
         case unreadable(String)
     }
 
-    /// The first event after which the node wanted something else.
+    /// The first event whose effects differ from the recorded ones.
     public struct Difference: Sendable {
         public var event: UInt64
         public var instant: Instant
@@ -39,7 +39,7 @@ public struct RecordingReport: Sendable {
         public var words: String
         /// Effects before the first that differs.
         public var equalEffects = 0
-        /// Those from there on, in words.
+        /// The remaining effects, formatted.
         public var recorded: [String] = []
         public var replayed: [String] = []
     }
@@ -55,7 +55,7 @@ public struct RecordingReport: Sendable {
         }
     }
 
-    /// For people.
+    /// The human-readable output.
     public var lines: [String] { logs.flatMap(\.lines) }
 
     /// One JSON object.
@@ -82,8 +82,8 @@ extension RecordingReport.Log {
     fileprivate var endingWords: String? {
         switch ending {
         case .finished(let end): "ended because \(end.words)"
-        case .open: "without an end: the process was killed, or still runs"
-        case .cut(let position, let bytes): "cut within a record at byte \(position), of which \(bytes) bytes are there"
+        case .open: "no end record: the process was killed or is still running"
+        case .cut(let position, let bytes): "truncated \(bytes) bytes into the record at byte \(position)"
         case nil: nil
         }
     }

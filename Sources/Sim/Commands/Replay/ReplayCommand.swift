@@ -5,20 +5,20 @@ import PatinaSimMeasures
 import PatinaSimScenario
 import PatinaTOML
 
-/// What `patina sim replay` does with the directory of a simulated run: runs it again and compares the traces; or stops somewhere and
-/// shows the state.
+/// Implements `patina sim replay` for the directory of a simulated run. It repeats the run and compares the traces, or stops at a given
+/// point and shows the state.
 public struct ReplayCommand: Sendable {
     public var directory: String
     /// Where to stop: a point in time (`12.5s`, `cut.end`), the number of a step, or `violation`. Nil: run to the end and compare.
     public var until: String?
     /// Show this node only.
     public var node: Int?
-    /// Compare with this run in place of a run by this build.
+    /// Compare with this run instead of with a new run by this build.
     public var against: String?
-    /// The mistake that the nodes of the run had. Nil: the one that its report names.
+    /// The bug to inject into all nodes. Nil: the one named in the report.
     public var mutant: Mutant?
 
-    /// Entries that are shown before and after the place where it stops, nodes that are shown, and entries of a divergence.
+    /// How many steps are shown before and after the stopping point, how many nodes, and how many steps of a divergence.
     private static let before = 20
     private static let after = 10
     private static let nodesMaximum = 16
@@ -60,7 +60,7 @@ public struct ReplayCommand: Sendable {
         if let against {
             let second = try RunDirectory(against)
             guard second.scenario.hash == recorded.scenario.hash, second.seed == recorded.seed else {
-                throw ScenarioError(file: against, line: nil, message: "this run has another scenario or seed: their traces differ anyway")
+                throw ScenarioError(file: against, line: nil, message: "cannot compare traces: this run has a different scenario or seed")
             }
             other = (second.traceHash, second.digests, against)
         } else {
@@ -70,19 +70,19 @@ public struct ReplayCommand: Sendable {
             other = (report.traceHash, simulation.referee.recorder?.digests, "this build")
         }
         guard other.hash != recorded.traceHash else {
-            return Outcome(isIdentical: true, lines: ["identical: trace hash \(recorded.traceHash), as \(other.name) has it"])
+            return Outcome(isIdentical: true, lines: ["identical: trace hash \(recorded.traceHash), the same as \(other.name)"])
         }
         var lines = ["different: trace hash \(recorded.traceHash) recorded, \(other.hash) by \(other.name)"]
         guard let own = recorded.digests, let theirs = other.digests else {
-            lines.append("there is no trace.digests to find the first difference with")
+            lines.append("cannot locate the first difference without trace.digests")
             return Outcome(isIdentical: false, lines: lines)
         }
         guard let place = own.divergence(from: theirs) else {
-            lines.append("the recorded digests agree: the runs part in the last \(max(own.stride, theirs.stride)) steps")
+            lines.append("the recorded digests agree: the runs diverge in the last \(max(own.stride, theirs.stride)) steps")
             return Outcome(isIdentical: false, lines: lines)
         }
         lines.append("the first \(place.lowerBound) steps are the same; the first difference is at step \(place.upperBound) at the latest")
-        lines.append("these steps as this build takes them:")
+        lines.append("these steps in this build:")
         lines += steps(recorded, from: place.lowerBound + 1, to: place.upperBound)
         return Outcome(isIdentical: false, lines: lines)
     }
@@ -122,13 +122,13 @@ public struct ReplayCommand: Sendable {
                     file: directory, line: nil, message: "there is no fault \"\(id)\"", suggestion: Spelling.nearest(to: id, among: ids))
             }
             guard let time = simulation.faults.time(of: anchor) else {
-                throw ScenarioError(file: directory, line: nil, message: "\(text) does not come in this run")
+                throw ScenarioError(file: directory, line: nil, message: "\(text) is not reached in this run")
             }
             return .time(time)
         }
         throw ScenarioError(
             file: directory, line: nil,
-            message: "\"\(text)\" is no place in a run; expected a time, like 12.5s or cut.end, a step, or violation")
+            message: "\"\(text)\" is not a position in a run; expected a time such as 12.5s or cut.end, a step number, or violation")
     }
 
     private func show(_ recorded: RunDirectory, until text: String) throws(ScenarioError) -> Outcome {
@@ -153,7 +153,7 @@ public struct ReplayCommand: Sendable {
             }, watch: watch)
         var lines = ["stopped after step \(number), at \(simulation.clock.now)"]
         if case .violation = place, simulation.referee.checks.firstViolation == nil {
-            lines.append("nothing was violated on the way; what is judged at the end only is in report.json")
+            lines.append("no violation occurred during the run; checks that are evaluated only at the end are in report.json")
         }
         lines += ["what happened before:"] + recent + [""]
         let nodes = node.map { [$0] } ?? Array((0..<simulation.hosts.count).prefix(Self.nodesMaximum))

@@ -3,7 +3,7 @@ import PatinaSimEngine
 import PatinaSimMeasures
 import PatinaSimScenario
 
-/// What `--out` leaves behind: `scenario.toml`, `report.json`, and what was recorded.
+/// Reads the directory that `--out` wrote: `scenario.toml`, `report.json` and the trace digests.
 struct RunDirectory {
     let path: String
     let scenario: Scenario
@@ -13,14 +13,14 @@ struct RunDirectory {
     /// Nil when the run was made by a build that kept none, or the file was deleted.
     let digests: DigestList?
 
-    /// The scenario file that a path means. Seed and mutant that are not given are those of the run, where the path is its directory.
+    /// Resolves a path to a scenario file. If the path is the directory of a run, seed and mutant default to those of that run.
     static func origin(
         of path: String, seed: UInt64?, mutant: Mutant?
     ) throws(ScenarioError) -> (file: String, seed: UInt64?, mutant: Mutant?) {
         guard FileAccess.isDirectory(path) else { return (path, seed, mutant) }
         let file = "\(path)/scenario.toml"
         if let seed { return (file, seed, mutant ?? (try? report(of: path))?.mutant) }
-        // A run that ended its process left a scenario, whose only seed is the one.
+        // A run that crashed left only its scenario, which lists exactly one seed.
         guard FileAccess.exists("\(path)/report.json") else { return (file, nil, mutant) }
         let report = try report(of: path)
         return (file, report.seed, mutant ?? report.mutant)
@@ -37,21 +37,21 @@ struct RunDirectory {
                 let mutant = try document["mutant"].map { field in
                     let name = try field.string()
                     guard let mutant = Mutant(rawValue: name) else {
-                        throw ScenarioError(file: file, line: nil, message: "the run had the mutant \"\(name)\", which this build has not")
+                        throw ScenarioError(file: file, line: nil, message: "the run used the mutant \"\(name)\", which this build does not have")
                     }
                     return mutant
                 }
                 return (seed, mutant, try document.required("trace_hash").string(), try document.required("scenario_hash").string())
             }
         } catch let failure as FileAccess.Failure {
-            throw ScenarioError(file: file, line: nil, message: "the report cannot be read: \(failure.reason)")
+            throw ScenarioError(file: file, line: nil, message: "cannot read the report: \(failure.reason)")
         } catch let error as ScenarioError {
             throw error
         } catch {
-            throw ScenarioError(file: file, line: nil, message: "no report of a run: \(error)")
+            throw ScenarioError(file: file, line: nil, message: "not a valid run report: \(error)")
         }
         let simulated = SimulationCommand.reproduction(file: "\(path)/scenario.toml", seed: seed)
-        throw ScenarioError(file: path, line: nil, message: "this is a live run, which no seed repeats; simulate it with: \(simulated)")
+        throw ScenarioError(file: path, line: nil, message: "this is a live run, which cannot be repeated exactly; simulate it with: \(simulated)")
     }
 
     init(_ path: String) throws(ScenarioError) {
@@ -64,7 +64,7 @@ struct RunDirectory {
         guard scenario.hash == report.hash else {
             throw ScenarioError(
                 file: "\(path)/scenario.toml", line: nil,
-                message: "the scenario is not the one of report.json: its hash is \(scenario.hash), the report says \(report.hash)")
+                message: "the scenario does not match report.json: its hash is \(scenario.hash), but the report has \(report.hash)")
         }
         let file = "\(path)/trace.digests"
         guard FileAccess.exists(file) else {
@@ -72,7 +72,7 @@ struct RunDirectory {
             return
         }
         guard let bytes = try? FileAccess.readBytes(file), let list = DigestList(bytes: bytes) else {
-            throw ScenarioError(file: file, line: nil, message: "the list of digests is damaged")
+            throw ScenarioError(file: file, line: nil, message: "the list of digests is corrupted")
         }
         digests = list
     }

@@ -2,7 +2,7 @@ import PatinaProtocol
 import PatinaSimEngine
 import PatinaStore
 
-/// Running a simulation step by step, and looking into it. A step is one entry of the event heap.
+/// Runs a simulation step by step and inspects its state. A step is one simulator event.
 extension Simulation {
     /// Processes entries until `isDone` says so or the run is over; `watch` sees each entry before it happens.
     ///
@@ -21,7 +21,7 @@ extension Simulation {
         return steps
     }
 
-    /// What a node is like, in lines for people.
+    /// Describes the state of a node.
     func state(of index: Int) -> [String] {
         let host = hosts[index]
         guard let process = host.process else { return ["node \(index): down, \(host.life) starts so far"] }
@@ -45,45 +45,45 @@ extension Simulation {
 
     private func name(of identity: ActorID) -> String { hostOf[identity].map { "node:\($0)" } ?? "\(identity)" }
 
-    /// One line about an entry of the heap.
+    /// Describes a simulator event in one line.
     func line(_ happening: Happening) -> String {
         switch happening {
         case .hostStarts(let host): "node \(host) starts"
         case .timer(let host, _, let timer): "node \(host): deadline \(timer)"
         case .datagram(let from, let to, let bytes): "node \(to): datagram of \(bytes.count) bytes from node \(from)"
         case .message(let message): "node \(message.to): message of \(message.bytes.count) bytes from node \(message.from)"
-        case .messageRetry(let message): "node \(message.from): tries a message to node \(message.to) again, attempt \(message.attempt)"
-        case .sessionItem(let arrival): "session \(arrival.serial): \(arrival.item.words) arrive, direction \(arrival.direction)"
+        case .messageRetry(let message): "node \(message.from): retries a message to node \(message.to), attempt \(message.attempt)"
+        case .sessionItem(let arrival): "session \(arrival.serial): delivers \(arrival.item.words), direction \(arrival.direction)"
         case .sessionRetry(_, let serial, let direction, let attempt):
             "session \(serial): direction \(direction) tries again, attempt \(attempt)"
         case .transportEvent(let host, _, let event): "node \(host): \(event)"
         case .connectionExpires(let connection, _): "connection \(connection) expires"
         case .storeFinishes(let host, _, let operation, let token): "node \(host): store finishes \(operation.words), token \(token.number)"
         case .transactionArrives(let source): "workload \(source): a transaction arrives"
-        case .transactionFinishes(let host, _): "node \(host): the transactions that wait commit"
+        case .transactionFinishes(let host, _): "node \(host): the queued transactions commit"
         case .clientReads(let transaction): "node \(transaction.node): a client reads"
-        case .clientWrites(let transaction, _): "node \(transaction.node): a client that has read sends its transaction"
-        case .rulesAsked: "the checks in SQL are asked"
+        case .clientWrites(let transaction, _): "node \(transaction.node): a client sends its transaction after reading"
+        case .rulesAsked: "the SQL checks are evaluated"
         case .faultStarts(let occurrence): "fault \(scenario.faults[faults.occurrences[occurrence].fault].id) starts"
         case .faultEnds(let occurrence): "fault \(scenario.faults[faults.occurrences[occurrence].fault].id) ends"
         case .checkBegins(let check): "check \(check) begins"
-        case .poll: "pending checks are looked at"
-        case .look: "what must always hold is looked at"
-        case .subscriptionTurn(let host, _): "node \(host): followed queries are brought up to date"
-        case .tellsCondition(let host, _): "node \(host) is told how it is"
-        case .sample: "the recorder asks the nodes"
+        case .poll: "pending checks are evaluated"
+        case .look: "invariants are checked"
+        case .subscriptionTurn(let host, _): "node \(host): subscriptions are updated"
+        case .tellsCondition(let host, _): "node \(host) reports its health"
+        case .sample: "the recorder samples the nodes"
         case .storeBreaks(let host, _, let reason): "node \(host): the store is broken: \(reason)"
-        case .storeUpkeep(let host, _): "node \(host): a step of the store's upkeep"
+        case .storeUpkeep(let host, _): "node \(host): a step of background schema work"
         case .storeMaintains(let host, _): "node \(host): a step of the store's maintenance"
-        case .logMoves(let host, _): "node \(host): the write-ahead log is moved into the database"
+        case .logMoves(let host, _): "node \(host): WAL checkpoint"
         case .parts(let host, _, let parting):
-            parting.address.map { "node \(host) parts from a copy of itself at \($0)" }
-                ?? "node \(host) has heard of a former copy of itself"
-        case .hostResumes(let host): "node \(host) takes the next thing out of its inbox"
+            parting.address.map { "node \(host) resolves a clone of itself at \($0)" }
+                ?? "node \(host) learns of an earlier clone of itself"
+        case .hostResumes(let host): "node \(host) processes the next item in its inbox"
         }
     }
 
-    /// True when an entry concerns a node; what concerns none in particular concerns all.
+    /// True if an event concerns a node. An event that belongs to no particular node concerns all of them.
     func concerns(_ happening: Happening, node: Int) -> Bool {
         switch happening {
         case .hostStarts(let host), .hostResumes(let host), .timer(let host, _, _), .transportEvent(let host, _, _),

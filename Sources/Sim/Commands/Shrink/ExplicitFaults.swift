@@ -2,11 +2,11 @@ import PatinaProtocol
 import PatinaSimScenario
 
 extension Scenario {
-    /// The scenario with the faults of one run written out: one entry for each time that one strikes, at a fixed moment, for a fixed time
-    /// and at fixed nodes. Points in time that hang on faults become moments, so that any entry can be taken away.
+    /// The scenario with one run's faults made explicit: one entry for each time a fault fires, with a fixed start, duration and set of
+    /// nodes. Times that refer to faults become absolute, so that any entry can be removed.
     ///
-    /// Crashes, pauses and partitions into sides are written out as such. Any other fault becomes one of its own kind for each time that it
-    /// strikes, at the nodes that were drawn; whatever else it draws it draws anew.
+    /// Crashes, pauses and partitions into sides become faults of those basic kinds. Any other fault keeps its kind and the nodes that were
+    /// chosen, but makes its other random choices again.
     func explicit(seed: UInt64) -> Scenario {
         let plan = FaultPlan(scenario: self, random: Random(seed: seed).fork("faults"))
         var result = self
@@ -31,7 +31,7 @@ extension Scenario {
         let kept = result.faults.map(\.id)
         func moment(_ anchor: TimeAnchor) -> TimeAnchor {
             guard let id = anchor.faultID, !kept.contains(id) else { return anchor }
-            // What hangs on a fault that does not strike is beyond the end: it never comes.
+            // A time that refers to a fault which never fires is never reached.
             guard let time = plan.time(of: anchor) else { return TimeAnchor(.end) }
             return TimeAnchor(.beginning, offset: time - .zero)
         }
@@ -62,7 +62,7 @@ extension Scenario {
 }
 
 extension Fault {
-    /// The fault as one of its kind for each time that it strikes.
+    /// Splits the fault into one fault of the same kind for each time it fires.
     fileprivate func strikes(_ occurrences: [FaultPlan.Occurrence]) -> [Fault] {
         var wholes: [FaultPlan.Whole] = []
         for occurrence in occurrences where wholes.last != occurrence.whole && !wholes.contains(occurrence.whole) {
@@ -98,7 +98,7 @@ extension Selector {
 }
 
 extension FaultPlan.Occurrence {
-    /// The strike as faults that name their nodes; nil for actions that no fault of fixed nodes does.
+    /// The occurrence as faults with explicit nodes, or nil if no such fault can express it.
     fileprivate var parts: [(kind: String, values: FaultValues)]? {
         switch action {
         case let crash as CrashAction: crash.nodes.map { Self.fault("crash", ["select": .selector(.nodes($0...$0))]) }
@@ -131,8 +131,8 @@ extension FaultPlan.Occurrence {
 }
 
 extension Scenario {
-    /// The scenario with the nodes of `kept` only, numbered anew. Nil when something would be left without nodes.
-    /// Faults at no kept node go; so do workloads that write at none, and settings of none.
+    /// The scenario reduced to the nodes in `kept`, renumbered. Faults, workloads and settings that apply to none of them are removed. Nil
+    /// if no valid scenario remains.
     func keeping(_ kept: [Int]) -> Scenario? {
         var result = self
         result.topology.nodes = kept.count
@@ -188,7 +188,8 @@ extension Scenario {
         return result
     }
 
-    /// Nodes that faults and workloads name, those first without which something would be gone; of a side of a partition the first one.
+    /// The nodes that faults and workloads refer to. Those without which a fault or workload would disappear come first, including the
+    /// first node of each side of a partition.
     var namedNodes: [Int] {
         var (needed, others): ([Int], [Int]) = ([], [])
         for fault in faults {

@@ -10,21 +10,21 @@ import PatinaSimScenario
     import Glibc
 #endif
 
-/// What `patina sim shrink` does: finds a small scenario that fails as a large one does.
+/// Implements `patina sim shrink`, which reduces a failing scenario to a small one that fails in the same way.
 ///
-/// The faults of the failing run are written out, then parts are taken away as long as the same check fails for the same reason:
-/// faults, workloads, time, nodes, load, link rules and settings, until nothing more can go or the runs are used up.
+/// It makes the run's faults explicit, and then removes faults, workloads, time, nodes, load, link rules and settings as long as the same
+/// check fails for the same reason. It stops when nothing more can be removed or the run limit is reached.
 public struct ShrinkCommand: Sendable {
     /// A scenario file, or the directory of a run.
     public var source: String
     /// Nil: that of the directory's report, or the scenario's first one.
     public var seed: UInt64?
     public var overrides: [String] = []
-    /// The knobs that `[swarm]` names are drawn from the seed first.
+    /// If true, the parameters listed in `[swarm]` are first randomised from the seed.
     public var draws = false
-    /// The mistake that all nodes have. Nil: that of the directory's report, if any.
+    /// The bug to inject into all nodes. Nil: the one in the directory's report, if any.
     public var mutant: Mutant?
-    /// Runs at most.
+    /// The maximum number of runs.
     public var runs = 600
     public var jobs = 1
     public var executable: String?
@@ -34,17 +34,17 @@ public struct ShrinkCommand: Sendable {
 
     public init(source: String) { self.source = source }
 
-    /// A scenario that fails, and how large it is.
+    /// The shrunk scenario, with its size before and after.
     public struct Outcome: Sendable {
         public var scenario: Scenario
         public var seed: UInt64
-        /// The mistake that all nodes had in these runs.
+        /// The bug that was injected in these runs.
         public var mutant: Mutant?
         public var violated: String
         public var before: Size
         public var after: Size
         public var runs: Int
-        /// False when the runs were used up before nothing more could go.
+        /// False if the run limit was reached first.
         public var isMinimal: Bool
 
         /// The scenario as a file.
@@ -62,9 +62,9 @@ public struct ShrinkCommand: Sendable {
         }
     }
 
-    /// Shrinks. `progress` is told in a sentence what was achieved.
+    /// Shrinks the scenario. `progress` receives a message after each reduction.
     ///
-    /// - Throws: when the scenario cannot be read, does not fail, or no worker can be started.
+    /// - Throws: if the scenario cannot be read or does not fail, or if no worker can be started.
     public func run(progress: (String) -> Void) throws(ScenarioError) -> Outcome {
         let origin = try RunDirectory.origin(of: source, seed: seed, mutant: mutant)
         let mutant = origin.mutant
@@ -88,13 +88,13 @@ public struct ShrinkCommand: Sendable {
         if try search.run([(explicit, seed)])[0].violates(failure) {
             scenario = explicit
         } else {
-            progress("with its faults written out it does not fail; they stay as they are")
+            progress("the run does not fail once its faults are made explicit; keeping the original faults")
         }
         var isMinimal = false
         search: while true {
             let start = scenario
             for step in ShrinkStep.allCases {
-                // The same step again as long as it finds something: each removal makes room for the next.
+                // Repeat a step while it succeeds, because each removal can enable another.
                 while true {
                     let candidates = step.candidates(scenario, violated: violated)
                     let seeds = step.triesOtherSeeds ? [seed] + (1...Self.otherSeeds).filter { $0 != seed } : [seed]
@@ -128,7 +128,7 @@ extension ShrinkCommand.Size {
     }
 }
 
-/// A check that fails, and for which reason: the same check can fail in several ways, which are different faults.
+/// A failed check together with its cause. One check can fail for several reasons, and shrinking must not switch to a different bug.
 struct Violation: Hashable {
     let check: String
     /// The first words of what was seen, without names of nodes and numbers, and without when and how often.
@@ -148,7 +148,7 @@ extension WorkerResult {
     fileprivate func violates(_ violation: Violation) -> Bool { failures.contains { Violation($0) == violation } }
 }
 
-/// Runs candidates, as files in a directory of their own where there are workers to read them, and counts.
+/// Runs and counts candidate scenarios. When workers are used, the candidates are written to a temporary directory.
 private struct ShrinkSearch {
     let pool: WorkerPool
     let runs: Int
@@ -168,7 +168,7 @@ private struct ShrinkSearch {
         }
         var template = Array("/tmp/patina-shrink-XXXXXX".utf8CString)
         guard let made = template.withUnsafeMutableBufferPointer({ mkdtemp($0.baseAddress!).map { String(cString: $0) } }) else {
-            throw ScenarioError(file: "/tmp", line: nil, message: "no directory can be made: \(String(cString: strerror(errno)))")
+            throw ScenarioError(file: "/tmp", line: nil, message: "cannot create a temporary directory: \(String(cString: strerror(errno)))")
         }
         directory = made
     }
@@ -206,7 +206,7 @@ private struct ShrinkSearch {
         return results
     }
 
-    /// Through the canonical form, as a worker reads it: what cannot be written down is no scenario.
+    /// Goes through the canonical form, as a worker does, so that a candidate which cannot be written to a file is rejected.
     private func runHere(_ candidate: Scenario, seed: UInt64) -> WorkerResult {
         do throws(ScenarioError) {
             return SwarmWorker.run(try Scenario.parse(candidate.canonical, file: candidate.file), seed: seed, mutant: mutant)
@@ -215,7 +215,7 @@ private struct ShrinkSearch {
         }
     }
 
-    /// The first candidate that violates the check, looked for a few at a time. The answer does not depend on the number of jobs.
+    /// The first candidate with the same violation. Candidates run in batches, and the result does not depend on the number of jobs.
     mutating func firstViolating(_ candidates: [(Scenario, UInt64)], _ violation: Violation) throws(ScenarioError) -> (Scenario, UInt64)? {
         var start = 0
         while start < candidates.count, !isUsedUp {

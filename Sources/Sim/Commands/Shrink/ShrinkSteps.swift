@@ -1,7 +1,7 @@
 import PatinaProtocol
 import PatinaSimScenario
 
-/// Smaller scenarios that might fail in the same way, from the boldest to the most careful.
+/// The ways to reduce a scenario, in the order in which they are tried. Each produces candidates, the most aggressive first.
 enum ShrinkStep: String, CaseIterable {
     // Nodes before time: a short run of many nodes is harder to understand than a long one of few.
     case checks, faults, chaos, workloads, nodes, duration, load, links, settings
@@ -20,7 +20,7 @@ enum ShrinkStep: String, CaseIterable {
         }
     }
 
-    /// Where another seed may show the same violation: what is left is drawn differently anyway.
+    /// True for steps that change the run's random choices anyway, so that another seed may reproduce the violation.
     var triesOtherSeeds: Bool { self == .nodes || self == .duration || self == .load }
 
     /// Delta debugging (Zeller and Hildebrandt, 2002): without everything, without each half, each quarter… each single element.
@@ -84,12 +84,12 @@ enum ShrinkStep: String, CaseIterable {
         let named = scenario.namedNodes
         let others = (0..<count).filter { !named.contains($0) }
         let kept = wanted.sorted().compactMap { scenario.keeping((named + others).prefix($0).sorted()) }
-        // Few nodes may repair in a long run what they have not in a short one, so both shrink at once, too.
+        // A few nodes may repair in a long run what they cannot in a short one, so also try to shrink both at once.
         let short = kept.filter { $0.topology.nodes <= Self.fewNodes }.flatMap { duration($0) }
         return kept + short
     }
 
-    /// Where nothing less is needed to understand a run.
+    /// A run with this many nodes is small enough to understand.
     private static let fewNodes = 4
 
     private func load(_ scenario: Scenario) -> [Scenario] {
@@ -104,7 +104,7 @@ enum ShrinkStep: String, CaseIterable {
                 candidates.append(
                     Self.changed(scenario) { candidate in
                         let interval = candidate.workloads[index].interval * factor
-                        // Less than a few writes in a run are none.
+                        // Keep at least a few writes in the run.
                         if interval * 4 < candidate.duration { candidate.workloads[index].interval = interval }
                     })
             }

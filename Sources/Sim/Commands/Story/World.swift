@@ -3,7 +3,7 @@ import PatinaSimEngine
 import PatinaSimScenario
 import PatinaStore
 
-/// A simulated cluster for tests: a story is told to it line by line, and it is asked whether what must hold does.
+/// A simulated cluster that a test drives step by step: it injects faults, writes rows and asserts on the result.
 ///
 /// ```swift
 /// let world = try World(nodes: 5, seed: 1)
@@ -13,18 +13,18 @@ import PatinaStore
 /// try world.expectConverged(within: .seconds(5))
 /// ```
 ///
-/// Time passes only in `run(for:)` and in what begins with `expect`. The same story and seed are the same run. What a story cannot
-/// do, such as reading a node that is down, throws a `World.Mishap` that says so.
+/// Time advances only in `run(for:)` and the `expect` methods. The same calls with the same seed produce the same run. An impossible
+/// operation, such as reading from a node that is down, throws `World.Failure`.
 public final class World {
     let simulation: Simulation
     private var strikes = 1_000_000
 
-    /// What went wrong, as a sentence.
+    /// A failed expectation or an impossible operation.
     public struct Mishap: Error, CustomStringConvertible {
         public let description: String
     }
 
-    /// A fault that the story began. It lasts until `heal()`; a second `heal()` does nothing.
+    /// A fault that the test injected. It lasts until `heal()`, and further calls of `heal()` do nothing.
     public final class Trouble {
         private let world: World
         private let action: any SimulatedFault
@@ -45,13 +45,13 @@ public final class World {
         }
     }
 
-    /// A cluster that has found itself: every node has been up for three seconds.
+    /// Creates a cluster and runs it for three seconds, so that the nodes have joined.
     ///
     /// - Parameters:
     ///   - nodes: 1 to 10,000.
-    ///   - scenario: TOML that is added to the scenario of the story, such as `"[node]\nlimits.chunk_bytes = \"256B\""`.
-    ///   - mutant: a mistake that all nodes have.
-    /// - Throws: `ScenarioError` when `scenario` cannot be read.
+    ///   - scenario: TOML to append to the built-in scenario, such as `"[node]\nlimits.chunk_bytes = \"256B\""`.
+    ///   - mutant: a bug to inject into all nodes.
+    /// - Throws: `ScenarioError` if `scenario` is invalid.
     public init(nodes: Int, seed: UInt64, scenario: String = "", mutant: Mutant? = nil) throws {
         let text = """
             format = 1
@@ -82,7 +82,7 @@ public final class World {
     /// Digest of everything that has happened.
     public var traceHash: String { simulation.trace.digest.description }
 
-    /// Lets time pass.
+    /// Advances virtual time.
     public func run(for duration: Duration) { simulation.advance(to: simulation.clock.now + duration) }
 
     // MARK: Trouble
@@ -94,10 +94,10 @@ public final class World {
         return Trouble(action, strike: strikes, in: self)
     }
 
-    /// The two groups do not hear each other; nodes of neither hear everybody.
+    /// Blocks traffic between the two groups. Nodes in neither group can reach all nodes.
     public func partition(_ left: [Int], from right: [Int]) -> Trouble { begin(partition(left, right, .both)) }
 
-    /// What the first group sends does not reach the second, which it hears.
+    /// Blocks traffic from the first group to the second, but not in the other direction.
     public func mute(_ left: [Int], towards right: [Int]) -> Trouble { begin(partition(left, right, .firstToSecond)) }
 
     private func partition(_ left: [Int], _ right: [Int], _ direction: Fault.Direction) -> PartitionAction {
@@ -107,13 +107,13 @@ public final class World {
         return PartitionAction(partition: Partition(shape: .sides(sides, direction)))
     }
 
-    /// The processes end at once; `heal()` starts them again.
+    /// Kills the processes. `heal()` restarts them.
     public func crash(_ nodes: Int...) -> Trouble { begin(CrashAction(nodes: nodes.sorted())) }
 
-    /// The machines stand still; `heal()` lets them go on.
+    /// Pauses the nodes. `heal()` resumes them.
     public func pause(_ nodes: Int...) -> Trouble { begin(PauseAction(nodes: nodes.sorted())) }
 
-    /// Every event takes the nodes so long.
+    /// Makes the nodes take this long for every event.
     public func slowDown(_ nodes: Int..., event: Duration) -> Trouble { begin(SlowAction(nodes: nodes.sorted(), eventCost: event)) }
 
     /// Datagrams on all links of the nodes are lost. `share` in percent.
@@ -122,7 +122,7 @@ public final class World {
     /// Datagrams on all links of the nodes arrive twice.
     public func double(percent share: Int, at nodes: Int...) -> Trouble { begin(link(.duplicate(UInt32(share) * 10_000), nodes)) }
 
-    /// Datagrams on all links of the nodes overtake each other.
+    /// Reorders datagrams on all links of the nodes.
     public func reorder(percent share: Int, at nodes: Int...) -> Trouble {
         begin(link(.reorder(UInt32(share) * 10_000, delay: .milliseconds(100)), nodes))
     }
@@ -139,10 +139,10 @@ public final class World {
     /// The node's connections are lost, once.
     public func resetConnections(of node: Int) { begin(ResetAction(nodes: [node])).heal() }
 
-    /// A wall clock jumps, for good.
+    /// Steps a node's wall clock permanently.
     public func stepClock(of node: Int, by duration: Duration) { simulation.hosts[node].wall.step(by: duration) }
 
-    /// The node takes its leave, and its process ends a second later.
+    /// The node leaves gracefully, and its process exits a second later.
     public func leave(_ node: Int) -> Trouble {
         begin(LeaveAction(nodes: [node])).heal()
         run(for: .seconds(1))
@@ -187,7 +187,7 @@ public final class World {
 
     private func transact(_ statements: [Statement], at node: Int) throws {
         let host = simulation.hosts[node]
-        guard let store = host.process?.store else { throw Mishap(description: "node \(node) is down and takes no writes") }
+        guard let store = host.process?.store else { throw Mishap(description: "cannot write to node \(node): it is down") }
         let outcome = try store.transact(statements)
         guard !outcome.chunks.isEmpty else { return }
         simulation.deliver(.transactionCommitted(outcome.chunks), to: host)
@@ -226,28 +226,28 @@ public final class World {
 
     // MARK: What must hold
 
-    /// Nodes that a node believes to be there, itself included, ascending.
+    /// The nodes that a node considers alive, including itself, in ascending order.
     public func members(seenBy node: Int) -> [Int] {
         guard let process = simulation.hosts[node].process else { return [] }
         return process.node.aliveMembers.compactMap { simulation.hostOf[$0.actor] }.sorted()
     }
 
-    /// Whether a node says that it has had, since its start, everything that its peers knew. False for one that is down.
+    /// True if a node reports that it has caught up with its peers since it started. False if it is down.
     public func hasCaughtUp(_ node: Int) -> Bool { simulation.hosts[node].process?.node.isLevel ?? false }
 
-    /// Lets time pass until all live nodes hold the same.
+    /// Advances time until all live nodes have the same data.
     ///
-    /// - Throws: a `Mishap` that says in what they differ when they do not in time.
+    /// - Throws: a `Failure` that describes the difference, if they do not converge in time.
     public func expectConverged(within limit: Duration) throws {
-        try expect("the nodes hold the same", within: limit) { Agreement.difference(in: simulation) }
+        try expect("the nodes have the same data", within: limit) { Agreement.difference(in: simulation) }
     }
 
-    /// Lets time pass until the members that every live node believes in are the live nodes.
+    /// Advances time until every live node lists exactly the live nodes as members.
     public func expectMembersAgree(within limit: Duration) throws {
         try expect("the nodes agree about the members", within: limit) { MemberAgreement.difference(in: simulation) }
     }
 
-    /// Lets time pass until `obstacle` names none.
+    /// Advances time until `obstacle` returns nil.
     public func expect(_ what: String, within limit: Duration, obstacle: () throws -> String?) throws {
         let end = simulation.clock.now + limit
         while let obstacle = try obstacle() {
@@ -256,8 +256,8 @@ public final class World {
         }
     }
 
-    /// Looks at what must hold at all times: no gap out of shape, nothing applied twice, nobody back from the dead, bookkeeping like
-    /// the rows, no store that failed.
+    /// Checks the invariants: ledgers are well-formed, no version was applied twice, no departed node reappeared, bookkeeping matches the
+    /// rows, and no store failed.
     public func expectSound() throws {
         let report = simulation.finish()
         if let failed = report.checks.first(where: { !$0.valid }) { throw Mishap(description: "\(failed.name): \(failed.detail)") }

@@ -6,19 +6,19 @@
     import Glibc
 #endif
 
-/// A child process with pipes to its standard input and output; its standard error is ours.
+/// A child process with pipes to its standard input and output. It shares this process's standard error.
 ///
-/// The simulator runs seeds in processes of their own, because a seed that breaks an invariant ends its process on the spot: the swarm has
-/// to survive that, and to say which seed it was.
+/// Seeds run in separate processes because a failed precondition kills the process immediately. The swarm has to survive that and report
+/// the seed.
 final class WorkerProcess {
     let pid: pid_t
     /// The reading end of its standard output.
     let output: Int32
     private var input: Int32
-    /// What came since the last full line.
+    /// The bytes received since the last complete line.
     private var buffer: [UInt8] = []
 
-    /// More than this in one line ends the conversation.
+    /// A longer line is treated as the end of the output.
     private static let lineMaximum = 4 * 1_024 * 1_024
 
     /// Starts a process. Nil when the system refuses; `errno` says why.
@@ -30,7 +30,7 @@ final class WorkerProcess {
             for descriptor in toChild { close(descriptor) }
             return nil
         }
-        // Or a later child would hold the pipes of an earlier one open.
+        // Otherwise a later child would keep the pipes of an earlier one open.
         for descriptor in toChild + fromChild { _ = fcntl(descriptor, F_SETFD, FD_CLOEXEC) }
         #if canImport(Darwin)
             var actions: posix_spawn_file_actions_t?
@@ -59,7 +59,7 @@ final class WorkerProcess {
         output = fromChild[0]
     }
 
-    /// Writes one line; false when the process does not take it any more.
+    /// Writes one line. Returns false if the pipe is closed.
     func send(_ line: String) -> Bool {
         var bytes = Array(line.utf8)
         bytes.append(UInt8(ascii: "\n"))
@@ -73,7 +73,7 @@ final class WorkerProcess {
         return true
     }
 
-    /// What came of the output, once there is something to read.
+    /// The result of reading from the process's output.
     enum Reading {
         case line(String)
         case nothingYet
@@ -92,7 +92,7 @@ final class WorkerProcess {
         return .line(line)
     }
 
-    /// Ends the process if it has not ended, and says how it ended.
+    /// Waits for the process to exit, optionally killing it first, and describes its exit status.
     func finish(kill isKilled: Bool) -> String {
         if input >= 0 {
             close(input)

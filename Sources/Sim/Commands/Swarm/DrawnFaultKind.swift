@@ -1,19 +1,19 @@
 import PatinaProtocol
 import PatinaSimScenario
 
-/// A kind of fault that a swarm adds to a scenario: one that ends by itself and takes no data, so that what must hold still must.
+/// A fault kind that a swarm may add to a scenario. Such faults are temporary and lose no data, so all checks must still pass.
 struct DrawnFaultKind: Sendable {
     let name: String
     let keys: [FaultKey]
     let lasts: Bool
 
-    /// How long one strike lasts.
+    /// The duration of one occurrence.
     static let length: ClosedRange<Duration> = .milliseconds(200)...(.seconds(5))
 
     /// The kinds, in the order of the documentation.
     static let all = kinds(names)
-    /// Those of disks, which take no data where each commit waits until it is durable, and a disk is replaced only when others have all
-    /// that it holds.
+    /// Disk faults. They lose no data as long as every commit is durable, and a disk is replaced only when other nodes have all of its
+    /// data.
     static let disks = kinds([
         "power-loss", "torn-write", "disk-error", "disk-full", "slow-disk", "wipe", "clone", "restore-backup",
     ])
@@ -28,7 +28,7 @@ struct DrawnFaultKind: Sendable {
         "connection-reset", "clock-skew", "clock-step",
     ]
 
-    /// A table of `[[fault]]`. Keys that have a usual value are left to it.
+    /// A `[[fault]]` table. Keys that have a default are omitted.
     func fault(id: String, at: Duration, for length: Duration, using random: inout Random) -> DocumentValue {
         var entries = [
             DocumentValue.Entry(key: "id", value: .string(id)), DocumentValue.Entry(key: "kind", value: .string(name)),
@@ -54,7 +54,7 @@ struct DrawnFaultKind: Sendable {
         case .bytes(let range): .string(Quantity.print(bytes: min(range.upperBound, max(range.lowerBound, 65_536))))
         case .bandwidth: .string(random.element(of: ["256kbit/s", "2Mbit/s"]) ?? "2Mbit/s")
         case .partsPerMillion: .string("200ppm")
-        // No kind among them asks for SQL.
+        // None of these kinds takes SQL.
         case .statements: nil
         }
     }

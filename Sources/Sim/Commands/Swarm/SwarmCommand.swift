@@ -2,7 +2,7 @@ import PatinaProtocol
 import PatinaSimEngine
 import PatinaSimScenario
 
-/// What `patina sim swarm` does: runs a scenario with many seeds, each with knobs of its own, on all cores.
+/// Implements `patina sim swarm`, which runs a scenario with many seeds in parallel, with randomised parameters for each seed.
 public struct SwarmCommand: Sendable {
     public var file: String
     public var overrides: [String] = []
@@ -10,9 +10,9 @@ public struct SwarmCommand: Sendable {
     public var from: UInt64?
     /// `asNamed`: as many as the range in `run.seeds` has, and 100 without one.
     public var count: UInt64
-    /// Processes at the same time.
+    /// The number of concurrent processes.
     public var jobs: Int
-    /// This part of that many, from 1: every `of`-th seed.
+    /// Run only shard `number` of `of`, counting from 1, which is every `of`-th seed.
     public var shard: (number: UInt64, of: UInt64) = (1, 1)
     /// Go on after a failure.
     public var keepGoing = false
@@ -23,12 +23,12 @@ public struct SwarmCommand: Sendable {
     /// Draw more faults and more extreme values. Requires a `[swarm]` section, and cannot be sharded. A seed alone does not reproduce
     /// such a run, so without a `directory` failures are written to a folder in `runs`.
     public var isGuided = false
-    /// A mistake that all nodes have.
+    /// A bug to inject into all nodes.
     public var mutant: Mutant?
 
-    /// Seeds of one swarm at most.
+    /// The maximum number of seeds in one swarm.
     public static let countMaximum: UInt64 = 10_000_000
-    /// Stands for the number of `run.seeds`.
+    /// A `count` that means the number of seeds in `run.seeds`.
     public static let asNamed = UInt64.max
     /// Failures that get a folder of their own.
     static let foldersMaximum = 20
@@ -39,7 +39,7 @@ public struct SwarmCommand: Sendable {
         self.jobs = jobs
     }
 
-    /// How far a swarm is.
+    /// The progress of a swarm.
     public struct Progress: Sendable {
         public var done: UInt64
         public var of: UInt64
@@ -62,7 +62,7 @@ public struct SwarmCommand: Sendable {
         }
         guard count > 0, count <= Self.countMaximum, shard.number >= 1, shard.number <= shard.of, first <= UInt64.max - count else {
             throw ScenarioError(
-                file: file, line: nil, message: "a swarm has 1 to \(Self.countMaximum) seeds, and shard I/N needs 1 <= I <= N")
+                file: file, line: nil, message: "a swarm must have 1 to \(Self.countMaximum) seeds, and shard I/N requires 1 <= I <= N")
         }
         var search = isGuided ? try guidedSearch(of: scenario, from: first, count: count) : nil
         if let directory { try SimulationCommand.prepare(directory) }
@@ -109,30 +109,30 @@ public struct SwarmCommand: Sendable {
         guard shard.of == 1 else {
             throw ScenarioError(
                 file: file, line: nil,
-                message: "a guided swarm has no shards, because each run depends on those before it; give each machine another --from")
+                message: "a guided swarm cannot be sharded, because each run depends on earlier ones; give each machine a different --from")
         }
         let guide = SwarmGuide(scenario: scenario, from: first)
         guard guide.hasChoices else {
             throw ScenarioError(
                 file: file, line: nil,
-                message: "a guided swarm needs something to vary; name it in [swarm], such as vary = [\"link.*.latency x0.1..x10\"] "
+                message: "a guided swarm needs something to vary; add it to [swarm], for example vary = [\"link.*.latency x0.1..x10\"] "
                     + "or faults = { kinds = \"10%\", strike = \"5%\" }")
         }
-        // Searches that differ do not write over each other's failures.
+        // Different searches must not overwrite each other's failures.
         let name = ["guided", String(scenario.hash.prefix(8)), "\(first)", mutant?.rawValue].compactMap(\.self)
         return GuidedSearch(
             guide: guide, first: WorkerRequest(seed: first, file: file, draws: true, mutant: mutant), count: count,
             directory: directory ?? "runs/\(name.joined(separator: "-"))")
     }
 
-    /// What is needed to run a failure again and to look at it.
+    /// Writes the files needed to reproduce and inspect a failure.
     private func keep(_ failure: SwarmReport.Failure, of drawn: Scenario, in directory: String, isRecorded: Bool) throws(ScenarioError) {
         let folder = "\(directory)/seed-\(failure.seed)"
         var drawn = drawn
         drawn.seeds = .list([failure.seed])
         try SimulationCommand.prepare(folder)
         try SimulationCommand.write(drawn.canonical, to: "\(folder)/scenario.toml")
-        // A run that ends its process would end this one, too.
+        // Repeating a run that crashed would crash this process too.
         guard isRecorded, failure.checks.allSatisfy({ $0.name != WorkerResult.deadProcess }) else { return }
         _ = try SimulationCommand.run(file: "\(folder)/scenario.toml", seed: failure.seed, mutant: mutant, out: folder)
     }
@@ -146,9 +146,9 @@ public struct SwarmCommand: Sendable {
             do {
                 reports.append(try SwarmReport(json: try FileAccess.read(file)))
             } catch let failure as FileAccess.Failure {
-                throw ScenarioError(file: file, line: nil, message: "the report cannot be read: \(failure.reason)")
+                throw ScenarioError(file: file, line: nil, message: "cannot read the report: \(failure.reason)")
             } catch {
-                throw ScenarioError(file: file, line: nil, message: "no report of a swarm: \(error)")
+                throw ScenarioError(file: file, line: nil, message: "not a valid swarm report: \(error)")
             }
         }
         do {

@@ -2,11 +2,11 @@ import PatinaProtocol
 import PatinaSimScenario
 
 extension Scenario {
-    /// The scenario as a swarm runs it with one seed: every knob that `[swarm]` names is drawn from the seed. The same seed draws the same.
-    /// A draw that makes no sense (a timeout longer than its period) is done again; after 20 of those the file's own values are used.
+    /// The scenario as a swarm runs it with one seed: every parameter listed in `[swarm]` is randomised deterministically from the seed. An
+    /// invalid combination, such as a timeout longer than its period, is retried. After 20 attempts the file's own values are used.
     public func drawn(seed: UInt64) -> Scenario { drawn(seed: seed, loans: []) }
 
-    /// The same, but some choices are made as other seeds make them.
+    /// The same, but some choices are taken from other seeds.
     func drawn(seed: UInt64, loans: [SwarmLoan]) -> Scenario {
         guard swarm != SwarmSettings() else { return self }
         let space = SwarmSpace(self)
@@ -17,15 +17,15 @@ extension Scenario {
     }
 }
 
-/// Draws the knobs of one seed. Each value has a random stream of its own, forked by its path, so that another entry of `vary` changes
-/// nothing about it.
+/// Randomises the parameters of a scenario for one seed. Each value has its own random stream, derived from its path, so adding an entry to
+/// `vary` does not change the other values.
 struct SwarmDraw {
     let settings: SwarmSettings
     let scenario: Scenario
     /// The file's own values.
     let document: DocumentValue
     let stream: (SwarmChoice) -> Random
-    /// Chaos points that strike often, besides those of the file.
+    /// Chaos points that fire often, in addition to those in the file.
     var often: [ChaosPoint] = []
 
     func apply() -> DocumentValue {
@@ -83,7 +83,7 @@ struct SwarmDraw {
         return SwarmRange.scale(value, by: SwarmRange.factor(in: SwarmRange.factors(of: variation.range), using: &random))
     }
 
-    /// A fault of the file: one in four does not strike, unless something else hangs on it; the others come and go at another pace.
+    /// Varies a fault from the file. One in four is removed, unless something refers to it. The others get a different duration and period.
     private func drawFault(_ fault: DocumentValue, _ variation: SwarmSettings.Variation, path: String) -> DocumentValue? {
         var random = stream(.value(path: path))
         let isNeeded = Overrides.identifier(of: fault).map { document.mentions(fault: $0) } ?? false
@@ -100,7 +100,7 @@ struct SwarmDraw {
 
     // MARK: Faults and chaos
 
-    /// Each kind that is on strikes by the second, each with a stream of its own: another kind changes nothing about it.
+    /// Each enabled kind may fire in every second. Each has its own random stream, so the kinds are independent.
     private func addFaults(to document: DocumentValue) -> DocumentValue {
         guard settings.faults != nil, case .table(var entries) = document else { return document }
         var added: [DocumentValue] = []
@@ -128,10 +128,10 @@ struct SwarmDraw {
         }
     }
 
-    /// Faults that are added to one run at most.
+    /// The maximum number of faults added to one run.
     private static let faultsMaximum = 200
 
-    /// Each point is on by itself, besides those that the file names.
+    /// Enables each point independently, in addition to those that the file lists.
     private func addChaos(to document: DocumentValue) -> DocumentValue {
         guard let chaos = settings.chaos, case .table(var entries) = document else { return document }
         let points = ChaosPoint.allCases.filter { point in
@@ -152,7 +152,7 @@ struct SwarmDraw {
     }
 }
 
-/// Drawing and scaling of quantities, in whole numbers only: they decide what happens.
+/// Picks and scales random quantities. It uses only integer arithmetic, because the results must be the same on every platform.
 enum SwarmRange {
     /// A value from a range whose ends have the unit of `value`; nil when they do not fit each other or the value.
     static func draw(from low: String, to high: String, like value: DocumentValue, using random: inout Random) -> DocumentValue? {
@@ -196,11 +196,11 @@ enum SwarmRange {
         func scaled(_ duration: Duration) -> Duration {
             let product = duration.nanoseconds.multipliedFullWidth(by: Int64(thousandths))
             guard product.high == 0, product.low < 1 << 62 else { return duration }
-            // Whole microseconds where there are many: nobody wants to read 13 digits.
+            // Round longer durations to microseconds for readability.
             let nanoseconds = Int64(product.low) / 1_000
             return .nanoseconds(nanoseconds >= 100_000 ? nanoseconds / 1_000 * 1_000 : nanoseconds)
         }
-        // As a duration does, a number stays as it is where the product does not fit.
+        // Like a duration, a number is left unchanged if the product overflows.
         func scaled(_ number: Int) -> Int {
             let (product, overflow) = number.multipliedReportingOverflow(by: thousandths)
             return overflow ? number : max(1, product / 1_000)
@@ -233,7 +233,7 @@ enum SwarmRange {
 }
 
 extension DocumentValue {
-    /// True when some value is a point in time that hangs on the fault, or a workload writes its schema.
+    /// True if any time refers to the fault, or a workload writes to its schema.
     func mentions(fault id: String) -> Bool {
         switch self {
         case .string(let text): ["start", "end"].contains { text == "\(id).\($0)" || text.hasPrefix("\(id).\($0) ") }

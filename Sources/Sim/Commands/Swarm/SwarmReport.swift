@@ -3,7 +3,7 @@ import PatinaProtocol
 import PatinaSimMeasures
 import PatinaSimScenario
 
-/// What many seeds of one scenario showed, or one shard of them.
+/// The combined results of running one scenario with many seeds, or of one shard of those seeds.
 public struct SwarmReport: Hashable, Sendable {
     public static let formatVersion = 2
     /// Failures that are listed; further ones are counted.
@@ -28,31 +28,31 @@ public struct SwarmReport: Hashable, Sendable {
     public var failuresCount: UInt64 = 0
     /// The `sometimes` checks of the file, and in how many seeds what they ask for occurred.
     public var coverage: [Coverage] = []
-    /// The chaos points that were on in some seed, and in how many seeds each struck.
+    /// The chaos points that were enabled in any seed, and the number of seeds in which each fired.
     public var chaos: [Strikes] = []
     /// A digest over seeds and trace hashes that does not depend on the order: equal for equal builds.
     public var digest = Fingerprint.zero
-    /// The name of the mistake that all nodes had.
+    /// The name of the injected bug.
     package var mutant: String?
     /// Nil unless the swarm was guided.
     package var guidance: Guidance?
 
-    /// The checks of which some seed said nothing, ascending by name.
+    /// The checks that some seed could not evaluate, sorted by name.
     package var unjudged: [Unjudged] = []
-    /// Runs that have checks, and judged none.
+    /// The number of runs that have checks but evaluated none.
     package var runsUnjudged: UInt64 = 0
 
     package struct Unjudged: Hashable, Sendable {
         package var check: String
         package var seeds: UInt64
-        /// The lowest of them, and what it says.
+        /// The lowest such seed, and its reason.
         package var seed: UInt64
         package var detail: String
     }
 
-    /// What the search of a guided swarm came to.
+    /// The statistics of a guided search.
     package struct Guidance: Hashable, Sendable {
-        /// Has a folder for each failure that is listed: no seed alone draws these runs.
+        /// Contains a subdirectory for each listed failure, because a seed alone does not reproduce a guided run.
         package var directory: String
         /// See `FaultCoverage`.
         package var states: UInt64 = 0
@@ -78,10 +78,10 @@ public struct SwarmReport: Hashable, Sendable {
 
     public struct Strikes: Hashable, Sendable {
         public var point: String
-        /// Seeds in which it was on, and those of them in which it struck.
+        /// The number of seeds in which it was enabled, and in which it fired.
         public var on: UInt64
         public var seeds: UInt64
-        /// How often, all seeds together.
+        /// How often it fired in total.
         public var count: UInt64
     }
 
@@ -146,21 +146,21 @@ public struct SwarmReport: Hashable, Sendable {
         if failures.count > Self.failuresMaximum { failures.removeLast() }
     }
 
-    /// Joins the reports of shards. Throws when they are not of the same experiment, or one is there twice.
+    /// Merges the reports of shards. Throws if they belong to different swarms or a shard is duplicated.
     public static func merge(_ reports: [SwarmReport]) throws(JSONFailure) -> SwarmReport {
         guard var sum = reports.first else { throw JSONFailure("there is no report to merge") }
         for report in reports.dropFirst() {
             guard report.scenarioHash == sum.scenarioHash else {
-                throw JSONFailure("the reports are of different scenarios: \(sum.scenarioHash) and \(report.scenarioHash)")
+                throw JSONFailure("the reports are for different scenarios: \(sum.scenarioHash) and \(report.scenarioHash)")
             }
             guard report.mutant == sum.mutant, report.guidance == nil, sum.guidance == nil else {
-                throw JSONFailure("the reports are of different swarms: one has another mutant, or is guided and so has no shards")
+                throw JSONFailure("the reports are from different swarms: their mutants differ, or one is guided and has no shards")
             }
             guard report.from == sum.from, report.count == sum.count, report.shardCount == sum.shardCount else {
-                throw JSONFailure("the reports are of different swarms: other seeds, or another number of shards")
+                throw JSONFailure("the reports are from different swarms: their seeds or shard counts differ")
             }
             if let twice = report.shards.first(where: { sum.shards.contains($0) }) {
-                throw JSONFailure("shard \(twice)/\(sum.shardCount) is there twice")
+                throw JSONFailure("shard \(twice)/\(sum.shardCount) appears twice")
             }
             sum.shards = (sum.shards + report.shards).sorted()
             sum.runs += report.runs
@@ -261,7 +261,7 @@ extension SwarmReport {
     public init(json text: String) throws(JSONFailure) {
         let top = try JSONDocument.parse(text)
         guard try top.required("format").whole() == UInt64(Self.formatVersion) else {
-            throw JSONFailure("a swarm report of another format")
+            throw JSONFailure("unsupported swarm report format")
         }
         scenario = try top.required("scenario").string()
         scenarioHash = try top.required("scenario_hash").string()
@@ -277,7 +277,7 @@ extension SwarmReport {
         events = try top.required("events").whole()
         simulated = .microseconds(Int64((try top.required("sim_seconds").number() * 1_000_000).rounded()))
         wallTime = .microseconds(Int64((try top.required("wall_seconds").number() * 1_000_000).rounded()))
-        guard let digest = ActorID(try top.required("digest").string()) else { throw JSONFailure("the digest is none") }
+        guard let digest = ActorID(try top.required("digest").string()) else { throw JSONFailure("the digest is invalid") }
         self.digest = Fingerprint(high: digest.high, low: digest.low)
         mutant = try top["mutant"]?.string()
         if let guided = top["guided"] {
@@ -294,7 +294,7 @@ extension SwarmReport {
             }
             failures.append(failure)
         }
-        // Former builds wrote neither.
+        // Older releases wrote neither field.
         runsUnjudged = try top["runs_unjudged"]?.whole() ?? 0
         for each in try top["unjudged"]?.elements() ?? [] {
             unjudged.append(

@@ -1,16 +1,16 @@
 import PatinaProtocol
 import PatinaSimScenario
 
-/// One thing that a swarm draws, from a random stream of its own.
+/// One random choice of a swarm. Each choice has its own random stream.
 enum SwarmChoice: Hashable {
     case value(path: String)
-    /// Whether a kind of fault is on, and all its strikes.
+    /// Whether a fault kind is enabled, and when it fires.
     case fault(kind: String)
     case chaos(point: String)
-    /// Whether a point that only divides work strikes often. A guide alone makes this choice: without a loan it does not.
+    /// Whether a chaos point that only splits work fires often. Only a guided swarm enables this, through a `BorrowedChoice`.
     case often(point: String)
 
-    /// That of its stream.
+    /// The label of its random stream.
     var name: String {
         switch self {
         case .value(let path): "vary \(path)"
@@ -20,20 +20,20 @@ enum SwarmChoice: Hashable {
         }
     }
 
-    /// Stands for the name in a worker's request, where a path could have any character.
+    /// Represents the name in a worker request, because a path may contain any character.
     var key: UInt64 {
         var hasher = Fingerprint.Hasher()
         hasher.combine(name)
         return hasher.finish().low
     }
 
-    /// It is on or off.
+    /// True if the choice is either enabled or disabled.
     var isSwitch: Bool { if case .value = self { false } else { true } }
 
     func stream(seed: UInt64, attempt: UInt64 = 0) -> Random { Random(seed: seed).fork("swarm").fork("attempt", attempt).fork(name) }
 }
 
-/// A choice that a run makes as another seed does. So whatever is put together of loans could happen in the swarm itself.
+/// A choice that a run takes from another seed. Any combination of borrowed choices could also occur in an unguided swarm.
 struct SwarmLoan: Hashable {
     /// `SwarmChoice.key`.
     var choice: UInt64
@@ -50,20 +50,20 @@ extension SwarmLoan {
     }
 }
 
-/// All that the `[swarm]` of a scenario can draw.
+/// The space of scenarios that a `[swarm]` section can generate.
 struct SwarmSpace {
     /// The scenario without its `[swarm]`.
     let base: Scenario
     private let settings: SwarmSettings
     private let document: DocumentValue
 
-    /// Draws that are looked at to learn the choices: one that leaves a fault out does not come by the values in it.
+    /// The number of sample draws used to discover the choices. A draw that omits a fault never reaches the values inside it.
     private static let surveys: UInt64 = 8
 
     init(_ scenario: Scenario) {
         var base = scenario
         base.swarm = SwarmSettings()
-        // The canonical form has every key, so every knob can be scaled.
+        // The canonical form contains every key, so every parameter can be scaled.
         guard let document = try? DocumentValue.parse(base.canonical, file: scenario.file) else {
             preconditionFailure("the canonical form of a scenario can be read")
         }
@@ -76,7 +76,7 @@ struct SwarmSpace {
         SwarmDraw(settings: settings, scenario: base, document: document, stream: stream)
     }
 
-    /// Nil when what was drawn makes no sense as a scenario.
+    /// Nil if the result is not a valid scenario.
     func draw(seed: UInt64, loans: [SwarmLoan], attempt: UInt64 = 0) -> Scenario? {
         var draw = drawing { choice in
             let key = choice.key
@@ -86,7 +86,7 @@ struct SwarmSpace {
         return try? ScenarioReader(document: draw.apply(), source: DocumentSource(file: base.file, locator: KeyLocator(""))).read()
     }
 
-    /// The points that a guide may have strike often; none where chaos has no chance.
+    /// The points that a guide may make fire often. Empty if chaos is disabled.
     var dividing: [ChaosPoint] { (settings.chaos?.sites ?? 0) > 0 ? ChaosPoint.allCases.filter(\.onlyDivides) : [] }
 
     /// In the order in which they are drawn.
@@ -102,8 +102,8 @@ struct SwarmSpace {
         return found
     }
 
-    /// How much a seed draws of something: strikes of a fault, 1 for a chaos point that is on, and for a value its place in its range,
-    /// in thousandths.
+    /// The magnitude of a choice for a seed: the number of occurrences of a fault, 1 for an enabled chaos point, or a value's position in
+    /// its range in thousandths.
     func amount(of choice: SwarmChoice, seed: UInt64) -> Int {
         var random = choice.stream(seed: seed)
         switch choice {

@@ -10,17 +10,17 @@ import PatinaSimScenario
     import Glibc
 #endif
 
-/// Runs requests on several processes at once, or one after the other in this one.
+/// Runs simulations in parallel in worker processes, or sequentially in this process.
 struct WorkerPool {
-    /// The program that serves as worker; nil: everything runs in this process, and a broken invariant ends it.
+    /// The worker executable. If it is nil, everything runs in this process, and a failed precondition kills it.
     var executable: String?
     /// `path=value` each, for every run.
     var overrides: [String]
     var jobs: Int
-    /// A run that takes longer than this is ended, and counts as failed.
+    /// A run that takes longer is killed and counts as failed.
     var patience: Duration = .seconds(900)
 
-    /// Workers at most.
+    /// The maximum number of workers.
     static let jobsMaximum = 256
 
     /// Hands out requests until there are none, or until `done` returns false. Answers come in any order.
@@ -33,19 +33,19 @@ struct WorkerPool {
             }
             return nil
         }
-        // A worker that has died is noticed by what it does not answer.
+        // A dead worker is detected when its output closes.
         signal(SIGPIPE, SIG_IGN)
         var slots: [Slot] = []
         defer { for slot in slots { _ = slot.process.finish(kill: true) } }
         while slots.count < min(jobs, Self.jobsMaximum), let request = next() {
-            guard let slot = Slot(executable, overrides, request) else { return "\(executable) cannot be started: \(Self.lastError)" }
+            guard let slot = Slot(executable, overrides, request) else { return "cannot start \(executable): \(Self.lastError)" }
             slots.append(slot)
         }
         while !slots.isEmpty {
             var waiting = slots.map { pollfd(fd: $0.process.output, events: Int16(POLLIN), revents: 0) }
             let count = poll(&waiting, nfds_t(waiting.count), 1_000)
-            if count < 0, errno != EINTR { return "the workers cannot be waited for: \(Self.lastError)" }
-            // From the back, so that a slot that goes does not move those that are still to be looked at.
+            if count < 0, errno != EINTR { return "cannot poll the workers: \(Self.lastError)" }
+            // Iterate backwards, so that removing a slot does not shift the remaining ones.
             for index in waiting.indices.reversed() {
                 guard let result = look(at: &slots[index], isReady: waiting[index].revents != 0) else { continue }
                 guard done(slots[index].request, result) else { return nil }
@@ -57,7 +57,7 @@ struct WorkerPool {
                     if !slots[index].isDead { _ = slots[index].process.finish(kill: true) }
                     guard let slot = Slot(executable, overrides, request) else {
                         slots.remove(at: index)
-                        return "\(executable) cannot be started: \(Self.lastError)"
+                        return "cannot start \(executable): \(Self.lastError)"
                     }
                     slots[index] = slot
                 } else {
@@ -96,7 +96,7 @@ struct WorkerPool {
             guard SimulationCommand.monotonicNanoseconds() - slot.startedAt > patience.nanoseconds else { return nil }
             slot.isDead = true
             _ = slot.process.finish(kill: true)
-            return WorkerResult(failing: "the run ends", "it was ended after \(Quantity.print(patience))")
+            return WorkerResult(failing: "the run ends", "the run was killed after \(Quantity.print(patience))")
         }
         switch slot.process.receive() {
         case .nothingYet: return nil
@@ -110,7 +110,7 @@ struct WorkerPool {
             slot.isDead = true
             let how = slot.process.finish(kill: false)
             return WorkerResult(
-                failing: WorkerResult.deadProcess, "it ended with \(how) in the middle of the run; what it said is above, on standard error"
+                failing: WorkerResult.deadProcess, "the worker terminated with \(how) during the run; its output is above, on standard error"
             )
         }
     }

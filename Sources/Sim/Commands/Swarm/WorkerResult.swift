@@ -4,14 +4,14 @@ import PatinaSimEngine
 import PatinaSimMeasures
 import PatinaSimScenario
 
-/// What a worker is asked for: one run.
+/// A request for a worker to perform one run.
 struct WorkerRequest: Hashable {
     var seed: UInt64
     /// The scenario file.
     var file: String
-    /// Draw the scenario's knobs from the seed, as its `[swarm]` says.
+    /// Randomise the parameters listed in `[swarm]` from the seed.
     var draws: Bool
-    /// The mistake that all nodes have.
+    /// The bug to inject into all nodes.
     var mutant: Mutant?
     /// In a guided swarm, the choices that are drawn from other seeds.
     var loans: [SwarmLoan]?
@@ -43,7 +43,7 @@ struct WorkerRequest: Hashable {
     }
 }
 
-/// What became of one run.
+/// The result of one run, as a worker sends it to the pool.
 struct WorkerResult: Hashable {
     struct Failure: Hashable {
         var check: String
@@ -60,13 +60,13 @@ struct WorkerResult: Hashable {
     var simulated = Duration.zero
     /// Checks that failed; also a process that died or a scenario that could not be read.
     var failures: [Failure] = []
-    /// Checks of which the run says nothing, and why.
+    /// The checks that could not be evaluated, with the reasons.
     var unjudged: [Failure] = []
-    /// It has checks, and they all are among those.
+    /// True if the run has checks but evaluated none.
     var judgedNothing = false
     /// The `sometimes` checks, and how often what they ask for occurred.
     var occurrences: [Occurrence] = []
-    /// The chaos points that were on, and how often each struck.
+    /// The enabled chaos points, and how often each fired.
     var chaos: [Occurrence] = []
     /// The kind of each fault of the run, and how often that fault fired.
     var faults: [Occurrence] = []
@@ -75,7 +75,7 @@ struct WorkerResult: Hashable {
 
     init() {}
 
-    /// - Parameter isVaried: seeds and searches vary times and lengths, and a fault that misses then is no mistake of the file.
+    /// - Parameter isVaried: true if times and durations were randomised. A fault without effect is then not an error in the scenario.
     init(_ report: SimulationReport, isVaried: Bool = true) {
         traceHash = report.traceHash
         events = report.events
@@ -89,7 +89,7 @@ struct WorkerResult: Hashable {
         faults = report.faults.map { Occurrence(check: $0.kind, count: UInt64($0.strikes)) }
     }
 
-    /// What a process that ended in the middle of a run is reported as.
+    /// The check name under which a crashed worker is reported.
     static let deadProcess = "the process survives"
 
     init(failing check: String, _ detail: String) { failures = [Failure(check: check, detail: detail)] }
@@ -142,13 +142,13 @@ struct WorkerResult: Hashable {
     }
 }
 
-/// The other end of a pool: reads requests from standard input and answers each with one line.
+/// The worker side of `WorkerPool`. It reads requests from standard input and writes one line for each.
 public enum SwarmWorker {
     /// Works until standard input ends. `answer` writes one line at once.
     public static func serve(overrides: [String], answer: (String) -> Void) {
         while let line = readLine() {
             guard let request = WorkerRequest(line: line) else {
-                answer(WorkerResult(failing: "the request is understood", "a worker was asked \"\(line)\"").line)
+                answer(WorkerResult(failing: "the request is understood", "invalid worker request \"\(line)\"").line)
                 continue
             }
             answer(run(request, overrides: overrides).line)

@@ -4,21 +4,22 @@ import PatinaSimReport
 import PatinaSimScenario
 import PatinaStore
 
-/// The earlier transaction that it takes as well: most mistakes of applications are two transactions, each of which is right by itself.
+/// Finds the earlier transaction that the failure also requires. Most application bugs involve two transactions that are each correct
+/// alone.
 enum Counterpart {
-    /// An earlier commit, as it stands to the one that decides.
+    /// An earlier commit, and how it relates to the decisive one.
     private struct Suspect {
         let step: Int
-        /// It has a value that the other one has, or the witness.
+        /// It shares a value with the decisive commit or with the witness.
         let isRelated: Bool
-        /// It has a value that the client of the other one has read.
+        /// It wrote a value that the client of the decisive commit read.
         let wasRead: Bool
         let isUnheard: Bool
 
         var weight: Int { (isRelated ? 2 : 0) + (wasRead ? 2 : 0) + (isUnheard ? 3 : 0) }
     }
 
-    /// Transactions that are left out on trial, and the futures of a first look at one, of a control, and of the answer.
+    /// The maximum number of transactions to try omitting, and the numbers of forked runs for screening, the control and the result.
     private static let trialsMaximum = 12
     private static let futures = (glance: 2, control: 8, reported: 16)
 
@@ -33,18 +34,18 @@ enum Counterpart {
                 try explorer.failures(numbers.map { (kind, suspect.step - 1, $0) }, until: journal.steps[commit.step].at).count { $0 }
             }
             guard try failing(.omitting, 0..<futures.glance) == 0 else { continue }
-            // A narrow race goes away whatever is left out.
+            // A narrow race disappears whichever transaction is omitted.
             if !suspect.isRelated, try failing(.shaken, 0..<futures.control) < futures.control { continue }
             var point = Explanation.Point(step: suspect.step, at: journal.steps[suspect.step].at)
             point.futures = futures.reported
             point.failed = try failing(.omitting, futures.glance..<futures.reported)
             if point.percent <= 100 - JumpSearch.certain { return (suspect.step, .needed(without: point)) }
         }
-        // Where one is left out another one may take its place.
+        // If one transaction is omitted, another may take its place.
         return suspects.first { $0.isRelated && $0.isUnheard }.map { ($0.step, .unheard(by: commit.node)) }
     }
 
-    /// The weightiest first, and of equal ones the latest.
+    /// Sorted by weight, and then latest first.
     private static func suspects(of commit: RunJournal.Commit, in run: FailingRun, _ explorer: Explorer) -> [Suspect] {
         let simulation = run.begin()
         simulation.advance(steps: commit.step - 1)
@@ -62,7 +63,7 @@ enum Counterpart {
         return suspects.filter { $0.weight > 0 }.sorted { ($0.weight, $0.step) > ($1.weight, $1.step) }
     }
 
-    /// Those that say what a transaction is about.
+    /// The parameters that identify the data of a transaction.
     private static func parameters(of commit: RunJournal.Commit) -> [Statement.NamedValue] {
         commit.transactions.flatMap { $0.own?.workload.parameters(of: $0.statements) ?? [] }.filter {
             !["node", "now", "elapsed"].contains($0.name)

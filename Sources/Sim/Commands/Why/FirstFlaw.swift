@@ -2,16 +2,16 @@ import PatinaProtocol
 import PatinaSimEngine
 import PatinaSimScenario
 
-/// The step at which something went wrong that is still wrong when the check fails. Checks look now and then, or at the end; this looks
-/// after every step.
+/// The step that introduced a problem which still exists when the check fails. Checks run periodically or at the end, whereas this search
+/// inspects the nodes after every step.
 struct FirstFlaw {
     let step: Int
     let words: String
 
-    /// Looks that read all rows of a node, or ask a rule.
+    /// The maximum number of inspections that read all rows of a node or run an SQL check.
     private static let looksMaximum = 300
 
-    /// When the row came that a rule objects to.
+    /// Finds the step at which the row that violates an SQL check appeared.
     ///
     /// - Parameter start: the point of no return.
     static func find(of rule: OwnRule, witness: Witness?, from start: Int, in run: FailingRun, _ journal: RunJournal) -> FirstFlaw? {
@@ -31,7 +31,8 @@ struct FirstFlaw {
         return nil
     }
 
-    /// When a node began to differ from its store, or its rows from its versions: the first time from `start` on, else the last before.
+    /// Finds the step at which a node became inconsistent with its store, or its rows with its versions. It returns the first such step
+    /// from `start` on, or else the last one before it.
     static func find(from start: Int, in run: FailingRun, _ journal: RunJournal) -> FirstFlaw? {
         let simulation = run.begin(watching: [.matchesOracle, .incarnationAscends, .noDuplicateApply])
         var ofNodes = [FirstFlaw?](repeating: nil, count: simulation.hosts.count)
@@ -43,9 +44,9 @@ struct FirstFlaw {
             flaws[host.index] = words.map { flaws[host.index] ?? FirstFlaw(step: step, words: "at node:\(host.index), \($0)") }
         }
         for step in 1..<(journal.last + 1) {
-            // Rows that are wrong already are so since nobody knows when.
+            // If the rows are already wrong, the step that caused it is unknown.
             if step == start { for host in simulation.hosts { note(simulation.flawOfRows(at: host), at: host, step: 0, in: &ofRows) } }
-            // A look reads the disk, and a disk that fails now and then takes the run elsewhere for it.
+            // An inspection reads the disk, which changes the run if the disk fails randomly.
             guard let happening = simulation.nextHappening(), simulation.now == journal.steps[step].at else { break }
             var (hosts, mayWrite) = (journal.steps[step].node.map { [simulation.hosts[$0]] } ?? [], false)
             switch happening {

@@ -5,16 +5,16 @@ import PatinaSimMeasures
 import PatinaSimScenario
 import PatinaStore
 
-/// The run that is explained, which can be begun again and again.
+/// The failing run to explain, which can be restarted any number of times.
 struct FailingRun {
     let scenario: Scenario
     let seed: UInt64
-    /// Goes to the simulation and nowhere else: an explanation knows nothing of it.
+    /// Only the simulation sees the mutant. The explanation must not depend on it.
     private let mutant: Mutant?
 
     init(scenario: Scenario, seed: UInt64, mutant: Mutant?) { (self.scenario, self.seed, self.mutant) = (scenario, seed, mutant) }
 
-    /// - Parameter invariants: are watched besides, which changes nothing of what happens.
+    /// - Parameter invariants: additional invariants to check. They do not affect the run.
     func begin(watching invariants: [Check.Invariant] = []) -> Simulation {
         var watched = scenario
         watched.checks += invariants.map(Check.always).filter { !scenario.checks.contains($0) }
@@ -23,12 +23,13 @@ struct FailingRun {
 }
 
 extension Simulation {
-    /// Bytes of traffic and written rows that take as long to simulate as an event, and events that take as long as starting a node.
+    /// The cost model: the bytes of traffic and the written rows that cost as much as one event, and the events that cost as much as
+    /// starting a node.
     private static let bytesOfEvent: UInt64 = 200
     private static let rowsOfEvent = 2
     private static let eventsOfStart = 200
 
-    /// Takes the next entry out of the heap and lets its time come; nil at the end of the run.
+    /// Removes the next event from the heap and advances the clock to it. Returns nil at the end of the run.
     func nextHappening() -> Happening? {
         guard let time = heap.firstTime, time <= scenario.duration.nanoseconds, let entry = heap.pop() else { return nil }
         clock.now = Instant(nanoseconds: time)
@@ -42,31 +43,31 @@ extension Simulation {
         }
     }
 
-    /// What a run has cost after so many entries of the heap, in the unit of `WhyCommand.budget`.
+    /// The cost of a run after this many steps, in the unit of `WhyCommand.budget`.
     func work(steps: Int) -> Int { steps + Int(referee.metrics.deliveredBytes / Self.bytesOfEvent) + Self.eventsOfStart * hosts.count }
 
-    /// What the stores of the running processes have written, in the same unit. It is spent, but no run is refused for it.
+    /// The cost of the rows that the running stores have written. It counts against the budget, but never causes a run to be rejected.
     var workOfStores: Int { hosts.reduce(0) { $0 + Int($1.process?.store?.writtenRows ?? 0) } / Self.rowsOfEvent }
 
-    /// The checks that fail, once the heap has nothing more for this run.
+    /// Finishes the run and returns the failed checks.
     func failuresAtEnd() -> [SimulationReport.CheckResult] {
         advance(to: .zero + scenario.duration)
         return finish().checks.filter { !$0.valid }
     }
 }
 
-/// One way in which the run might have gone on.
+/// A run that repeats the failing run up to a step and then continues differently.
 struct Future: Hashable {
     enum Kind: String {
-        /// As it did.
+        /// Continues exactly like the original run.
         case same
-        /// As the scenario says, with new randomness.
+        /// Continues the scenario with new random choices.
         case open
-        /// With new randomness, without another commit, and without a fault that has not begun.
+        /// Continues with new random choices, but without further commits or new faults.
         case calm
-        /// The transactions of the next step write nothing; it goes on as it did until `until`, and calmly from there.
+        /// Omits the writes of the next step, follows the original run until `until`, and then continues like `calm`.
         case omitting
-        /// The same with other delays in the network in place of the omission, which changes them too.
+        /// The control for `omitting`. It changes the network delays instead, which an omission also does as a side effect.
         case shaken
     }
 
@@ -74,23 +75,23 @@ struct Future: Hashable {
         /// What the check objects to; nil when it holds.
         var objection: String?
         var work = 0
-        /// An invariant of the code broke, and ended the process.
+        /// True if a failed precondition killed the process.
         var hasDied = false
-        /// It had cost more than it may, and was ended without a verdict.
+        /// True if the run exceeded its work limit and was abandoned without a result.
         var isGivenUp = false
     }
 
     var kind: Kind
-    /// So many entries of the heap happen as they did.
+    /// The number of steps that are repeated before the fork.
     var steps = 0
     var number: UInt64 = 0
     var until = Instant.zero
-    /// The name of the check that is asked about.
+    /// The name of the check to evaluate.
     var check = ""
-    /// It is given up after so much work.
+    /// The run is abandoned after this much work.
     var workMaximum: Int
 
-    /// Entries between two looks at whether it is decided.
+    /// The number of steps between two tests for a final result.
     private static let stride = 128
 
     func outcome(of run: FailingRun) -> Outcome {
@@ -99,7 +100,7 @@ struct Future: Hashable {
         return outcome(from: simulation)
     }
 
-    /// - Parameter simulation: the run after `steps`, which is used up.
+    /// - Parameter simulation: the run after `steps`. It cannot be reused afterwards.
     func outcome(from simulation: Simulation) -> Outcome {
         var done = steps
         let stored = simulation.workOfStores
@@ -108,7 +109,7 @@ struct Future: Hashable {
         if kind == .omitting || kind == .shaken { done += goOn(with: simulation) }
         if kind != .same {
             simulation.branch(number)
-            // Not before: on a simulated disk, even a look draws.
+            // Only after the fork, because on a simulated disk even a check consumes random numbers.
             simulation.referee.checks.watchOnly(check)
         }
         if kind == .calm { for host in simulation.hosts { host.uncommitted = [] } }
@@ -118,7 +119,7 @@ struct Future: Hashable {
             done += 1
             guard done % Self.stride == 0 else { continue }
             let work = spent()
-            // A run is refused by this measure, so its rehearsal must go as far.
+            // The original run is rejected by this measure, so the trial run must use the same one.
             if (kind == .same ? simulation.work(steps: done) : work) > workMaximum { return Outcome(work: work, isGivenUp: true) }
             if let verdict = simulation.settledChecks.first(where: { $0.name == check && !$0.valid }) ?? held(in: simulation) {
                 return Outcome(objection: verdict.valid ? nil : verdict.detail, work: work)
@@ -127,13 +128,13 @@ struct Future: Hashable {
         return Outcome(objection: simulation.failuresAtEnd().first { $0.name == check }?.detail, work: spent())
     }
 
-    /// The verdict that the check holds for good; not where another one has the same name.
+    /// The check's result, if it is final. Nil if another check has the same name.
     private func held(in simulation: Simulation) -> SimulationReport.CheckResult? {
         guard simulation.scenario.checks.count(where: { $0.name == check }) == 1 else { return nil }
         return simulation.settledChecks.first { $0.name == check }
     }
 
-    /// - Returns: how many entries happened.
+    /// - Returns: the number of steps processed.
     private func goOn(with simulation: Simulation) -> Int {
         var done = 0
         while let time = simulation.heap.firstTime, time <= until.nanoseconds, let happening = simulation.nextHappening() {
@@ -148,9 +149,9 @@ struct Future: Hashable {
     }
 }
 
-/// Keeps new transactions and new faults out of a run.
+/// Filters new transactions and new faults out of a forked run.
 private struct Calm {
-    /// A schema that some nodes have got comes to the others, too: half a rollout would fail by itself.
+    /// A schema rollout that has begun is completed, because half a rollout would fail by itself.
     private let finishesRollout: Bool
     private var skipped: Set<Int> = []
 
@@ -171,7 +172,7 @@ private struct Calm {
     }
 }
 
-/// The lines that pass between `FuturePool` and its workers.
+/// The line protocol between `ForkPool` and its workers.
 extension Future {
     var line: String {
         "[\"\(kind.rawValue)\",\(steps),\(number),\(until.nanoseconds),\(IndentedJSONWriter.quote(check)),\(workMaximum)]"
@@ -179,7 +180,7 @@ extension Future {
 
     init(line: String) throws(JSONFailure) {
         let parts = try JSONDocument.parse(line).elements()
-        guard parts.count == 6, let kind = Kind(rawValue: try parts[0].string()) else { throw JSONFailure("this is no future") }
+        guard parts.count == 6, let kind = Kind(rawValue: try parts[0].string()) else { throw JSONFailure("invalid request for a forked run") }
         self.init(
             kind: kind, steps: Int(clamping: try parts[1].whole()), number: try parts[2].whole(),
             until: Instant(nanoseconds: Int64(clamping: try parts[3].whole())), check: try parts[4].string(),

@@ -9,11 +9,11 @@ import PatinaSimScenario
     import Glibc
 #endif
 
-/// Runs futures on several processes at once, or one after the other in this one. What comes of it is the same.
+/// Executes forked runs in parallel in worker processes, or sequentially in this process, with the same results.
 final class FuturePool {
     private let run: FailingRun
     private let file: String
-    /// Nil: everything runs in this process, and a broken invariant ends it.
+    /// If nil, everything runs in this process, and a failed precondition kills it.
     private let worker: (executable: String, arguments: [String])?
     private let jobs: Int
     private var idle: [WorkerProcess] = []
@@ -21,13 +21,13 @@ final class FuturePool {
     init(run: FailingRun, file: String, worker: (executable: String, arguments: [String])?, jobs: Int) {
         (self.run, self.file, self.worker) = (run, file, worker)
         self.jobs = min(max(1, jobs), WorkerPool.jobsMaximum)
-        // A worker that has died is noticed by what it does not answer.
+        // A dead worker is detected when its output closes.
         if worker != nil { signal(SIGPIPE, SIG_IGN) }
     }
 
     deinit { for process in idle { _ = process.finish(kill: false) } }
 
-    /// In the order of the futures.
+    /// Returns the outcomes in the order of the requests.
     func outcomes(of futures: [Future]) throws(ScenarioError) -> [Future.Outcome] {
         guard let worker else { return futures.map { $0.outcome(of: run) } }
         var outcomes = [Future.Outcome](repeating: Future.Outcome(hasDied: true), count: futures.count)
@@ -37,7 +37,7 @@ final class FuturePool {
         while next < futures.count || !busy.isEmpty {
             while next < futures.count, busy.count < jobs {
                 guard let process = idle.popLast() ?? WorkerProcess(executable: worker.executable, arguments: worker.arguments) else {
-                    throw failure("\(worker.executable) cannot be started: \(String(cString: strerror(errno)))")
+                    throw failure("cannot start \(worker.executable): \(String(cString: strerror(errno)))")
                 }
                 _ = process.send(futures[next].line)
                 busy.append((process, next))
@@ -45,14 +45,14 @@ final class FuturePool {
             }
             var waiting = busy.map { pollfd(fd: $0.process.output, events: Int16(POLLIN), revents: 0) }
             if poll(&waiting, nfds_t(waiting.count), -1) < 0, errno != EINTR {
-                throw failure("the workers cannot be waited for: \(String(cString: strerror(errno)))")
+                throw failure("cannot poll the workers: \(String(cString: strerror(errno)))")
             }
             for index in waiting.indices.reversed() where waiting[index].revents != 0 {
                 switch busy[index].process.receive() {
                 case .nothingYet: continue
                 case .ended: _ = busy.remove(at: index).process.finish(kill: true)
                 case .line(let line):
-                    guard let outcome = try? Future.Outcome(line: line) else { throw failure("a worker answered \(line.prefix(200))") }
+                    guard let outcome = try? Future.Outcome(line: line) else { throw failure("invalid response from a worker: \(line.prefix(200))") }
                     outcomes[busy[index].future] = outcome
                     idle.append(busy.remove(at: index).process)
                 }

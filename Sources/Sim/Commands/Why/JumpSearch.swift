@@ -3,18 +3,18 @@ import PatinaSimEngine
 import PatinaSimReport
 import PatinaSimScenario
 
-/// Runs futures and keeps count of what they cost.
+/// Executes forked runs, decides which of them reproduce the failure, and tracks their cost against the budget.
 final class Explorer {
     let journal: RunJournal
     let check: String
     let witness: Witness?
     private let pool: FuturePool
     private let progress: (WhyCommand.Progress) -> Void
-    /// What the run itself costs.
+    /// The cost of the original run.
     private let workOfRun: Int
     private(set) var cost: Explanation.Cost
 
-    /// A future is given up when it has cost so many times as much as the run.
+    /// A forked run is abandoned when it costs this many times as much as the original.
     private static let overrun = 8
 
     init(
@@ -26,16 +26,16 @@ final class Explorer {
         cost = Explanation.Cost(budget: budget)
     }
 
-    /// - Parameter percent: of the budget, what may be spent up to here.
+    /// - Parameter percent: the share of the budget that may be spent up to this point.
     func hasBudget(percent: Int = 100) -> Bool {
         let has = cost.work < cost.budget / 100 * percent
         if !has { cost.isExhausted = true }
         return has
     }
 
-    /// Of each future whether it fails. One that is open may fail with any row; the others must with the witness.
+    /// Whether each forked run fails. An `open` fork may fail with any row; all others must fail with the witness.
     func failures(_ futures: [(kind: Future.Kind, steps: Int, number: Int)], until: Instant = .zero) throws(ScenarioError) -> [Bool] {
-        // A number with two bounds that is too small has not failed as one that was too large.
+        // For a metric with two bounds, too small and too large are different failures.
         let isExcess = journal.failure?.detail.contains(MetricBound.excess) == true
         let outcomes = try pool.outcomes(
             of: futures.map {
@@ -55,7 +55,8 @@ final class Explorer {
     }
 }
 
-/// Finds the steps at which the share of futures that fail jumps, by a bisection that asks more futures where the answer is close.
+/// Finds the steps at which the failure rate of forked runs jumps. It bisects the run, and takes more samples where the difference is
+/// small.
 struct JumpSearch {
     typealias Point = Explanation.Point
 
@@ -64,13 +65,13 @@ struct JumpSearch {
     /// Ascending. The last is the failure itself.
     private(set) var points: [Point]
 
-    /// Percent that make a jump, and that make a failure all but certain.
+    /// The rise in percentage points that counts as a jump, and the percentage at which failure counts as certain.
     static let jump = 30
     static let certain = Explanation.certain
     private static let jumpsMaximum = 3
     /// Points that are measured before any is chosen.
     private static let grid = 4
-    /// Futures of a point that is only passed, of one that is reported, and of one beside a small jump.
+    /// The numbers of forked runs for an intermediate point, a close decision, a reported point and a small jump.
     private static let futures = (glance: 4, close: 12, reported: 16, small: 32)
 
     init(_ explorer: Explorer, kind: Future.Kind) {
@@ -79,7 +80,7 @@ struct JumpSearch {
         points = [Point(step: journal.last, at: journal.steps[journal.last].at, isFact: true)]
     }
 
-    /// The neighbours between which it jumps, the highest jump first, and of equal ones the later.
+    /// The adjacent points between which the failure rate jumps, sorted by height and then latest first.
     var jumps: [(before: Point, after: Point)] {
         zip(points, points.dropFirst()).map { (before: $0, after: $1) }.filter { $0.after.percent - $0.before.percent >= Self.jump }.sorted
         {
@@ -87,10 +88,10 @@ struct JumpSearch {
         }
     }
 
-    /// How the run would have gone with other randomness from the start.
+    /// Measures the failure rate with different random choices from the start.
     mutating func measureBeginning() throws(ScenarioError) { try measure([0], futures: Self.futures.reported) }
 
-    /// - Parameter percent: of the budget, what may be spent up to here.
+    /// - Parameter percent: the share of the budget that may be spent up to this point.
     mutating func narrow(percent: Int) throws(ScenarioError) {
         guard points[0].percent < Self.certain, explorer.hasBudget(percent: percent) else { return }
         try measure((1...Self.grid).map { explorer.journal.last * $0 / (Self.grid + 1) }, futures: Self.futures.glance)
@@ -104,7 +105,7 @@ struct JumpSearch {
         }
     }
 
-    /// The highest jump that is not known well enough. One that goes nearly all the way leaves nothing to ask.
+    /// The highest jump that needs more samples. After a jump from nearly 0 to nearly 100 percent, the others do not matter.
     private var unsettled: (before: Point, after: Point)? {
         for (before, after) in jumps.prefix(Self.jumpsMaximum) {
             let wanted = Self.futures(between: before, and: after)
@@ -123,14 +124,14 @@ struct JumpSearch {
         return rise < 75 ? futures.close : futures.glance
     }
 
-    /// Most jumps are at a commit or a fault, so these are told apart first.
+    /// Most jumps are at a commit or a fault, so bisect on those steps first.
     private func middle(_ low: Int, _ high: Int) -> Int {
         let landmarks = explorer.journal.landmarks.filter { $0 > low && $0 <= high }
         guard !landmarks.isEmpty else { return (low + high) / 2 }
         return min(landmarks[(landmarks.count - 1) / 2], high - 1)
     }
 
-    /// Brings the points at these steps to so many futures.
+    /// Adds forked runs at these steps until each has `count` of them.
     private mutating func measure(_ steps: [Int], futures count: Int) throws(ScenarioError) {
         var asked: [(kind: Future.Kind, steps: Int, number: Int)] = []
         for step in steps where !asked.contains(where: { $0.steps == step }) {

@@ -3,12 +3,12 @@ import PatinaSimEngine
 import PatinaSimMeasures
 import PatinaSimScenario
 
-/// A run up to its failure, step by step. Step 1 is the first entry of the heap; step 0 is the beginning.
+/// A record of every step of a run up to its failure. Step 0 is the initial state, and step 1 is the first event.
 struct RunJournal {
     struct Step {
         var at = Instant.zero
         var node: Int?
-        /// The step that put this one into the heap.
+        /// The step that scheduled this one.
         var parent = 0
         var isTimer = false
         /// Half of the trace's digest after it.
@@ -22,23 +22,24 @@ struct RunJournal {
         /// Empty when nothing was written.
         let versions: Range<UInt64>
         let transactions: [PlannedTransaction]
-        /// All that waited went down with the process, and nothing tells which of them were tried: the first is named alone.
+        /// True if the process died during the commit. It is then unknown which queued transactions were attempted, so only the first is
+        /// listed.
         let endsProcess: Bool
     }
 
     private(set) var steps = [Step()]
     private(set) var commits: [Commit] = []
-    /// The steps at which something comes in from outside: commits, and faults that begin. Ascending.
+    /// The steps with external input, which are commits and fault starts, in ascending order.
     private(set) var landmarks: [Int] = []
-    /// The check that is explained; nil when none fails that was asked for.
+    /// The check to explain, or nil if no requested check fails.
     private(set) var failure: SimulationReport.CheckResult?
     /// Without a `failure`: the checks that fail and were not asked for.
     private(set) var others: [String] = []
-    /// It had cost more than it may before the check failed.
+    /// True if the run exceeded its work limit before the check failed.
     private(set) var isCut = false
     let strikes: [FaultPlan.Occurrence]
 
-    /// After this step the check has failed, or is about to be judged.
+    /// The step after which the check has failed or is about to be evaluated.
     var last: Int { steps.count - 1 }
 
     /// - Parameter wanted: a part of the name of the check; nil: the first that fails.
@@ -86,7 +87,7 @@ struct RunJournal {
 
     func commit(at step: Int) -> Commit? { commits.first { $0.step == step } }
 
-    /// Steps that are gone back from an event to find who set it off.
+    /// How many causal ancestors of an event are searched for its origin.
     private static let ancestorsMaximum = 4
 
     /// The step that set a timer, or else the last one at another node that led to this one.

@@ -3,20 +3,20 @@ import PatinaSimEngine
 import PatinaSimReport
 import PatinaSimScenario
 
-/// What happened at a step, in the words of somebody who knows the scenario and not the simulator.
+/// Describes a step of a run for readers who know the scenario but not the simulator.
 struct StepWords {
     private let simulation: Simulation
     private let journal: RunJournal
     private var done = 0
 
-    /// Things of a list that are named, and characters of a statement and of a value.
+    /// The maximum number of list items, and the maximum lengths of a statement and a value.
     private static let shown = 3
     private static let statementLength = 60
     private static let valueLength = 40
 
     init(_ run: FailingRun, _ journal: RunJournal) { (simulation, self.journal) = (run.begin(), journal) }
 
-    /// `node:2 ran … while cut off from node:0`. Steps are asked for in ascending order.
+    /// Returns a description such as `node:2 ran … while cut off from node:0`. Steps must be requested in ascending order.
     mutating func words(at step: Int) -> String {
         simulation.advance(steps: step - 1 - done)
         done = step
@@ -30,16 +30,16 @@ struct StepWords {
         var text = journal.commit(at: step).map { "node:\(node) \(words($0))" } ?? words(happening, at: node)
         simulation.process(happening)
         if case .storeFinishes(_, _, .apply, _) = happening, host.ledger?.fingerprint == ledger {
-            text += ", which left its store as it was"
+            text += ", which did not change its store"
         }
         let changes = host.members.filter { member in
             member.record.actor != host.identity && members.contains { $0.record.actor == member.record.actor && $0.state != member.state }
         }
-        if !changes.isEmpty { text += " and took \(Self.list(changes.map { "\(name($0.record.actor)) for \($0.state)" }))" }
+        if !changes.isEmpty { text += " and marked \(Self.list(changes.map { "\(name($0.record.actor)) as \($0.state)" }))" }
         return text + (host.isUp ? "" : " and was down after that") + circumstances
     }
 
-    /// With the names of nodes in place of their identities.
+    /// Replaces actor IDs with node names.
     func readable(_ text: String) -> String {
         simulation.hosts.reduce(text) { $0.replacing("\($1.identity)", with: "node:\($1.index)") }
     }
@@ -47,15 +47,15 @@ struct StepWords {
     private func words(_ happening: Happening, at node: Int) -> String {
         switch happening {
         case .hostStarts: "node:\(node) started"
-        case .timer(_, _, let timer): "node:\(node) met its deadline \(Self.words(timer))"
-        case .datagram(let from, _, let bytes): "node:\(node) got a \(Self.kind(of: bytes)) datagram from node:\(from)"
-        case .message(let message): "node:\(node) got a \(Self.kind(of: message.bytes)) message from node:\(message.from)"
+        case .timer(_, _, let timer): "node:\(node) ran its timer \(Self.words(timer))"
+        case .datagram(let from, _, let bytes): "node:\(node) received a \(Self.kind(of: bytes)) datagram from node:\(from)"
+        case .message(let message): "node:\(node) received a \(Self.kind(of: message.bytes)) message from node:\(message.from)"
         case .messageRetry(let message): "node:\(node) tried again to reach node:\(message.to)"
         case .sessionItem(let arrival):
-            "node:\(node) heard from node:\(simulation.sessions[arrival.session].ends[arrival.direction].host) in a sync session"
+            "node:\(node) received sync data from node:\(simulation.sessions[arrival.session].ends[arrival.direction].host)"
         case .storeFinishes(_, _, .apply(let chunks, _), _):
-            "node:\(node) merged \(chunks.isEmpty ? "word that some versions are empty" : versions(of: chunks))"
-        case .storeFinishes(_, _, .read, _): "node:\(node) read its store for a peer that syncs"
+            "node:\(node) merged \(chunks.isEmpty ? "a list of empty versions" : versions(of: chunks))"
+        case .storeFinishes(_, _, .read, _): "node:\(node) read its store for a sync session"
         case .storeFinishes(_, _, .audit, _): "node:\(node) read its store for an audit"
         case .storeFinishes(_, _, .snapshot, _): "node:\(node) read its store for a snapshot transfer"
         default: simulation.line(happening).replacing("node \(node)", with: "node:\(node)")
@@ -68,7 +68,7 @@ struct StepWords {
         case .faultEnds(let occurrence): words(strike: occurrence, "ended")
         case .transactionArrives(let source): words(arrivalOf: source)
         case .clientWrites(let transaction, let answer):
-            "a client that had read sent node:\(transaction.node) \(words(of: filled(transaction, after: answer)))"
+            "after reading, a client sent node:\(transaction.node) \(words(of: filled(transaction, after: answer)))"
         default: simulation.line(happening)
         }
     }
@@ -84,7 +84,7 @@ struct StepWords {
             for node in simulation.hosts.indices {
                 let others = simulation.hosts.indices.filter { $0 != node && partition.cuts(from: node, to: $0) }
                 guard !others.isEmpty else { continue }
-                whom = ": node:\(node) does not reach \(Self.nodes(others))"
+                whom = ": node:\(node) cannot reach \(Self.nodes(others))"
                 break
             }
         }
@@ -117,7 +117,7 @@ struct StepWords {
         var workloads = simulation.workloads
         let transaction = workloads.take(source: source)
         guard transaction.schema == nil else { return "a workload changed the schema" }
-        return "a client came to node:\(transaction.node) with \(words(of: filled(transaction, after: nil)))"
+        return "a client connected to node:\(transaction.node) with \(words(of: filled(transaction, after: nil)))"
             + circumstances(of: transaction.node)
     }
 

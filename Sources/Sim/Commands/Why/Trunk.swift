@@ -8,8 +8,8 @@ import PatinaSimEngine
     import Glibc
 #endif
 
-/// The run as far as it was repeated last. Many futures begin at one step, and each is run in a copy of the process, so that the steps
-/// before it are taken once for all. For a process that does nothing else: a copy has none of the other threads.
+/// Keeps the original run at its latest fork point. Many forked runs start at the same step, and each runs in a child created by fork(2),
+/// so the common prefix is simulated only once. Use it only in a dedicated process, because a child inherits no other threads.
 struct Trunk {
     private let run: FailingRun
     private var simulation: Simulation?
@@ -17,11 +17,11 @@ struct Trunk {
 
     init(_ run: FailingRun) {
         self.run = run
-        // Where this is inherited as ignored, nobody is told how a copy has ended.
+        // If SIGCHLD is inherited as ignored, the exit status of a child is lost.
         signal(SIGCHLD, SIG_DFL)
     }
 
-    /// False when the future has ended its process before it had answered.
+    /// Returns false if the forked run crashed before it responded.
     mutating func branch(_ future: Future, answer: (Future.Outcome) -> Void) -> Bool {
         if future.steps < steps { (simulation, steps) = (nil, 0) }
         let trunk = simulation ?? run.begin()
@@ -31,7 +31,7 @@ struct Trunk {
         guard copy > 0 else {
             answer(future.outcome(from: trunk))
             if copy == 0 { _exit(0) }
-            // The system had no room for a copy, and the trunk is used up.
+            // fork(2) failed, so the run was executed in this process and cannot be reused.
             (simulation, steps) = (nil, 0)
             return true
         }

@@ -4,8 +4,8 @@ import PatinaSimMeasures
 import PatinaSimReport
 import PatinaSimScenario
 
-/// What `patina sim why` does: runs a failing run again up to a moment, lets it go on with new randomness, and finds the events after which
-/// it fails and before which it does not (`docs/guides/debug-a-simulation.md`).
+/// Implements `patina sim why`, which finds the root cause of a failure. It forks the failing run at different steps, continues with new
+/// random choices, and reports the events that make the failure likely (`docs/guides/debug-a-simulation.md`).
 package struct WhyCommand {
     /// A scenario file, or the folder of a run.
     package var file: String
@@ -13,25 +13,25 @@ package struct WhyCommand {
     package var seed: UInt64?
     /// `path=value` each, as with `--set`.
     package var overrides: [String] = []
-    /// Draw the knobs that the scenario's `[swarm]` names from the seed, as a swarm does.
+    /// Randomise the parameters listed in `[swarm]` from the seed, as a swarm does.
     package var draws = false
     package var mutant: Mutant?
     /// A part of the name of the check to explain; nil: the first that fails.
     package var check: String?
-    /// Simulated work after which no more futures are begun: one for each event, for 200 bytes that are delivered, and for two rows
-    /// that a future writes.
+    /// The amount of work after which no more runs are forked. One unit is one event, 200 delivered bytes, or two rows written by a forked
+    /// run.
     package var budget = Self.defaultBudget
-    /// Changes how long it takes, and nothing else.
+    /// Affects only the speed, not the result.
     package var jobs = 1
-    /// The program that serves as worker; nil: everything runs in this process, and a broken invariant ends it.
+    /// The worker executable. If it is nil, everything runs in this process, and a failed precondition kills it.
     package var executable: String?
-    /// Made when it is missing; receives `why.html` and `why.json`.
+    /// Is created if necessary, and receives `why.html` and `why.json`.
     package var directory: String?
 
     package static let defaultBudget = 8_000_000
-    /// The budget must be enough for so many runs.
+    /// The budget must cover at least this many runs.
     private static let runsMinimum = 40
-    /// Percent of the budget that may be gone when the point of no return is found: the rest is for the jump of the open futures.
+    /// The percentage of the budget for finding the point of no return. The rest is reserved for the `open` forks.
     private static let calmShare = 60
 
     package struct Progress {
@@ -42,13 +42,13 @@ package struct WhyCommand {
 
     package enum Answer {
         case explained(Explanation)
-        /// There is nothing to explain; says so, and what to do.
+        /// Nothing fails. The message says what to do instead.
         case holds(String)
     }
 
     package init(file: String, seed: UInt64? = nil) { (self.file, self.seed) = (file, seed) }
 
-    /// - Throws: when the scenario cannot be read, its run is too large for the budget or ends the process, or nothing can be written.
+    /// - Throws: if the scenario cannot be read, the run exceeds the budget or crashes, or the output cannot be written.
     package func run(progress: @escaping (Progress) -> Void = { _ in }) throws(ScenarioError) -> Answer {
         var command = self
         (command.file, command.seed, command.mutant) = try RunDirectory.origin(of: file, seed: seed, mutant: mutant)
@@ -66,7 +66,7 @@ package struct WhyCommand {
         guard !journal.isCut else {
             throw ScenarioError(
                 file: file, line: nil,
-                message: "a budget of \(budget) is not enough for \(Self.runsMinimum) such runs; make the scenario smaller with "
+                message: "a budget of \(budget) is not enough for \(Self.runsMinimum) runs of this size; shrink the scenario with "
                     + "\"patina sim shrink\", or raise --budget")
         }
         guard let failure = journal.failure else { return .holds(advice(run, others: journal.others)) }
@@ -89,25 +89,25 @@ package struct WhyCommand {
         return .explained(explanation)
     }
 
-    /// The other end of the pool: answers each line of standard input with one, until it ends.
+    /// The worker side of `ForkPool`. It responds to each line of standard input with one line.
     ///
-    /// - Parameter answer: is called in a copy of this process, and must have written the line when it returns.
+    /// - Parameter answer: is called in a child process, and must have written the line when it returns.
     package func serve(answer: (String) -> Void) throws(ScenarioError) {
         var trunk = Trunk(try load())
         while let line = readLine() {
-            guard let future = try? Future(line: line) else { return answer("that it does not understand \(line)") }
-            // By its end the pool learns that a future has ended its process.
+            guard let future = try? Future(line: line) else { return answer("cannot parse the request \(line)") }
+            // The pool detects a crashed fork by the exit of this worker.
             guard trunk.branch(future, answer: { answer($0.line) }) else { return }
         }
     }
 
-    /// The first duty that is neglected, whether or not a check fails: `scripts/measure/why.py` counts false alarms by it.
+    /// The first violated liveness obligation, whether or not a check fails. `scripts/measure/why.py` uses it to count false alarms.
     package func lapse() throws(ScenarioError) -> String? {
         let run = try load()
         do throws(Lapse.Divergence) {
             return try Lapse.find(in: run, RunJournal(run, check: check)).map { "step \($0.step): \($0.words)" }
         } catch {
-            return "step \(error.step): looking has changed the run"
+            return "step \(error.step): the inspection changed the run"
         }
     }
 
@@ -124,13 +124,14 @@ package struct WhyCommand {
         return arguments + ["--", file]
     }
 
-    /// Runs it where it can do no harm, and says what that costs. What is above the maximum may still fail before it.
+    /// Executes the run in a worker, where a crash is harmless, and returns its cost. A run that exceeds the maximum may still fail
+    /// earlier.
     private func rehearse(in pool: FuturePool, workMaximum: Int) throws(ScenarioError) -> Int {
         let outcome = try pool.outcomes(of: [Future(kind: .same, workMaximum: workMaximum)])[0]
         guard !outcome.hasDied else {
             throw ScenarioError(
                 file: file, line: nil,
-                message: "the run ends its process, and only a check that fails can be explained; \"patina sim shrink\" makes it smaller")
+                message: "the run crashes, and only a failed check can be explained; use \"patina sim shrink\" to reduce it")
         }
         return outcome.work
     }
@@ -140,8 +141,8 @@ package struct WhyCommand {
             return "no check with \"\(check ?? "")\" in its name fails with seed \(run.seed); these do: \(others.joined(separator: ", "))"
         }
         let swarm = SimulationCommand.line("swarm", file: file, options: overrides.flatMap { ["--set", $0] })
-        return "no check of \(run.scenario.name) fails with seed \(run.seed), so there is nothing to explain. Give all options of the "
-            + "line that reproduces the failure\(draws ? "" : ", --swarm too"), or look for a seed that fails: \(swarm)"
+        return "no check of \(run.scenario.name) fails with seed \(run.seed), so there is nothing to explain. Pass all options of the "
+            + "command that reproduces the failure\(draws ? "" : ", including --swarm"), or search for a failing seed: \(swarm)"
     }
 
     private func explain(
@@ -174,7 +175,7 @@ package struct WhyCommand {
         if let counterpart { findings.append(counterpart) }
         if let flaw { findings.append((flaw.step, .shows(flaw.words))) }
         if rule == nil, let flaw, let origin = journal.origin(of: flaw.step) { findings.append((origin, .setsOff)) }
-        // The lesser jumps, where they could be narrowed down.
+        // Smaller jumps, if they were narrowed down to one step.
         for jump in calm.jumps.dropFirst() where jump.after.step == jump.before.step + 1 {
             findings.append((jump.after.step, .decided(before: jump.before, after: jump.after)))
         }
@@ -184,7 +185,7 @@ package struct WhyCommand {
         return explanation(failure, findings, open: open.points, calm: calm.points, of: run, explorer)
     }
 
-    /// - Parameter findings: the weightiest first.
+    /// - Parameter findings: the most important first.
     private func explanation(
         _ failure: SimulationReport.CheckResult, _ findings: [(step: Int, finding: Explanation.Finding)], open: [Explanation.Point],
         calm: [Explanation.Point], of run: FailingRun, _ explorer: Explorer

@@ -120,7 +120,7 @@ package struct ReportPage {
         if recorder.changesLeftOut > 0 { lines.append("\(recorder.changesLeftOut) node state changes are omitted from the timeline.") }
         if recorder.nodes > RunRecorder.Bounds.observers {
             lines.append(
-                "\(RunRecorder.Bounds.observers) of \(recorder.nodes) nodes were asked for membership agreement and missing versions.")
+                "Membership agreement and missing versions were sampled on \(RunRecorder.Bounds.observers) of \(recorder.nodes) nodes.")
         }
         return "\(lines.map(Fragment.paragraph))"
     }

@@ -2,7 +2,7 @@ import PatinaProtocol
 import PatinaSimEngine
 import PatinaStore
 
-/// What a store's answers owe to its rows: those for peers that sync, and for audits.
+/// Checks that a store's responses to sync and audit requests are consistent with its rows.
 struct AnswerDuties {
     private struct Question: Hashable {
         let life: Life
@@ -31,11 +31,11 @@ struct AnswerDuties {
     }
 }
 
-/// The rows of a store, with the versions that wrote them.
+/// Reads a store's rows with the versions that wrote them, to verify its responses independently.
 private struct StoredRows {
     let reader: StoreReader
 
-    /// Slices of rows that one look reads at most.
+    /// The maximum number of row slices read in one check.
     private static let slicesMaximum = 16
 
     func lapse(inEmpties empties: [EmptyVersions]) -> String? {
@@ -44,8 +44,8 @@ private struct StoredRows {
             guard let slice = slice(after: place) else { break }
             for mark in (list(slice.ranges, of: slice.table, slice.shape)?.ranges ?? []).flatMap(\.rows).flatMap(\.cells).map(\.mark)
             where empties.contains(where: { $0.actor == mark.actor && $0.versions.contains(mark.version) }) {
-                return "told a peer that nothing is left of version \(mark.version) of \(mark.actor), which a row of \(slice.table) "
-                    + "still has a value of"
+                return "told a peer that version \(mark.version) of \(mark.actor) is empty, but a row of \(slice.table) still has a "
+                    + "value from it"
             }
             place = slice.end
         }
@@ -57,7 +57,7 @@ private struct StoredRows {
         case (.survey(let place), .survey(let next)):
             guard place.key != nil, next?.table != place.table || next?.ranges.first?.after != place.key, shape(of: place.table) != nil
             else { return nil }
-            return "did not go on with the audit of \(place.table) where that had stopped"
+            return "did not resume the audit of \(place.table) where it had stopped"
         case (.examine(let question), .answer(let answer)):
             return shape(of: question.table) == question.shape ? lapse(in: answer, to: question) : nil
         case (.repair(let table, _, let wanted), .repaired(nil)):
@@ -65,23 +65,23 @@ private struct StoredRows {
             var question = AuditQuestion(table: table, shape: shape)
             question.keys = [AuditQuestion.Key(key: wanted.key, needs: [])]
             guard let row = examine(question)?.rows.first, row.digest != wanted.digest else { return nil }
-            return "said that it has mended a row of \(table), which is not what the audit had decided"
+            return "reported that it repaired a row of \(table), but the row is not what the audit decided"
         default: return nil
         }
     }
 
-    /// An answer that has anything may have had no room for more.
+    /// Only empty responses are checked, because others may have been truncated.
     private func lapse(in answer: AuditAnswer, to question: AuditQuestion) -> String? {
         guard answer.ranges.isEmpty, answer.rows.isEmpty, answer.doubts.isEmpty else { return nil }
-        // A row that is too large is not told, nor one whose key the table cannot have.
+        // A response omits rows that are too large and keys that are invalid for the table.
         if !question.keys.isEmpty, examine(question)?.rows.isEmpty == false {
-            return "was asked by an audit how it has rows of \(question.table), and told of none"
+            return "returned no rows when an audit requested existing rows of \(question.table)"
         }
         for range in list(question.ranges, of: question.table, question.shape)?.ranges ?? [] where !range.isCut {
             var digest = RangeDigest()
             for row in range.rows { digest.add(row) }
             guard digest.take() != question.ranges[range.index].digest else { continue }
-            return "told an audit of no difference, although its rows of \(question.table) are others than those that were compared"
+            return "reported no difference to an audit, although its rows of \(question.table) differ"
         }
         return nil
     }

@@ -3,7 +3,7 @@ import PatinaSimEngine
 import PatinaSimScenario
 import PatinaStore
 
-/// What a store owes when nobody asks: it goes on with what a new schema has left to do, and forgets no deletion before its time.
+/// Checks a store's background work: it must continue pending schema work, and must not collect a tombstone before its retention ends.
 struct ChoreDuties {
     private enum Turn {
         case upkeep(Host)
@@ -12,7 +12,7 @@ struct ChoreDuties {
 
     private var turn: Turn?
 
-    /// Before a step. What comes to a machine that is slow or stands still may have to wait, and is not judged.
+    /// Called before a step. Events for a slow or paused node may be deferred, so they are not checked.
     mutating func expect(_ happening: Happening, in simulation: Simulation) {
         turn = nil
         guard let host = simulation.node(at: happening).map({ simulation.hosts[$0] }), !host.isHindered else { return }
@@ -29,17 +29,17 @@ struct ChoreDuties {
             guard host.process?.store?.needsUpkeep == true, !host.hasFailingDisk,
                 !simulation.awaits({ if case .storeUpkeep(host.index, host.life) = $0 { true } else { false } })
             else { return nil }
-            return "the store of node:\(host.index) has versions or values that wait for it to take them, and does not go on with them"
+            return "the store of node:\(host.index) has deferred versions or held values, and has stopped processing them"
         case .maintenance(let host, let before):
             guard let newest = Self.newestForgotten(at: host), newest > before else { return nil }
             let age = Duration.nanoseconds(host.wall.nanoseconds - newest)
             guard host.settings.machine.tombstoneRetention.map({ age < $0 }) ?? true else { return nil }
-            return "the store of node:\(host.index) forgot a deletion that was \(age.milliseconds) ms old, sooner than its retention allows"
+            return "the store of node:\(host.index) collected a tombstone that was \(age.milliseconds) ms old, before its retention ended"
         case nil: return nil
         }
     }
 
-    /// When the youngest deletion happened whose tombstone is gone, in nanoseconds since 1970; 0 when none is.
+    /// The time of the newest deletion whose tombstone was collected, in nanoseconds since 1970, or 0 if there is none.
     private static func newestForgotten(at host: Host) -> Int64? {
         let query = Statement("SELECT coalesce(max(value), 0) FROM __patina_meta WHERE key LIKE 'collected-newest-%'")
         return host.look { reader in
@@ -49,7 +49,7 @@ struct ChoreDuties {
 }
 
 extension Simulation {
-    /// Whether such a thing is going to happen.
+    /// True if a matching event is scheduled.
     func awaits(_ isMeant: (Happening) -> Bool) -> Bool {
         var coming = heap
         while let entry = coming.pop() { if isMeant(entry.payload) { return true } }

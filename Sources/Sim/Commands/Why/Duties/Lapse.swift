@@ -2,21 +2,21 @@ import PatinaProtocol
 import PatinaSimEngine
 import PatinaStore
 
-/// A step in which a node or its store owed the cluster something, and did not do it (`docs/guides/debug-a-simulation.md`).
+/// A step in which a node or its store violated a liveness obligation (`docs/guides/debug-a-simulation.md`).
 ///
-/// Futures cannot find such a step: a repair that is left undone is left undone in all of them. So each step is held against what the
-/// protocol promises, as it can be seen from outside: what goes into a node and comes out, what it knows, what its store has.
+/// Forked runs cannot find such a step, because a repair that never happens is missing in all of them. Instead, each step is checked
+/// against the protocol's guarantees, using only a node's inputs, effects, state and stored data.
 struct Lapse: Equatable {
     let step: Int
     /// A sentence without its full stop.
     let words: String
 
-    /// The looks at stores have taken the run elsewhere, so that what was seen is not of the run that is explained.
+    /// Inspecting the stores has changed the run, so the observations no longer apply to the original.
     struct Divergence: Error {
         let step: Int
     }
 
-    /// The first up to the end of the journal; nil in a sound cluster.
+    /// The first violation up to the end of the journal. Nil for a correct cluster.
     static func find(in run: FailingRun, _ journal: RunJournal) throws(Divergence) -> Lapse? {
         let simulation = run.begin()
         let crossings = Crossings()
@@ -36,7 +36,7 @@ struct Lapse: Equatable {
     }
 }
 
-/// One process of a machine.
+/// Identifies one process run of a simulated machine.
 struct Life: Hashable {
     let host: Int
     let number: Int
@@ -45,7 +45,7 @@ struct Life: Hashable {
 }
 
 extension Host {
-    /// Asks on a connection of its own. Nil where there is no store that can be asked.
+    /// Reads the store on a separate connection. Returns nil if the store is unavailable.
     func look<Seen>(_ body: (StoreReader) -> Seen?) -> Seen? {
         guard !hasFailingDisk, let reader = try? process?.store?.makeReader() else { return nil }
         defer { reader.close() }

@@ -2,34 +2,35 @@ import PatinaProtocol
 import PatinaSimEngine
 import PatinaStore
 
-/// What one process of a machine owes the next, and what a node owes a copy of itself.
+/// Checks that a node's state survives restarts, and that a node resolves clones of itself.
 struct LifeDuties {
-    /// A process as it was seen last.
+    /// The last observed state of a process.
     private struct Seen {
         let life: Life
         let identity: ActorID
-        /// With which it began, as far as its store counted that: one that it took for its region is not written down at once.
+        /// The generation at start, as far as the store recorded it. A generation raised for a region change is not persisted immediately.
         let generation: UInt64
-        /// The last version of its own.
+        /// Its latest own version.
         var head: UInt64 = 0
         /// The step that ended it.
         var end: Int?
-        /// It has given up its identity: the last version from before the copy, and who it is to become.
+        /// Set if it gave up its identity: the last version from before the clone, and its new identity.
         var parted: (floor: UInt64, heir: ActorID)?
-        /// The copies that it has begun to part from, by when they were started.
+        /// The start times of the clones that it has begun to resolve.
         var copies: [UInt64] = []
     }
 
     private var seen: [Int: Seen] = [:]
 
-    /// After a step. What a process has left undone may show at the next start only, and is laid at the step that ended it.
+    /// Called after a step. A violation may only become visible at the next start, and is then attributed to the step that ended the
+    /// process.
     mutating func lapse(after happening: Happening, at step: Int, in simulation: Simulation) -> Lapse? {
         if case .parts(let node, let life, let parting) = happening, parting.step == .giveUpIdentity, seen[node]?.life.number == life {
             let host = simulation.hosts[node]
             if host.identity != seen[node]?.identity {
                 seen[node]?.parted = (parting.floor, host.identity)
             } else if host.isUp, !host.isHindered, !simulation.awaitsParting(of: host, from: parting.copy) {
-                return Lapse(step: step, words: "node:\(node) had to leave its identity to a copy of itself, and kept it")
+                return Lapse(step: step, words: "node:\(node) should have given up its identity to its clone, but kept it")
             }
         }
         let hosts = simulation.node(at: happening).map { [simulation.hosts[$0]] } ?? simulation.hosts
@@ -52,17 +53,17 @@ struct LifeDuties {
         }
         seen[host.index]?.head = ledger.head(of: host.identity)
         guard let last, let end = last.end else { return nil }
-        // Where another fault has replaced the disk meanwhile, it is not who it was to become.
+        // If another fault has replaced the disk meanwhile, the node has a different identity than planned.
         if let (floor, heir) = last.parted, host.identity == heir, !host.hasFailingDisk, ledger.head(of: last.identity) > floor {
-            return Lapse(step: end, words: "node:\(host.index) gave up its identity, and left what it had written since the copy under it")
+            return Lapse(step: end, words: "node:\(host.index) gave up its identity, but left its writes since the clone under the old identity")
         }
         guard !host.hasLostData, host.identity == last.identity else { return nil }
         if ledger.head(of: host.identity) < last.head {
-            let lost = "version \(last.head), which it had committed, was gone at its next start"
+            let lost = "its committed version \(last.head) was missing at the next start"
             return Lapse(step: end, words: "the process of node:\(host.index) ended, and \(lost)")
         }
         guard generation <= last.generation else { return nil }
-        return Lapse(step: step, words: "node:\(host.index) began as generation \(generation), which its last process had used")
+        return Lapse(step: step, words: "node:\(host.index) started with generation \(generation), which its previous process had used")
     }
 
     private mutating func unheededCopy(at host: Host, in simulation: Simulation) -> String? {
@@ -70,7 +71,7 @@ struct LifeDuties {
         let known = (host.process?.node.copies ?? []).map(\.startedAt) + [host.process?.node.twin?.life.startedAt].compactMap(\.self)
         for copy in known where !parted.contains(copy) {
             guard simulation.awaitsParting(of: host, from: copy) else {
-                return "node:\(host.index) learnt that its database has a copy, and did nothing to part from it"
+                return "node:\(host.index) learned that its database was cloned, but did not start clone resolution"
             }
             seen[host.index]?.copies.append(copy)
         }

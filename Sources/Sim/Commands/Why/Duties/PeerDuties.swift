@@ -2,14 +2,14 @@ import PatinaProtocol
 import PatinaSimEngine
 import PatinaSimScenario
 
-/// What a node owes its peers within the step in which it hears from them, or speaks to them.
+/// Checks what a node must do for its peers in the same step in which it receives or sends a message.
 struct PeerDuties {
     /// Sync sessions that each process has opened.
     private var opened: [Life: UInt64] = [:]
 
     mutating func lapse(in crossings: Crossings) -> String? {
         for case (let host, .openSession) in crossings.effects { opened[Life(host), default: 0] += 1 }
-        // Whoever speaks another major version understands nothing, and rightly.
+        // A node with a different major wire version correctly ignores all messages.
         for (host, event) in crossings.events where host.isUp && host.wire != .otherMajor {
             if let words = lapse(of: host, given: event, effects: crossings.effects.filter { $0.host === host }.map(\.effect)) {
                 return "node:\(host.index) \(words)"
@@ -19,7 +19,7 @@ struct PeerDuties {
     }
 
     private func lapse(of host: Host, given event: Event, effects: [Effect]) -> String? {
-        if host.process?.node.nextSession ?? 0 > opened[Life(host)] ?? 0 { return "waits in a sync session that it has opened with nobody" }
+        if host.process?.node.nextSession ?? 0 > opened[Life(host)] ?? 0 { return "is waiting in a sync session that it never opened" }
         let sent = effects.compactMap(\.sentBytes).map(Overheard.init)
         let confirmed = sent.flatMap(\.confirmed).filter { $0.holder == host.identity }.map(\.version)
         if let lacking = confirmed.first(where: { host.ledger?.isComplete($0.actor, $0.version) == false }) {
@@ -33,15 +33,15 @@ struct PeerDuties {
 
     private static func neglect(of heard: Overheard, by own: Member, at host: Host, sent: [Overheard]) -> String? {
         if let probe = heard.probe, probe.target == own.record.actor, !sent.contains(where: { $0.acknowledged == probe.sequence }) {
-            return "was probed, and sent no acknowledgement"
+            return "was probed, but sent no acknowledgement"
         }
         for accused in heard.accused where accused.record.actor == own.record.actor {
             guard (accused.record.generation, accused.incarnation) >= (own.record.generation, own.incarnation) else { continue }
-            return "heard that it is \(accused.state == .down ? "down" : "suspected") at incarnation \(accused.incarnation), "
-                + "and did not object with a higher one"
+            return "learned that it is \(accused.state == .down ? "down" : "suspected") at incarnation \(accused.incarnation), but "
+                + "did not refute it"
         }
         if let (peer, digest) = heard.digest, peer != own.record.actor, host.process?.node.hasNoted(digest, of: peer) == false {
-            return "heard that \(peer) has other versions than it ever had, and took no note to ask for them"
+            return "learned that \(peer) has versions that it lacks, but did not plan to request them"
         }
         return nil
     }
@@ -64,6 +64,6 @@ extension Effect {
         }
     }
 
-    /// A chaos point has struck: it makes a node leave out what it may leave out.
+    /// True if a chaos point fired, which makes a node skip optional work.
     fileprivate var isChaos: Bool { if case .measure(.chaos) = self { true } else { false } }
 }

@@ -20,10 +20,10 @@ public enum TemporaryFiles {
     public static var bytes: Int { used.load(ordering: .relaxed) }
 
     /// Space is reserved, and free disk space checked, in steps of this size.
-    package static let step = 1 << 20
+    static let step = 1 << 20
 
     /// Records the directory of a database that has been opened.
-    package static func note(database path: String) {
+    static func note(database path: String) {
         guard let slash = path.lastIndex(of: "/") else { return lastResort.withLock { $0 = "." } }
         let directory = slash == path.startIndex ? "/" : String(path[..<slash])
         lastResort.withLock { $0 = directory }
@@ -38,7 +38,7 @@ public enum TemporaryFiles {
     }
 
     /// Creates and unlinks a file, preferably on a disk.
-    package static func open() -> (descriptor: CInt, isMemory: Bool)? {
+    static func open() -> (descriptor: CInt, isMemory: Bool)? {
         var memory: CInt?
         var reason = ENOENT
         for directory in directories {
@@ -68,15 +68,15 @@ public enum TemporaryFiles {
         return descriptor
     }
 
-    // MARK: Room
+    // MARK: Space
 
-    package static func take(_ count: Int, for descriptor: CInt, isMemory: Bool) -> Bool {
+    static func take(_ count: Int, for descriptor: CInt, isMemory: Bool) -> Bool {
         let all = used.add(count, ordering: .relaxed).newValue
         var reason: Refusal?
         if all > limit.load(ordering: .relaxed) {
             reason = .bound
         } else if isMemory {
-            if !QueryMemory.takeBeside(count) { reason = .memory }
+            if !QueryMemory.chargeExternal(count) { reason = .memory }
         } else {
             var status = statvfs()
             if fstatvfs(descriptor, &status) == 0, UInt64(all) > UInt64(status.f_bavail) * UInt64(status.f_frsize) { reason = .disk }
@@ -87,34 +87,34 @@ public enum TemporaryFiles {
         return false
     }
 
-    package static func give(_ count: Int, isMemory: Bool) {
+    static func give(_ count: Int, isMemory: Bool) {
         used.subtract(count, ordering: .relaxed)
-        if isMemory { QueryMemory.giveBeside(count) }
+        if isMemory { QueryMemory.releaseExternal(count) }
     }
 
     // MARK: Reasons
 
     /// Why a temporary file could not be created or extended. SQLite's own messages would suggest a damaged database.
-    package enum Refusal: Int {
+    enum Refusal: Int {
         case directories = 1
         case descriptors, bound, disk, memory
 
-        package var message: String {
-            let needs = "the statement sorts more than fits into memory, "
+        var message: String {
+            let needs = "the statement needs temporary files for a large sort, "
             switch self {
             case .directories:
-                return needs + "and no directory for temporary files can be written: set TMPDIR to one on a disk, or ask for less at once"
+                return needs + "but no directory for temporary files is writable: set TMPDIR to a directory on a disk, or select fewer rows"
             case .descriptors:
-                return needs + "and too many files are open for another one: try again later, or raise the limit (ulimit -n, LimitNOFILE)"
+                return needs + "but too many files are open: try again later, or raise the limit (ulimit -n, LimitNOFILE)"
             case .bound:
-                return needs + "and the temporary files of all statements together have reached their bound (perf.temporary_mb): "
-                    + "ask for less at once, add an index that has the order, or try again later"
+                return needs + "but the temporary files of all statements have reached their limit (perf.temporary_mb): select fewer rows, "
+                    + "add an index for the sort order, or try again later"
             case .disk:
-                return needs + "and the disk has too little room for temporary files: they never take more than they leave. "
-                    + "Ask for less at once, or set TMPDIR to a larger disk"
+                return needs + "but the disk has too little free space: temporary files use at most half of it. Select fewer rows, or set "
+                    + "TMPDIR to a larger disk"
             case .memory:
-                return needs + "and the only directory for temporary files is in memory, of which too little is left (perf.memory_mb): "
-                    + "set TMPDIR to one on a disk, or ask for less at once"
+                return needs + "but the only temporary directory is in memory, and the memory budget (perf.memory_mb) is exhausted: set "
+                    + "TMPDIR to a directory on a disk, or select fewer rows"
             }
         }
     }
@@ -125,7 +125,7 @@ public enum TemporaryFiles {
         return key
     }()
 
-    package static func refuse(_ refusal: Refusal) { pthread_setspecific(thread, UnsafeRawPointer(bitPattern: refusal.rawValue)) }
+    static func refuse(_ refusal: Refusal) { pthread_setspecific(thread, UnsafeRawPointer(bitPattern: refusal.rawValue)) }
 
     /// Returns and clears the reason why a temporary file has just failed on this thread.
     static func takeRefusal() -> Refusal? {

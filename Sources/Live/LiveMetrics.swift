@@ -14,7 +14,9 @@ enum LiveMetrics {
         MetricDefinition("live.transactions.late", "transactions that were sent more than 10 ms after they were due") {
             Double($0.workload.late)
         },
-        MetricDefinition("live.transactions.lateness.p99_ms", "the 99th percentile of the delay in sending transactions", unit: .milliseconds) {
+        MetricDefinition(
+            "live.transactions.lateness.p99_ms", "the 99th percentile of the delay in sending transactions", unit: .milliseconds
+        ) {
             $0.workload.lateness.value(of: .p99)
         },
         MetricDefinition(
@@ -25,7 +27,8 @@ enum LiveMetrics {
             "live.faults.lateness_max_ms", "the largest delay in injecting a process fault", unit: .milliseconds
         ) { Double($0.faultLateness.nanoseconds / 1_000) / 1_000 },
         MetricDefinition(
-            "live.machine_busy_percent", "the utilisation of the run's CPUs by all processes; above 80, agents wait for each other", unit: .percent
+            "live.machine_busy_percent", "the utilisation of the run's CPUs by all processes; above 80, agents wait for each other",
+            unit: .percent
         ) { $0.busyShare.map { ($0 * 1_000).rounded() / 10 } },
     ]
 }

@@ -146,7 +146,8 @@ struct LiveRun: Sendable {
         while next < end {
             try await Monotonic.sleep(until: next)
             let up = await fleet.responsive.count
-            progress("\((next - zero).components.seconds) s: \(up) agents running, \(workload.results.entries.count) transactions completed")
+            progress(
+                "\((next - zero).components.seconds) s: \(up) agents running, \(workload.results.entries.count) transactions completed")
             next = next + interval
         }
     }

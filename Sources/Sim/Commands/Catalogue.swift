@@ -117,7 +117,8 @@ struct CheckEntry {
             + [
                 CheckEntry(check: "sometimes = …", summary: "any value of `never`: it happens with at least one of the scenario's seeds"),
                 CheckEntry(check: "metric = …", summary: "a metric of the report is within the bounds `at_least` and `at_most`"),
-                CheckEntry(check: "always = \"empty\"", summary: "`query` returns no rows on any live node, after every change on that node"),
+                CheckEntry(
+                    check: "always = \"empty\"", summary: "`query` returns no rows on any live node, after every change on that node"),
                 CheckEntry(
                     check: "eventually = \"empty\"", summary: "`query` returns no rows on any live node at some point in the window"),
                 CheckEntry(
@@ -140,7 +141,8 @@ extension Check.Invariant {
         case .matchesOracle:
             "at the end, every live node that has all versions has the rows that an independent model of the merge predicts; "
                 + "the check fails if no live node has all versions"
-        case .ledgerMatchesStore: "at the end, the ledger of each node without pending store operations lists exactly the versions in its store"
+        case .ledgerMatchesStore:
+            "at the end, the ledger of each node without pending store operations lists exactly the versions in its store"
         case .gapsWellFormed:
             "each node's ledger is well-formed: ranges are ascending and not adjacent, and no version is both partial and complete"
         case .noVersionFromNowhere: "no node has a version that its origin's store never had"
@@ -157,7 +159,8 @@ extension Check.Invariant {
 extension Check.Goal {
     var summary: String {
         switch self {
-        case .converged: "all live nodes have equal ledgers and equal rows at some point in the window, which starts at `after` and lasts for `within`"
+        case .converged:
+            "all live nodes have equal ledgers and equal rows at some point in the window, which starts at `after` and lasts for `within`"
         case .membersAgree: "each live node lists exactly the live nodes as members, with their regions, at some point in the window"
         case .caughtUp: "all live nodes have every version that any live node had at `after`; this can pass while writes continue"
         }

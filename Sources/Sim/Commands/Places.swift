@@ -13,7 +13,9 @@ import PatinaSimScenario
 package enum Places {
     /// Creates the parent directory of an output file.
     package static func prepare(file: String) throws(ScenarioError) {
-        guard !FileAccess.isDirectory(file) else { throw ScenarioError(file: file, line: nil, message: "this is a directory; specify a file") }
+        guard !FileAccess.isDirectory(file) else {
+            throw ScenarioError(file: file, line: nil, message: "this is a directory; specify a file")
+        }
         if access(file, F_OK) == 0 { try requireWritable(file) } else { try SimulationCommand.prepare(parent(of: file)) }
     }
 
@@ -31,7 +33,8 @@ package enum Places {
         var status = stat()
         let isPipe = stat(file, &status) == 0 && status.st_mode & S_IFMT == S_IFIFO
         guard isPipe || ["/dev/stdin", "/dev/fd/", "/proc/self/"].contains(where: { file.hasPrefix($0) }) else { return }
-        throw ScenarioError(file: file, line: nil, message: "several worker processes need to read the scenario, so it cannot be a pipe; save it to a file")
+        throw ScenarioError(
+            file: file, line: nil, message: "several worker processes need to read the scenario, so it cannot be a pipe; save it to a file")
     }
 
     private static func parent(of path: String) -> String {

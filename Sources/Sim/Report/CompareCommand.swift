@@ -29,7 +29,8 @@ public enum CompareCommand {
     /// - Throws: if the file cannot be written, or if it looks like a result, which suggests that the arguments were swapped.
     package static func writePage(of comparison: Comparison, to file: String) throws(ScenarioError) {
         guard !file.hasSuffix(".json"), !file.hasSuffix(".toml"), !FileAccess.isDirectory(file) else {
-            throw ScenarioError(file: file, line: nil, message: "cannot write the HTML page to this path; use a file name such as comparison.html")
+            throw ScenarioError(
+                file: file, line: nil, message: "cannot write the HTML page to this path; use a file name such as comparison.html")
         }
         do {
             try FileAccess.write(Array(page(of: comparison).utf8), to: file)
@@ -51,7 +52,8 @@ public enum CompareCommand {
             throw ScenarioError(
                 file: path, line: nil,
                 message: files.isEmpty
-                    ? "no metrics.json found in this directory or its subdirectories; create one with patina sim run --out" : "more than \(runsMaximum) runs")
+                    ? "no metrics.json found in this directory or its subdirectories; create one with patina sim run --out"
+                    : "more than \(runsMaximum) runs")
         }
         var runs: [MetricsDocument] = []
         for file in files {

@@ -117,7 +117,8 @@ struct LiveTimings {
 
     static let distributions: [DistributionDefinition<LiveTimings>] = [
         DistributionDefinition(
-            "live.apply", "a node submits changes to its store … the store responds; includes the wait in the writer's queue", [.p10, .p50, .p90, .p99]
+            "live.apply", "a node submits changes to its store … the store responds; includes the wait in the writer's queue",
+            [.p10, .p50, .p90, .p99]
         ) { $0.applications },
         DistributionDefinition(
             "live.hop", "a node sends a message or datagram … the other node receives it; includes the link's latency",

@@ -37,7 +37,8 @@ struct RunDirectory {
                 let mutant = try document["mutant"].map { field in
                     let name = try field.string()
                     guard let mutant = Mutant(rawValue: name) else {
-                        throw ScenarioError(file: file, line: nil, message: "the run used the mutant \"\(name)\", which this build does not have")
+                        throw ScenarioError(
+                            file: file, line: nil, message: "the run used the mutant \"\(name)\", which this build does not have")
                     }
                     return mutant
                 }
@@ -51,7 +52,8 @@ struct RunDirectory {
             throw ScenarioError(file: file, line: nil, message: "not a valid run report: \(error)")
         }
         let simulated = SimulationCommand.reproduction(file: "\(path)/scenario.toml", seed: seed)
-        throw ScenarioError(file: path, line: nil, message: "this is a live run, which cannot be repeated exactly; simulate it with: \(simulated)")
+        throw ScenarioError(
+            file: path, line: nil, message: "this is a live run, which cannot be repeated exactly; simulate it with: \(simulated)")
     }
 
     init(_ path: String) throws(ScenarioError) {

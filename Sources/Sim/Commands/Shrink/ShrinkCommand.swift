@@ -168,7 +168,8 @@ private struct ShrinkSearch {
         }
         var template = Array("/tmp/patina-shrink-XXXXXX".utf8CString)
         guard let made = template.withUnsafeMutableBufferPointer({ mkdtemp($0.baseAddress!).map { String(cString: $0) } }) else {
-            throw ScenarioError(file: "/tmp", line: nil, message: "cannot create a temporary directory: \(String(cString: strerror(errno)))")
+            throw ScenarioError(
+                file: "/tmp", line: nil, message: "cannot create a temporary directory: \(String(cString: strerror(errno)))")
         }
         directory = made
     }

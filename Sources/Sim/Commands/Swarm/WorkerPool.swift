@@ -110,7 +110,8 @@ struct WorkerPool {
             slot.isDead = true
             let how = slot.process.finish(kill: false)
             return WorkerResult(
-                failing: WorkerResult.deadProcess, "the worker terminated with \(how) during the run; its output is above, on standard error"
+                failing: WorkerResult.deadProcess,
+                "the worker terminated with \(how) during the run; its output is above, on standard error"
             )
         }
     }

@@ -180,7 +180,9 @@ extension Future {
 
     init(line: String) throws(JSONFailure) {
         let parts = try JSONDocument.parse(line).elements()
-        guard parts.count == 6, let kind = Kind(rawValue: try parts[0].string()) else { throw JSONFailure("invalid request for a forked run") }
+        guard parts.count == 6, let kind = Kind(rawValue: try parts[0].string()) else {
+            throw JSONFailure("invalid request for a forked run")
+        }
         self.init(
             kind: kind, steps: Int(clamping: try parts[1].whole()), number: try parts[2].whole(),
             until: Instant(nanoseconds: Int64(clamping: try parts[3].whole())), check: try parts[4].string(),

@@ -52,7 +52,9 @@ final class FuturePool {
                 case .nothingYet: continue
                 case .ended: _ = busy.remove(at: index).process.finish(kill: true)
                 case .line(let line):
-                    guard let outcome = try? Future.Outcome(line: line) else { throw failure("invalid response from a worker: \(line.prefix(200))") }
+                    guard let outcome = try? Future.Outcome(line: line) else {
+                        throw failure("invalid response from a worker: \(line.prefix(200))")
+                    }
                     outcomes[busy[index].future] = outcome
                     idle.append(busy.remove(at: index).process)
                 }

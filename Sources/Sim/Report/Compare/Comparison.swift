@@ -117,8 +117,9 @@ public struct Comparison: Hashable, Sendable {
             warnings.append("\(side.name): \(which) unusable: \(first)")
         }
         for side in [left, right] where side.runs.count < 10 {
-            warnings.append("\(side.name) has \(side.runs.count) \(side.runs.count == 1 ? "run" : "runs"); at least 10 are needed for a "
-                + "reliable comparison")
+            warnings.append(
+                "\(side.name) has \(side.runs.count) \(side.runs.count == 1 ? "run" : "runs"); at least 10 are needed for a "
+                    + "reliable comparison")
         }
         if Set(left.runs.map(\.engine) + right.runs.map(\.engine)).count > 1 {
             warnings.append(

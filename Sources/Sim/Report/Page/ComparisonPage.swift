@@ -55,7 +55,8 @@ struct ComparisonPage {
                 remarks.append("The simulated runs still differ, so they used a different build of Patina or an injected bug.")
             }
         } else if !unread.isEmpty {
-            remarks.append("The scenarios differ, but cannot be compared: \(Wording.list(unread)) has no scenario.toml that matches its runs.")
+            remarks.append(
+                "The scenarios differ, but cannot be compared: \(Wording.list(unread)) has no scenario.toml that matches its runs.")
         } else {
             rows += ScenarioSettings.differences(left.settings, right.settings).map {
                 [.code($0.path), Self.cell($0.left), Self.cell($0.right)]
@@ -161,7 +162,9 @@ struct ComparisonPage {
                 "Each line is the mean over the runs of its side. A fault is shaded where it was active in any of the first "
                     + "\(ComparedSide.scenariosMaximum) runs.")
         }
-        if bands.contains(where: { $0.line != nil }) { remarks.append("A fault that only one side has is marked with a bar in that side’s colour.") }
+        if bands.contains(where: { $0.line != nil }) {
+            remarks.append("A fault that only one side has is marked with a bar in that side’s colour.")
+        }
         for (letter, folder) in sides {
             if folder.settings.isEmpty {
                 remarks.append("The faults of \(letter) are not marked: it has no scenario.toml that matches its runs.")

@@ -10,7 +10,8 @@ enum Glossary {
     }
 
     private static let terms = [
-        Term("node", "A machine with its own replica of the whole database. Nodes are numbered from 0. A live node is one that is running."),
+        Term(
+            "node", "A machine with its own replica of the whole database. Nodes are numbered from 0. A live node is one that is running."),
         Term("seed", "The number that determines every random choice in a run, such as what clients write and how long messages take."),
         Term("fault", "A failure that the scenario injects, such as a network partition, a crash or a slow disk."),
         Term("heal", "The time at which the last temporary fault has ended.", signs: ["after heal"]),
@@ -18,9 +19,12 @@ enum Glossary {
         Term("violation", "The point at which a check was observed to fail. The cause is earlier, sometimes much earlier."),
         Term("not evaluated", "The run could not determine the result of the check. This does not count as a pass."),
         Term(
-            "version", "The changes of one transaction, numbered by the node that ran it. “{36-59} of node:1” means its transactions 36 to 59.",
+            "version",
+            "The changes of one transaction, numbered by the node that ran it. “{36-59} of node:1” means its transactions 36 to 59.",
             signs: ["version", "} of "]),
-        Term("acknowledged", "The client received confirmation that its transaction is committed. Other nodes receive it later.", signs: ["acknowledged"]),
+        Term(
+            "acknowledged", "The client received confirmation that its transaction is committed. Other nodes receive it later.",
+            signs: ["acknowledged"]),
         Term(
             "ledger", "A node’s version vector: the versions that it has. If ledgers differ, some node is missing transactions.",
             signs: ["ledger"]),

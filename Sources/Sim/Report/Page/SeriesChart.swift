@@ -15,7 +15,8 @@ struct SeriesChart {
             + "node has every write.", unit: "missing transactions")
     static let median = SeriesChart(
         id: "latency-median", title: "How long a typical write took to arrive",
-        explanation: "The median latency, by commit time. A gap means that nothing was written or that no write arrived.", unit: "median (ms)", isStep: false)
+        explanation: "The median latency, by commit time. A gap means that nothing was written or that no write arrived.",
+        unit: "median (ms)", isStep: false)
     static let tail = SeriesChart(
         id: "latency-tail", title: "How long the slowest writes took to arrive",
         explanation: "99% of deliveries took at most p99. Writes that have to wait for the end of a fault show up here.",
@@ -24,7 +25,7 @@ struct SeriesChart {
         id: "agreement", title: "Membership agreement",
         explanation:
             "Each live node has a view of which other nodes are running. Below 100 %, a node has not yet noticed a crash or a "
-                + "start, or considers a partitioned node down.", unit: "correct views (%)", scale: 100, maximum: 105)
+            + "start, or considers a partitioned node down.", unit: "correct views (%)", scale: 100, maximum: 105)
     static let messages = SeriesChart(
         id: "messages", title: "Messages sent by all nodes",
         explanation: "Membership detects failures, broadcast carries new writes, and sync fetches missed writes.", unit: "messages/s")

@@ -23,7 +23,8 @@ extension Explanation {
                 + "happened in this run."
         }
         let hasJump = candidates.contains { $0.findings.contains { $0.kind == "likely" } }
-        return "With different random choices from the start, the check fails in \(runs)." + (hasJump ? "" : " No single event made it likely.")
+        return "With different random choices from the start, the check fails in \(runs)."
+            + (hasJump ? "" : " No single event made it likely.")
     }
 
     func opening(_ candidate: Candidate) -> String {
@@ -38,7 +39,7 @@ extension Explanation {
         case .decided(let before, let after):
             return (after.percent >= Self.certain ? "the point of no return. Even if" : "if")
                 + " no further writes or faults occur, the check fails\(witness.map { " for (\($0))" } ?? "") in "
-                    + "\(after.percent) % of forked runs, up from \(before.percent) %"
+                + "\(after.percent) % of forked runs, up from \(before.percent) %"
         case .needed(let without): return "also required: without this write, \(without.failed) of \(without.futures) forked runs fail"
         case .unheard(let node): return "this write concerns the same value, and node:\(node) had not received it when it wrote"
         case .neglected(let duty): return "here Patina first violates a liveness obligation: \(duty)"

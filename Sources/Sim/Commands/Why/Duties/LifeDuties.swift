@@ -55,7 +55,8 @@ struct LifeDuties {
         guard let last, let end = last.end else { return nil }
         // If another fault has replaced the disk meanwhile, the node has a different identity than planned.
         if let (floor, heir) = last.parted, host.identity == heir, !host.hasFailingDisk, ledger.head(of: last.identity) > floor {
-            return Lapse(step: end, words: "node:\(host.index) gave up its identity, but left its writes since the clone under the old identity")
+            return Lapse(
+                step: end, words: "node:\(host.index) gave up its identity, but left its writes since the clone under the old identity")
         }
         guard !host.hasLostData, host.identity == last.identity else { return nil }
         if ledger.head(of: host.identity) < last.head {

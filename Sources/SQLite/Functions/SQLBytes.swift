@@ -5,7 +5,7 @@ import Glibc
 package typealias SQLArguments = UnsafeBufferPointer<OpaquePointer?>
 
 /// The error of an SQL function that is implemented in Swift.
-package enum CallFailure: Error {
+enum CallFailure: Error {
     case message(String)
     /// A SQLite result code: out of memory, too big, or interrupted.
     case code(Int32)
@@ -44,7 +44,7 @@ struct SQLBytes: ~Copyable {
     var bytes: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: start, count: count) }
 
     /// Replaces a range with `new` uninitialized bytes and returns their address.
-    mutating func replace(_ part: Range<Int>, byRoomFor new: Int) throws(CallFailure) -> UnsafeMutableRawPointer {
+    mutating func replace(_ part: Range<Int>, withSpaceFor new: Int) throws(CallFailure) -> UnsafeMutableRawPointer {
         let needed = count - part.count + new
         guard needed <= limit else { throw .code(SQLITE_TOOBIG) }
         if needed > capacity || start == nil {
@@ -62,7 +62,7 @@ struct SQLBytes: ~Copyable {
 
     mutating func append(_ more: UnsafeRawBufferPointer) throws(CallFailure) {
         guard let source = more.baseAddress, more.count > 0 else { return }
-        try replace(count..<count, byRoomFor: more.count).copyMemory(from: source, byteCount: more.count)
+        try replace(count..<count, withSpaceFor: more.count).copyMemory(from: source, byteCount: more.count)
     }
 
     mutating func append(_ more: Slice<UnsafeRawBufferPointer>) throws(CallFailure) { try append(UnsafeRawBufferPointer(rebasing: more)) }
@@ -71,7 +71,9 @@ struct SQLBytes: ~Copyable {
         try append(UnsafeRawBufferPointer(start: text.utf8Start, count: text.utf8CodeUnitCount))
     }
 
-    mutating func append(byte: UInt8) throws(CallFailure) { try replace(count..<count, byRoomFor: 1).storeBytes(of: byte, as: UInt8.self) }
+    mutating func append(byte: UInt8) throws(CallFailure) {
+        try replace(count..<count, withSpaceFor: 1).storeBytes(of: byte, as: UInt8.self)
+    }
 
     /// `\u001f`
     mutating func append(escaping byte: UInt8) throws(CallFailure) {
@@ -103,17 +105,17 @@ struct SQLBytes: ~Copyable {
 
 extension UnsafeRawBufferPointer {
     /// A value as NUL-terminated text; nil for NULL. This converts a blob in place, which also affects later rows if it is a constant.
-    package static func text(of value: OpaquePointer?) throws(CallFailure) -> UnsafeRawBufferPointer? {
+    static func text(of value: OpaquePointer?) throws(CallFailure) -> UnsafeRawBufferPointer? {
         if sqlite3_value_type(value) == SQLITE_NULL { return nil }
         guard let text = sqlite3_value_text(value) else { throw .code(SQLITE_NOMEM) }
         return UnsafeRawBufferPointer(start: text, count: Int(sqlite3_value_bytes(value)))
     }
 
     /// The byte at an offset, or zero past the end.
-    package subscript(padded place: Int) -> UInt8 { place < count ? self[place] : 0 }
+    subscript(padded place: Int) -> UInt8 { place < count ? self[place] : 0 }
 
     /// Parses this many hexadecimal digits; nil if there are fewer.
-    package func hexadecimal(at place: Int, digits: Int) -> UInt32? {
+    func hexadecimal(at place: Int, digits: Int) -> UInt32? {
         var number: UInt32 = 0
         for offset in 0..<digits {
             guard let digit = self[padded: place + offset].hexadecimalDigit else { return nil }

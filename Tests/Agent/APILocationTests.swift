@@ -120,7 +120,9 @@ struct APILocationTests {
             #expect(keeper.problems(at: now).count == 1)
             try Files.write([1], to: tls.server.certificate)
             let faults = keeper.reload().errors
-            #expect(faults.count == 1 && faults[0].hasPrefix("the certificate files of [gossip.tls] cannot be used; the previous ones remain in use: "))
+            #expect(
+                faults.count == 1
+                    && faults[0].hasPrefix("the certificate files of [gossip.tls] cannot be used; the previous ones remain in use: "))
             #expect(keeper.problems(at: now).count == 2 && keeper.problems(at: now).first == faults[0])
             _ = try Self.makeCertificates(directory, validity: .seconds(300 * 86_400))
             #expect(keeper.reload() == .init(changes: ["reloaded the gossip certificates for new connections"]))

@@ -63,8 +63,10 @@ struct AdminProtocolTests {
         "admin: what is not understood says why",
         arguments: [
             ("", "the command is not JSON: a value is missing: the text ends here at line 1 column 1"),
-            (#""Pong""#, "\"Pong\" is not a known command"), ("[]", "the frame is not a known command"), ("{}", "the frame is not a known command"),
-            (#"{"Cluster":"Explode"}"#, "\"Cluster Explode\" is not a known command"), (#"{"Cluster":1}"#, "\"Cluster\" is not a known command"),
+            (#""Pong""#, "\"Pong\" is not a known command"), ("[]", "the frame is not a known command"),
+            ("{}", "the frame is not a known command"),
+            (#"{"Cluster":"Explode"}"#, "\"Cluster Explode\" is not a known command"),
+            (#"{"Cluster":1}"#, "\"Cluster\" is not a known command"),
             (#""Cluster""#, "\"Cluster\" is not a known command"), (#"{"Ping":1}"#, "\"Ping\" is not a known command"),
             (#"{"Cluster":{"SetId":65536}}"#, #"Cluster SetId needs a number from 0 to 65535, as in {"Cluster":{"SetId":3}}"#),
             (#"{"Subs":{"Info":{"hash":null,"id":"x"}}}"#, "Subs Info needs a UUID as id"),
@@ -315,7 +317,8 @@ struct AdminSocketTests {
             makeFile(path, Array("precious".utf8))
             #expect(
                 throws: AgentError.cannotListen(
-                    key: "admin.uds_path", address: path, reason: "a file that is not a socket exists there; remove it, or choose another path")
+                    key: "admin.uds_path", address: path,
+                    reason: "a file that is not a socket exists there; remove it, or choose another path")
             ) { try makeSocket().start() }
             #expect(FileManager.default.contents(atPath: path) == Data("precious".utf8))
             try FileManager.default.removeItem(atPath: path)

@@ -276,7 +276,8 @@ struct ConfigurationTests {
         #expect(error("[db]\npath = ").hasPrefix("patina.toml:2:"))
         #expect(error("[db]\npath = \"a\"\npath = \"b\"").hasPrefix("patina.toml:3:"))
         #expect(
-            error("[db]\n\u{0}path = \"a\"") == "patina.toml:2:1: invalid TOML: a key is missing: letters, digits, _ and -, or text in quotes")
+            error("[db]\n\u{0}path = \"a\"")
+                == "patina.toml:2:1: invalid TOML: a key is missing: letters, digits, _ and -, or text in quotes")
     }
 
     @Test("configuration: unknown keys are warned of with the nearest spelling, and tolerated")

@@ -78,7 +78,8 @@ struct CorrosionConfigurationTests {
         arguments: [
             ("retention = '30'", 0, "[reaper] removes no tombstones: reaper.tables.t.retention is \"30\""),
             ("retention = 30", 0, "removes no tombstones"),
-            ("retention = '1.5h'", 0, "removes no tombstones"), ("", 0, "retention is missing"), ("retention = '30s'", 2, "an hour or more"),
+            ("retention = '1.5h'", 0, "removes no tombstones"), ("", 0, "retention is missing"),
+            ("retention = '30s'", 2, "an hour or more"),
             ("retention = '1h'\nmatch_filtr = '1'", 2, "did you mean reaper.tables.t.match_filter?"),
         ])
     func doubtfulReaper(lines: String, rules: Int, words: String) throws {

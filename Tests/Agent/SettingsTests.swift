@@ -22,7 +22,8 @@ import Testing
         let configuration = try AgentConfiguration.parse(Settings.sample, file: "sample.toml")
         #expect(configuration.warnings == [])
         #expect(configuration.database.path == "/var/lib/patina/state.db")
-        #expect(!Settings.sample.contains(".md") && !Settings.sample.contains("](") && Settings.sample.contains("change log of subscriptions"))
+        #expect(
+            !Settings.sample.contains(".md") && !Settings.sample.contains("](") && Settings.sample.contains("change log of subscriptions"))
     }
 
     @Test("every example of the sample is understood")

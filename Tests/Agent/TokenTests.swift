@@ -88,7 +88,9 @@ import Testing
             }
             try Files.write(Array("# caf".utf8) + [0xE9], to: file.path)
             #expect(#expect(throws: TokenError.self) { try file.tokens() }?.description.contains("Windows-1252") == true)
-            #expect(#expect(throws: TokenError.self) { try TokenFile(path: folder).tokens() }?.description.contains("not a regular file") == true)
+            #expect(
+                #expect(throws: TokenError.self) { try TokenFile(path: folder).tokens() }?.description.contains("not a regular file")
+                    == true)
         }
     }
 

@@ -113,7 +113,8 @@ extension PrometheusMetric {
         PrometheusMetric(
             "corro_transport_udp_rx_bytes", .gauge, "UDP bytes received since startup", count: { $0.status.transport.bytesReceived }),
         PrometheusMetric(
-            "corro_transport_udp_rx_datagrams", .gauge, "UDP packets received since startup", count: { $0.status.transport.packetsReceived }),
+            "corro_transport_udp_rx_datagrams", .gauge, "UDP packets received since startup", count: { $0.status.transport.packetsReceived }
+        ),
         PrometheusMetric(
             "corro_transport_udp_tx_bytes", .gauge, "UDP bytes sent since startup", count: { $0.status.transport.bytesSent }),
         PrometheusMetric(

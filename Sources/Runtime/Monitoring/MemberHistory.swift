@@ -21,14 +21,14 @@ struct MemberHistory {
     }
 
     /// The part that SQL queries can read.
-    let notes: MemberNotes
+    let notes: MemberDetails
     private let wallClock: @Sendable () -> Int64
     /// One for each member that the node knows.
     private var entries: [ActorID: Entry] = [:]
     private var leftBehind: (reports: [MemberReport], until: Instant) = ([], .zero)
 
     /// - Parameter wallClock: nanoseconds since 1970.
-    init(notes: MemberNotes, wallClock: @escaping @Sendable () -> Int64) {
+    init(notes: MemberDetails, wallClock: @escaping @Sendable () -> Int64) {
         self.notes = notes
         self.wallClock = wallClock
     }
@@ -130,7 +130,7 @@ struct MemberHistory {
     private mutating func set(_ entry: Entry?, of actor: ActorID) {
         entries[actor] = entry
         let note = (entry?.report).map {
-            MemberNotes.Note(identity: $0.identity, incarnation: $0.member.incarnation, leastRoundTrip: $0.roundTrips.min()?.milliseconds)
+            MemberDetails.Note(identity: $0.identity, incarnation: $0.member.incarnation, leastRoundTrip: $0.roundTrips.min()?.milliseconds)
         }
         notes.set(note, of: actor)
     }

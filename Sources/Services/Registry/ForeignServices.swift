@@ -2,23 +2,23 @@ import PatinaCore
 import PatinaJSON
 import PatinaStore
 
-/// What programs register for hosts on which no agent runs. Nobody checks it here: who registers it says how it is.
+/// External services: those on hosts that run no agent. Patina does not check them; the client that registers them reports their health.
 extension ServiceRegistry {
-    /// Writes a host, a service and checks, in the form of Consul's `/v1/catalog/register`.
-    public func registerForeign(_ document: JSONValue) async throws(RegistryFault) {
+    /// Writes a host, a service and checks, given in the format of Consul's `/v1/catalog/register`.
+    public func registerForeign(_ document: JSONValue) async throws(RegistryError) {
         func text(_ value: JSONValue?, _ key: String) -> String { value?.member(like: key)?.string ?? "" }
         let node = text(document, "Node")
-        guard !node.isEmpty else { throw RegistryFault("Must provide node", .failed) }
+        guard !node.isEmpty else { throw RegistryError("Must provide node", .failed) }
         var changes: [ServiceRowChange] = []
         if document.member(like: "SkipNodeUpdate") != .boolean(true) {
             let address = text(document, "Address")
-            guard !address.isEmpty else { throw RegistryFault("Must provide address if SkipNodeUpdate is not set", .failed) }
+            guard !address.isEmpty else { throw RegistryError("Must provide address if SkipNodeUpdate is not set", .failed) }
             changes.append(rows.put(node, address: address, meta: document.member(like: "NodeMeta") ?? .null))
         }
         let service = document.member(like: "Service")
         if let service, !service.isNull {
-            guard !text(service, "Service").isEmpty else { throw RegistryFault("Must provide service name with ID", .failed) }
-            // Consul's Go library sends weights of 0 where nobody has set them, and nothing keeps them here.
+            guard !text(service, "Service").isEmpty else { throw RegistryError("Must provide service name with ID", .failed) }
+            // Consul's Go library sends 0 for unset weights, and weights are not stored for external services.
             changes.append(rows.put(try ServiceDefinition(service.without("Weights")), on: node))
         }
         var checks = document.member(like: "Checks")?.array ?? []
@@ -26,7 +26,7 @@ extension ServiceRegistry {
         for check in checks {
             let status = text(check, "Status")
             guard let health = status.isEmpty ? .critical : ServiceHealth(rawValue: status), health != .maintenance else {
-                throw RegistryFault("Invalid check status: '\(status)'", .failed)
+                throw RegistryError("Invalid check status: '\(status)'", .failed)
             }
             let (name, id) = (text(check, "Name"), text(check, "CheckID"))
             let serviceID = text(check, "ServiceID")
@@ -40,9 +40,9 @@ extension ServiceRegistry {
     }
 
     /// Deletes a check, a service with its checks, or a host with everything, as `/v1/catalog/deregister` does.
-    public func deregisterForeign(_ document: JSONValue) async throws(RegistryFault) {
+    public func deregisterForeign(_ document: JSONValue) async throws(RegistryError) {
         let node = document.member(like: "Node")?.string ?? ""
-        guard !node.isEmpty else { throw RegistryFault("Must provide node", .failed) }
+        guard !node.isEmpty else { throw RegistryError("Must provide node", .failed) }
         let wanted: [(table: CatalogueTable, column: String, value: String)]
         if let service = document.member(like: "ServiceID")?.string, !service.isEmpty {
             wanted = [(.services, "id", service), (.checks, "service_id", service)]
@@ -64,26 +64,26 @@ extension ServiceRegistry {
         await feed?.refresh(shown)
     }
 
-    private func names(_ query: Statement) async throws(RegistryFault) -> [String] {
+    private func names(_ query: Statement) async throws(RegistryError) -> [String] {
         do throws(StoreError) {
             let batches = try await backend.sql(for: .anonymous).query(query, timeout: .seconds(30))
             var names: [String] = []
             while let batch = try await batches.next() { names += batch.map { $0[0].name } }
             return names
         } catch {
-            throw RegistryFault("\(error)", .failed)
+            throw RegistryError("\(error)", .failed)
         }
     }
 }
 
 extension JSONValue {
-    /// An object but for one member, however its key is spelled.
+    /// The object without one member, in any accepted spelling of its key.
     fileprivate func without(_ key: String) -> JSONValue {
         guard case .object(let members) = self else { return self }
         return .object(members.filter { JSONValue.object([$0]).member(like: key) == nil })
     }
 
-    /// The member of an object that somebody means by a key: Consul's clients write `ServiceID`, `serviceid` and `service_id`.
+    /// Looks up a member as Consul does: `ServiceID`, `serviceid` and `service_id` are the same key.
     package func member(like key: String) -> JSONValue? {
         guard case .object(let members) = self else { return nil }
         let wanted = key.lowercased()

@@ -127,7 +127,7 @@ final class CopyPair {
                 laterRequests = 0
             case .notify(let notice): notices.append(notice)
             case .arrived: chunks += 1
-            case .audit, .arrivedTogether, .schedule, .measure: break
+            case .audit, .examine, .arrivedTogether, .schedule, .measure: break
             }
         }
     }

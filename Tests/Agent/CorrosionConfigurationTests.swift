@@ -46,7 +46,7 @@ struct CorrosionConfigurationTests {
         #expect(given.gossip.sync.minimumInterval == .seconds(3) && given.gossip.sync.maximumInterval == .seconds(86_400))
         #expect(given.database.maintenance.retryInterval == .seconds(7))
         #expect(try parse("[api.authz]\nbearer = 1234", as: .corrosion).api.bearerToken == "1234")
-        #expect(given.warnings.count == 4 && given.warnings.contains("perf.wal_threshold_mb is 0, and works as 1"))
+        #expect(given.warnings.count == 4 && given.warnings.contains("perf.wal_threshold_mb is 0, and is treated as 1"))
     }
 
     @Test("reaper: rules of the file, and the environment over them")
@@ -76,9 +76,10 @@ struct CorrosionConfigurationTests {
     @Test(
         "reaper: what is doubtful is warned of, and a retention that is not understood stops all forgetting (lines)",
         arguments: [
-            ("retention = '30'", 0, "[reaper] forgets nothing: reaper.tables.t.retention is \"30\""),
-            ("retention = 30", 0, "forgets nothing"),
-            ("retention = '1.5h'", 0, "forgets nothing"), ("", 0, "retention is missing"), ("retention = '30s'", 2, "an hour or more"),
+            ("retention = '30'", 0, "[reaper] removes no tombstones: reaper.tables.t.retention is \"30\""),
+            ("retention = 30", 0, "removes no tombstones"),
+            ("retention = '1.5h'", 0, "removes no tombstones"), ("", 0, "retention is missing"),
+            ("retention = '30s'", 2, "an hour or more"),
             ("retention = '1h'\nmatch_filtr = '1'", 2, "did you mean reaper.tables.t.match_filter?"),
         ])
     func doubtfulReaper(lines: String, rules: Int, words: String) throws {
@@ -134,11 +135,11 @@ struct CorrosionConfigurationTests {
     func usualSocket() async throws {
         try await withTemporaryDirectory { directory in
             let (database, beside) = ("\(directory)/state.db", "\(directory)/state.db-admin.sock")
-            let open = UsualAdminSocket(usual: "\(directory)/run/corrosion/admin.sock", database: database)
+            let open = DefaultAdminSocket(usual: "\(directory)/run/corrosion/admin.sock", database: database)
             #expect(open.toListen == open.usual && open.toAsk == open.usual)
             // Not even root makes a directory in a file.
             makeFile("\(directory)/file", [])
-            let closed = UsualAdminSocket(usual: "\(directory)/file/corrosion/admin.sock", database: database)
+            let closed = DefaultAdminSocket(usual: "\(directory)/file/corrosion/admin.sock", database: database)
             #expect(closed.toListen == beside)
             // Nobody's link counts: it may lead to any agent.
             try #require(symlink("\(directory)/file", beside) == 0)

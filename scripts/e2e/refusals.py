@@ -134,7 +134,7 @@ def test_an_agent_starts_on_a_full_disk(workspace):
         agent.start()
         check_equal(agent.client().query("SELECT id, v FROM t"), [[1, "before"]], "what is read on a full disk")
         check(spare.stat().st_size > 0, "nothing is left for the next start")
-        check("starting in the room that was kept" in agent.log_text(), f"the log says so\n{agent.log_end()}")
+        check("freeing reserved space" in agent.log_text(), f"the log says so\n{agent.log_end()}")
 
 
 def test_a_query_without_memory_ends_alone(workspace):
@@ -232,6 +232,6 @@ def test_two_members_with_one_address_are_named(workspace):
     def problems():
         return other.client().request("GET", "/v1/status").json["problems"]
 
-    wait_until(lambda: any("so nobody reaches it" in problem for problem in problems()), 20, "the lonely one names the reason", 0.3)
-    wait_until(lambda: "at which another one answers" in first.log_text(), 40, f"the first says it\n{first.log_end()}", 0.3)
+    wait_until(lambda: any("so no peer can reach it" in problem for problem in problems()), 20, "the lonely one names the reason", 0.3)
+    wait_until(lambda: "another node responds at its" in first.log_text(), 40, f"the first says it\n{first.log_end()}", 0.3)
     check("caught up with the cluster" not in other.log_text(), f"a node that is alone has caught up\n{other.log_end()}")

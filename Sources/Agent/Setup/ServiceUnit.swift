@@ -1,8 +1,8 @@
 import PatinaIO
 
-/// The unit by which systemd runs the agent of a host.
+/// The systemd unit that `patina init` writes for the agent.
 enum ServiceUnit {
-    /// Where one is written for a host that has no package.
+    /// Used on hosts without the package.
     static let path = "/etc/systemd/system/patina.service"
 
     /// Whether this host was started by systemd (sd_booted(3)).
@@ -14,7 +14,7 @@ enum ServiceUnit {
 
     static func text(program: String, configuration: String, user: String) -> String {
         """
-        # Written by `patina init`. Remove it when you install the package, which has a unit of its own.
+        # Written by `patina init`. Remove it when you install the package, which has its own unit.
         [Unit]
         Description=Patina agent
         Wants=network-online.target

@@ -1,11 +1,11 @@
-/// A regular expression that answers in time proportional to the text, whatever it looks like: all ways to match are tried side by side.
+/// A regular expression for filters. It simulates an NFA, so matching takes linear time for any pattern, unlike Swift's backtracking
+/// `Regex`.
 ///
-/// Understands what people write in filters: characters, `.`, classes, `\d \w \s \b`, `^ $`, groups, `|`, `* + ? {n,m}`, and `(?i)` at the
-/// beginning. What it does not understand it refuses.
+/// It supports literals, `.`, classes, `\d \w \s \b`, `^ $`, groups, `|`, `* + ? {n,m}`, and a leading `(?i)`. Other syntax is rejected.
 struct TextPattern: Sendable {
-    struct Mistake: Error, Hashable, Sendable { let reason: String }
+    struct ParseError: Error, Hashable, Sendable { let reason: String }
 
-    /// Characters of a pattern, and steps that it may come to when counts are written out.
+    /// The maximum length of a pattern, and the maximum number of instructions once repetitions are expanded.
     private static let lengthLimit = 1_024
     private static let stepLimit = 2_000
     private static let depthLimit = 64
@@ -16,7 +16,7 @@ struct TextPattern: Sendable {
         case edge(Bool)
         case sequence([Node])
         case either([Node])
-        /// From so many on, up to so many; nil: without end.
+        /// The minimum and maximum count; nil is unbounded.
         case times(Node, Int, Int?)
     }
 
@@ -31,20 +31,20 @@ struct TextPattern: Sendable {
         case set(CharacterSet)
         case begin, end
         case edge(Bool)
-        /// Goes on at both places.
+        /// Continues at both instructions.
         case split(Int, Int)
         case jump(Int)
         case found
     }
 
     private var steps: [Step] = []
-    /// What was written out so far: groups that match nothing take no steps.
+    /// The number of nodes expanded so far. Empty groups add no instructions, so `steps` alone would not bound the work.
     private var written = 0
     private let ignoresCase: Bool
 
-    init(_ text: String) throws(Mistake) {
+    init(_ text: String) throws(ParseError) {
         guard text.unicodeScalars.count <= Self.lengthLimit else {
-            throw Mistake(reason: "the pattern is too long: the limit is \(Self.lengthLimit) characters")
+            throw ParseError(reason: "the pattern is too long: the limit is \(Self.lengthLimit) characters")
         }
         var parser = PatternParser(text, depthLimit: Self.depthLimit)
         let node = try parser.parse()
@@ -53,9 +53,9 @@ struct TextPattern: Sendable {
         steps.append(.found)
     }
 
-    /// Whether some part of the text matches.
+    /// Whether any substring matches.
     ///
-    /// - Parameter work: grows by what it took.
+    /// - Parameter work: increased by the number of steps taken.
     func matches(_ text: String, work: inout Int) -> Bool {
         let characters = (ignoresCase ? text.lowercased() : text).unicodeScalars.map(\.value)
         var marks = [Int](repeating: -1, count: steps.count)
@@ -75,7 +75,7 @@ struct TextPattern: Sendable {
         return false
     }
 
-    /// Adds the places where a character is wanted; true when the end is reached.
+    /// Follows empty transitions and collects the instructions that consume a character. Returns true on a match.
     private func follow(_ start: Int, at position: Int, _ characters: [UInt32], _ marks: inout [Int], _ places: inout [Int]) -> Bool {
         var waiting = [start]
         while let place = waiting.popLast() {
@@ -96,10 +96,10 @@ struct TextPattern: Sendable {
         return false
     }
 
-    private mutating func add(_ node: Node) throws(Mistake) {
+    private mutating func add(_ node: Node) throws(ParseError) {
         written += 1
         guard steps.count < Self.stepLimit, written < 10 * Self.stepLimit else {
-            throw Mistake(reason: "the pattern comes to too many steps: the limit is \(Self.stepLimit)")
+            throw ParseError(reason: "the pattern expands to too many steps: the limit is \(Self.stepLimit)")
         }
         switch node {
         case .set(let set): steps.append(.set(set))
@@ -141,11 +141,11 @@ struct TextPattern: Sendable {
     }
 }
 
-/// Reads a pattern.
+/// Parses the syntax of a `TextPattern`.
 private struct PatternParser {
     typealias Node = TextPattern.Node
     typealias CharacterSet = TextPattern.CharacterSet
-    typealias Mistake = TextPattern.Mistake
+    typealias ParseError = TextPattern.ParseError
 
     static let word = CharacterSet(ranges: [range("0", "9"), range("A", "Z"), range("_", "_"), range("a", "z")])
     private static let digit = CharacterSet(ranges: [range("0", "9")])
@@ -169,29 +169,29 @@ private struct PatternParser {
         return true
     }
 
-    mutating func parse() throws(Mistake) -> Node {
+    mutating func parse() throws(ParseError) -> Node {
         ignoresCase = take("(?i)")
         let node = try alternatives()
-        guard rest.isEmpty else { throw Mistake(reason: "unexpected )") }
+        guard rest.isEmpty else { throw ParseError(reason: "unexpected )") }
         return node
     }
 
-    private mutating func alternatives() throws(Mistake) -> Node {
+    private mutating func alternatives() throws(ParseError) -> Node {
         depth += 1
         defer { depth -= 1 }
-        guard depth <= depthLimit else { throw Mistake(reason: "groups are nested too deeply: the limit is \(depthLimit) levels") }
+        guard depth <= depthLimit else { throw ParseError(reason: "groups are nested too deeply: the limit is \(depthLimit) levels") }
         var found = [try sequence()]
         while take("|") { found.append(try sequence()) }
         return found.count == 1 ? found[0] : .either(found)
     }
 
-    private mutating func sequence() throws(Mistake) -> Node {
+    private mutating func sequence() throws(ParseError) -> Node {
         var nodes: [Node] = []
         while let next = rest.first, next != "|", next != ")" { nodes.append(try repeated(try single())) }
         return .sequence(nodes)
     }
 
-    private mutating func repeated(_ node: Node) throws(Mistake) -> Node {
+    private mutating func repeated(_ node: Node) throws(ParseError) -> Node {
         var node = node
         while let next = rest.first {
             switch next {
@@ -201,20 +201,20 @@ private struct PatternParser {
             case "{":
                 guard let (least, most, length) = count() else { return node }
                 guard least <= 1_000, (most ?? 0) <= 1_000, most.map({ $0 >= least }) ?? true else {
-                    throw Mistake(reason: "invalid repeat count")
+                    throw ParseError(reason: "invalid repeat count")
                 }
                 node = .times(node, least, most)
                 rest = rest.dropFirst(length - 1)
             default: return node
             }
             rest = rest.dropFirst()
-            // Whether as many or as few as possible makes no difference here.
+            // Greedy and lazy repetition are equivalent, because only the existence of a match matters.
             if rest.first == "?" { rest = rest.dropFirst() }
         }
         return node
     }
 
-    /// `{2}`, `{2,}` or `{2,5}`; nil for anything else, which stands for itself.
+    /// Parses `{2}`, `{2,}` or `{2,5}`. Returns nil for anything else, which is then a literal.
     private func count() -> (least: Int, most: Int?, length: Int)? {
         guard let end = rest.firstIndex(of: "}") else { return nil }
         let text = String(String.UnicodeScalarView(rest[(rest.startIndex + 1)..<end]))
@@ -226,7 +226,7 @@ private struct PatternParser {
         return Int(parts[1]).map { (least, $0, length) }
     }
 
-    private mutating func single() throws(Mistake) -> Node {
+    private mutating func single() throws(ParseError) -> Node {
         let next = rest.removeFirst()
         switch next {
         case "^": return .begin
@@ -234,24 +234,24 @@ private struct PatternParser {
         case ".": return .set(CharacterSet(ranges: [Self.range("\n", "\n")], isNegated: true))
         case "[": return .set(try set())
         case "(":
-            if take("?"), !take(":") { throw Mistake(reason: "groups with (? are not understood, but for (?: and, at the beginning, (?i)") }
+            if take("?"), !take(":") { throw ParseError(reason: "the only supported groups that start with (? are (?: and a leading (?i)") }
             let node = try alternatives()
-            guard take(")") else { throw Mistake(reason: "missing closing )") }
+            guard take(")") else { throw ParseError(reason: "missing closing )") }
             return node
-        case "*", "+", "?": throw Mistake(reason: "missing argument to repetition operator: \(next)")
+        case "*", "+", "?": throw ParseError(reason: "missing argument to repetition operator: \(next)")
         case "\\": return try escaped()
         default: return .set(literal(next))
         }
     }
 
     private func literal(_ character: Unicode.Scalar) -> CharacterSet {
-        // The text is in lower case then, too.
+        // The input is lowercased too.
         let folded = ignoresCase ? character.properties.lowercaseMapping.unicodeScalars.first ?? character : character
         return CharacterSet(ranges: [Self.range(folded, folded)])
     }
 
-    private mutating func escaped() throws(Mistake) -> Node {
-        guard let next = rest.popFirst() else { throw Mistake(reason: "trailing backslash at end of expression") }
+    private mutating func escaped() throws(ParseError) -> Node {
+        guard let next = rest.popFirst() else { throw ParseError(reason: "trailing backslash at end of expression") }
         switch next {
         case "b": return .edge(true)
         case "B": return .edge(false)
@@ -275,18 +275,18 @@ private struct PatternParser {
         }
     }
 
-    private static func character(escapedAs letter: Unicode.Scalar) throws(Mistake) -> Unicode.Scalar {
+    private static func character(escapedAs letter: Unicode.Scalar) throws(ParseError) -> Unicode.Scalar {
         switch letter {
         case "n": return "\n"
         case "r": return "\r"
         case "t": return "\t"
         default:
-            guard !word.contains(letter.value) else { throw Mistake(reason: "invalid escape sequence: \\\(letter)") }
+            guard !word.contains(letter.value) else { throw ParseError(reason: "invalid escape sequence: \\\(letter)") }
             return letter
         }
     }
 
-    private mutating func set() throws(Mistake) -> CharacterSet {
+    private mutating func set() throws(ParseError) -> CharacterSet {
         var result = CharacterSet(ranges: [], isNegated: take("^"))
         var isFirst = true
         while let next = rest.popFirst() {
@@ -305,14 +305,14 @@ private struct PatternParser {
             if rest.first == "-", let end = rest.dropFirst().first, end != "]" {
                 rest = rest.dropFirst(2)
                 last = end == "\\" ? try Self.character(escapedAs: rest.popFirst() ?? "\\") : end
-                guard last >= first else { throw Mistake(reason: "invalid character class range: \(first)-\(last)") }
+                guard last >= first else { throw ParseError(reason: "invalid character class range: \(first)-\(last)") }
             }
             result.ranges.append(Self.range(first, last))
-            // The text is in lower case.
+            // The input is lowercased.
             if ignoresCase, "A"..."Z" ~= first, "A"..."Z" ~= last {
                 result.ranges.append(first.value + 32...last.value + 32)
             }
         }
-        throw Mistake(reason: "missing closing ]")
+        throw ParseError(reason: "missing closing ]")
     }
 }

@@ -1,14 +1,14 @@
 extension ClusterPage {
-    /// The first part of the page's script: DOM rendering and number formatting.
+    /// The first part of the script: a minimal virtual DOM, and formatting.
     static let basics = #"""
         const element = (id) => document.getElementById(id);
 
-        // A virtual DOM node. Children that are false or null are left out.
+        // Creates a virtual node. Children that are false or null are omitted.
         const h = (tag, attributes, ...children) =>
           ({ tag, attributes: attributes ?? {}, children: children.flat(Infinity).filter((child) => child || child === 0) });
         const isSelected = (node) => !getSelection().isCollapsed && getSelection().containsNode(node, true);
 
-        // Updates only the nodes that differ, which preserves focus and scrolling. Selected text is not updated.
+        // Updates only what changed, to preserve focus and scrolling. Selected text is not updated until it is deselected.
         function patch(parent, children) {
           const seen = new Map(), spare = new Map([...parent.childNodes].map((node) => [node.key, node]));
           const nodes = children.map((child) => {
@@ -89,7 +89,7 @@ extension ClusterPage {
           ? h("td", { class: column.kind, "data-label": column.name }, column.cell(row))
           : h("th", { class: column.kind, scope: "row" }, column.cell(row)));
 
-        // A table that shows only its first rows until it is expanded. A column with `by` is sortable.
+        // A table that shows only its first rows until it is expanded. Columns with `by` are sortable.
         function listing(name, columns, rows, keyOf) {
           const order = state.orders.get(name), sorted = columns.find((column) => column.name === order?.column);
           if (sorted) rows = rows.toSorted((a, b) => (sorted.by(a) < sorted.by(b) ? -1 : +(sorted.by(a) > sorted.by(b))) * order.direction);

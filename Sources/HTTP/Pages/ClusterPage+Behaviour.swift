@@ -1,12 +1,12 @@
 extension ClusterPage {
-    /// The last part of the page's script: polling, token entry and the query console.
+    /// The last part of the script: polling, authentication and the query form.
     static let behaviour = #"""
         const limits = {
-          // How many entries are shown before "Show all".
+          // How much is shown before the user expands a list.
           items: 3, rows: 12, openHosts: 30, foundHosts: 200,
-          // In milliseconds: the polling interval for up to `manyHosts` hosts, the interval for more, and the request timeout.
+          // In milliseconds: the polling interval for up to `manyHosts` hosts and for more, and the request timeout.
           pause: 2500, longPause: 5000, manyHosts: 200, timeout: 10000,
-          // Limits for the query console.
+          // Limits for a query and its result.
           resultRows: 500, resultCharacters: 8e6, cellCharacters: 2000, blobBytes: 64, querySeconds: 30,
         };
         const state = {
@@ -14,7 +14,7 @@ extension ClusterPage {
           open: new Map(), whole: new Set(), orders: new Map(), chosen: null, cell: null,
         };
 
-        // A browser may refuse its storage; the token then lasts until the page is loaded again.
+        // If the browser denies access to session storage, the token lasts until the page is reloaded.
         const tokenKey = `patina token ${location.pathname}`;
         try { state.token = sessionStorage.getItem(tokenKey) ?? ""; } catch {}
         function keepToken(token) {
@@ -26,7 +26,7 @@ extension ClusterPage {
         async function errorText(answer) {
           const text = await answer.text();
           try { return String(JSON.parse(text).error ?? text); } catch {}
-          // A proxy's error is often a whole HTML page, so show only its status.
+          // A proxy usually returns an HTML error page.
           return text && !text.trimStart().startsWith("<") ? text.trim().slice(0, 300) : `status ${answer.status}`;
         }
 
@@ -44,11 +44,11 @@ extension ClusterPage {
           element("forget").hidden = !state.token || !cluster;
           element("main").classList.toggle("stale", Boolean(fault));
           element("stale").hidden = !fault;
-          const shown = cluster ? ` Showing data from ${moment(cluster.time)}.` : "";
-          show("stale", fault && `No response from the agent: ${visible(fault)}.${shown} Trying again…`);
+          const shown = cluster ? ` The data shown is from ${moment(cluster.time)}.` : "";
+          show("stale", fault && `Update failed: ${visible(fault)}.${shown} Retrying…`);
           show("live", mark(isPaused ? "gone" : fault ? "warning" : "ok"), isPaused ? "Paused" : fault ? "Stale" : "Live");
           if (cluster) for (const view of [showOverview, showHosts, showLag, showDatabase, showChecks]) view(cluster);
-          if (fault || !cluster) announce(fault ? "No response" : "Cluster");
+          if (fault || !cluster) announce(fault ? "Disconnected" : "Cluster");
         }
 
         function askForToken(refusal) {
@@ -61,24 +61,24 @@ extension ClusterPage {
           element("token").focus();
         }
 
-        let timer, latest = 0;
+        let timer, turn = 0;
         async function refresh() {
           clearTimeout(timer);
-          const own = ++latest;
+          const own = ++turn;
           if (document.hidden || state.isPaused || !element("login").hidden) return;
           const isFirst = !state.cluster;
           try {
             const answer = await fetch("v1/cluster", { headers: authorization(), signal: AbortSignal.timeout(limits.timeout) });
             const content = answer.ok ? await answer.json() : await errorText(answer);
-            if (own !== latest) return;
-            if (answer.status === 401) return askForToken(state.token && "The agent does not know this token.");
+            if (own !== turn) return;
+            if (answer.status === 401) return askForToken(state.token && "The agent rejected this token.");
             if (answer.status === 403 && state.token) return askForToken(visible(content));
             if (!answer.ok) throw new Error(content);
             Object.assign(state, { cluster: content, hosts: new Map(content.hosts.map((host) => [host.id, host])), fault: null });
           } catch (error) {
-            if (own !== latest) return;
-            const reasons = { TimeoutError: "the request timed out", TypeError: "it cannot be reached",
-              SyntaxError: "the response is not JSON" };
+            if (own !== turn) return;
+            const reasons = { TimeoutError: "the request timed out", TypeError: "the agent cannot be reached",
+              SyntaxError: "the response is not from the agent" };
             state.fault = reasons[error.name] ?? error.message;
           }
           timer = setTimeout(refresh, state.hosts.size > limits.manyHosts ? limits.longPause : limits.pause);
@@ -86,7 +86,7 @@ extension ClusterPage {
           if (isFirst && state.cluster) document.getElementById(location.hash.slice(1))?.scrollIntoView();
         }
 
-        // Filters the list to one host or, without an id, to all hosts with problems.
+        // Filters the list to one host or, without an ID, to all hosts with problems.
         function find(name, id) {
           element("search").value = name;
           element("troubled").checked = !id;
@@ -103,7 +103,7 @@ extension ClusterPage {
           element("ask").requestSubmit();
         }
 
-        // Numbers stay as the agent wrote them: JSON.parse would round those above 2^53.
+        // Numbers are kept as text, because JSON.parse would round those above 2^53.
         function rowCells(line) {
           const cells = line.slice(line.indexOf(",") + 2, line.lastIndexOf("]]")).match(/"[^"\\]*(?:\\.[^"\\]*)*"|\[[^\]]*\]|[^,]+/g) ?? [];
           return cells.map((cell) => {
@@ -155,7 +155,7 @@ extension ClusterPage {
             outcome = own.signal.aborted ? "Stopped"
               : tinted("critical", error instanceof TypeError ? "The agent cannot be reached" : visible(error.message));
           }
-          // Closing the connection cancels the query.
+          // Disconnecting makes the agent cancel the query.
           own.abort();
           if (own !== running) return;
           element("stop").hidden = true;
@@ -178,7 +178,7 @@ extension ClusterPage {
         on("login", "submit", (event) => {
           event.preventDefault();
           const token = element("token").value.trim();
-          if (!/^[ -~]+$/.test(token)) return show("refusal", "A browser can send only tokens of ASCII letters, digits and punctuation.");
+          if (!/^[ -~]+$/.test(token)) return show("refusal", "A browser can send only tokens of printable ASCII characters.");
           keepToken(token);
           element("token").value = "";
           element("login").hidden = true;

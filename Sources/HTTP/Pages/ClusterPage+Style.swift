@@ -1,5 +1,5 @@
 extension ClusterPage {
-    /// The page's style sheet, for light and dark themes and for desktop and phone screens.
+    /// The style sheet, for light and dark themes on desktops and phones.
     static let style = #"""
         :root {
           color-scheme: light dark;
@@ -33,7 +33,7 @@ extension ClusterPage {
         .critical { --tone: var(--critical); --mark: var(--critical-mark); }
         .gone { --tone: var(--gone); --mark: var(--line); }
         span.warning, span.critical, p.critical, dd.warning, dd.critical { color: var(--tone); }
-        /* Each health state has its own shape, for readers who cannot tell the colours apart. */
+        /* Each health state has its own shape, for users who cannot tell the colours apart. */
         .mark {
           display: inline-block; flex: none; width: .6rem; height: .6rem; margin-right: .55rem; border-radius: 50%; background: var(--mark);
         }

@@ -1,19 +1,19 @@
 extension ClusterPage {
-    /// The second part of the page's script: one view for each section.
+    /// The second part of the script: the views of the sections.
     static let views = #"""
         const label = (host) => visible(host.name ?? host.address);
         const isPresent = (host) => host.state === "alive" || host.state === "suspect";
-        const isTroubled = (host) => host.health === "warning" || host.health === "critical";
+        const hasProblems = (host) => host.health === "warning" || host.health === "critical";
         const regionName = (region) => visible(region) || "no region";
-        const lack = (host) => host.missing_versions > 0 && `lacks ${count(host.missing_versions, "version")}`;
+        const missing = (host) => host.missing_versions > 0 && `missing ${count(host.missing_versions, "version")}`;
         const lastHeard = (host) => isKnown(host.last_heard) && `last heard ${ago(host.last_heard)}`;
         const extreme = (hosts, key, sign) => hosts.filter((host) => isKnown(host[key]))
           .reduce((best, host) => best && sign * best[key] >= sign * host[key] ? best : host, null);
 
         function showOverview({ hosts, health, attention, time }) {
           const counted = hosts.filter((host) => host.health !== "gone"), present = counted.filter(isPresent);
-          const troubled = hosts.filter(isTroubled).length, self = hosts.find((host) => host.self);
-          const verdict = troubled ? `${whole(troubled)} of ${count(counted.length, "host")} need${troubled === 1 ? "s" : ""} attention`
+          const unhealthy = hosts.filter(hasProblems).length, self = hosts.find((host) => host.self);
+          const verdict = unhealthy ? `${whole(unhealthy)} of ${count(counted.length, "host")} need${unhealthy === 1 ? "s" : ""} attention`
             : "All is well";
           show("verdict", mark(health), verdict);
           show("viewpoint", `Seen from ${self ? label(self) : "this host"} at ${moment(time)}`);
@@ -26,9 +26,9 @@ extension ClusterPage {
             tile("Hosts up", `${whole(present.length)} of ${whole(counted.length)}`,
               regions ? `in ${count(regions, "region")}` : "no regions configured", has("down")),
             behind?.behind_seconds >= 1 ? tile("Furthest behind", span(behind.behind_seconds), label(behind), has("behind"))
-              : tile("Furthest behind", behind && "None", behind ? "as reported by the hosts" : "not reported yet"),
-            tile("Slowest writes, p99", delay(slow?.p99_lag), slow ? `to ${label(slow)}` : "no recent writes"),
-            tile("Least disk left", size(full?.disk_free_bytes), full ? label(full) : "not reported yet", has("disk")));
+              : tile("Furthest behind", behind && "None", behind ? "as reported by the hosts" : "no data yet"),
+            tile("Highest lag, p99", delay(slow?.p99_lag), slow ? `to ${label(slow)}` : "no recent writes"),
+            tile("Lowest free disk", size(full?.disk_free_bytes), full ? label(full) : "no data yet", has("disk")));
           show("attention", attention.length > 0 && h("div", { class: "card" }, attention.map(concernView)));
         }
 
@@ -37,11 +37,11 @@ extension ClusterPage {
           const facts = (item, host = {}) => {
             const since = isKnown(item.since) && `for ${age(item.since)}, since ${moment(item.since)}`;
             if (kind === "down" || kind === "suspect") {
-              return [since || "no contact since this agent started", lastHeard(host), host.address];
+              return [since || "not seen since this agent started", lastHeard(host), host.address];
             }
             if (kind !== "behind") return [since];
-            const arrears = host.behind_seconds >= 1 && `${span(host.behind_seconds)} behind`;
-            return [arrears, lack(host), host.caught_up === false && "catching up after a restart", since];
+            const delayed = host.behind_seconds >= 1 && `${span(host.behind_seconds)} behind`;
+            return [delayed, missing(host), host.caught_up === false && "catching up after startup", since];
           };
           const rest = all - shown.length;
           return h("article", { key: kind, class: `concern ${health}` },
@@ -62,9 +62,9 @@ extension ClusterPage {
             [tinted(host.state === "alive" ? "" : host.health, host.state), " ", dim(age(host.since))] },
           { name: "Behind", kind: "number", cell: (host) => isPresent(host) && isKnown(host.behind_seconds) &&
             (host.behind_seconds >= 1 ? tinted(host.health, span(host.behind_seconds)) : dim(host.caught_up ? "no" : "starting")) },
-          { name: "Writes, p99", kind: "number", cell: (host) => isPresent(host) && delay(host.p99_lag) },
+          { name: "Lag, p99", kind: "number", cell: (host) => isPresent(host) && delay(host.p99_lag) },
           { name: "Round trip", kind: "number", cell: (host) => isPresent(host) && isKnown(host.rtt_ms) && delay(host.rtt_ms / 1000) },
-          { name: "Disk left", kind: "number", cell: (host) =>
+          { name: "Free disk", kind: "number", cell: (host) =>
             isKnown(host.disk_free_bytes) &&
               tinted(host.problems.some(({ kind }) => kind === "disk") ? "warning" : "", size(host.disk_free_bytes)) },
           { name: "Build", cell: (host) => host.build && h("span", { title: visible(host.build) }, visible(host.build)) },
@@ -74,8 +74,8 @@ extension ClusterPage {
         function hostRows(host) {
           const remark = (...parts) => h("tr", { key: host.id, class: "remark" },
             h("td", { colspan: hostColumns.length, class: "prose" }, parts));
-          const notes = isPresent(host) ? [isTroubled(host) && lack(host)]
-            : [host.state === "down" && host.health === "gone" && "another member has its address now", lastHeard(host)];
+          const notes = isPresent(host) ? [hasProblems(host) && missing(host)]
+            : [host.state === "down" && host.health === "gone" && "replaced by a new member at the same address", lastHeard(host)];
           return [
             h("tr", { key: host.id, class: isPresent(host) ? "host" : "host absent" }, cellsOf(hostColumns, host)),
             notes.some(Boolean) && remark(notes.filter(Boolean).join(" · ")),
@@ -84,29 +84,29 @@ extension ClusterPage {
         }
 
         function showHosts({ hosts }) {
-          const wanted = element("search").value.trim().toLowerCase(), onlyTroubled = element("troubled").checked;
+          const wanted = element("search").value.trim().toLowerCase(), onlyProblems = element("troubled").checked;
           const fits = (host) => state.chosen ? host.id === state.chosen
-            : (!onlyTroubled || isTroubled(host)) &&
+            : (!onlyProblems || hasProblems(host)) &&
               [host.name, host.region, host.address, host.build, host.state, host.id].some((text) => text?.toLowerCase().includes(wanted));
           const regions = new Map();
           for (const host of hosts) regions.has(host.region) ? regions.get(host.region).push(host) : regions.set(host.region, [host]);
-          const found = hosts.filter(fits).length, isNarrowed = wanted || onlyTroubled;
+          const found = hosts.filter(fits).length, isNarrowed = wanted || onlyProblems;
           const bodies = [...regions].map(([region, all]) => {
             const name = `region ${region}`, fitting = all.filter(fits);
             if (!fitting.length) return null;
             const isOpen = state.open.get(name) ?? (regions.size === 1 || found <= (isNarrowed ? limits.foundHosts : limits.openHosts));
-            const ordered = [...fitting.filter(isTroubled), ...fitting.filter((host) => !isTroubled(host))];
+            const ordered = [...fitting.filter(hasProblems), ...fitting.filter((host) => !hasProblems(host))];
             const isLong = fitting.length > limits.openHosts;
             const shown = !isOpen ? [] : !isLong ? fitting : state.whole.has(name) ? ordered : ordered.slice(0, limits.openHosts);
             const counted = all.filter((host) => host.health !== "gone"), down = counted.filter((host) => !isPresent(host)).length;
-            const troubled = counted.filter(isTroubled).length - down, slowest = extreme(counted.filter(isPresent), "p99_lag", 1);
+            const unhealthy = counted.filter(hasProblems).length - down, slowest = extreme(counted.filter(isPresent), "p99_lag", 1);
             return h("tbody", { key: name },
               h("tr", { class: "region" }, h("th", { colspan: hostColumns.length, scope: "rowgroup" },
                 action({ "aria-expanded": String(isOpen) }, () => state.open.set(name, !isOpen),
                   h("span", { class: "name" }, regionName(region)),
                   h("span", { class: "tally dim" }, count(counted.length, "host"), !isOpen && slowest && ` · p99 ${delay(slowest.p99_lag)}`,
                     down > 0 && tinted("critical", ` · ${whole(down)} down`),
-                    troubled > 0 && tinted("warning", ` · ${whole(troubled)} with problems`)),
+                    unhealthy > 0 && tinted("warning", ` · ${whole(unhealthy)} with problems`)),
                   hosts.length > limits.openHosts && h("span", { class: "strip" }, counted.map((host) => mark(host.health)))))),
               shown.map(hostRows),
               isOpen && isLong && h("tr", { key: "rest" },
@@ -119,7 +119,7 @@ extension ClusterPage {
             : empty(wanted ? "No host matches." : "No host has a problem.")));
         }
 
-        // A fixed colour scale: shades of green from 1 ms to 1 s, then the warning and critical colours.
+        // The scale is absolute: shades of green from a millisecond to a second, then the warning and critical colours.
         const shade = (seconds) => seconds >= 10 ? { class: "critical", share: 65 } : seconds >= 1 ? { class: "warning", share: 55 }
           : { class: "ok", share: Math.round(10 + 12 * Math.log10(Math.max(1, seconds * 1000)) ** 1.5) };
 
@@ -127,7 +127,7 @@ extension ClusterPage {
           const cells = lag[document.querySelector("[name=quantile]:checked").value], last = lag.places.length - 1;
           const names = lag.places.map(lag.by === "region" ? regionName : visible);
           if (!cells.flat().some(isKnown)) {
-            return show("matrix", empty("No host has reported replication lag in the last two minutes."));
+            return show("matrix", empty("No host has reported remote writes in the last two minutes."));
           }
           const [from, to] = state.cell?.every((place) => place <= last) ? state.cell : [];
           const choose = (...cell) => {
@@ -147,7 +147,7 @@ extension ClusterPage {
           const density = last < 8 ? "" : last < 24 ? "medium" : "dense";
           const text = (seconds) => density === "medium" && seconds < 0.9995 ? figure(seconds * 1000) : delay(seconds);
           const head = (scope, name) => h("th", { scope }, h("span", { title: name }, name));
-          const table = scroller("Replication lag; arrow keys select a cell", density, h("table", { onpointerover },
+          const table = scroller("Replication lag; use the arrow keys to select a cell", density, h("table", { onpointerover },
             h("thead", null, h("tr", null, head("col", "from ↓  to →"), names.map((name) => head("col", name)))),
             h("tbody", null, cells.map((row, source) => h("tr", null, head("row", names[source]), row.map((seconds, target) => {
               const look = isKnown(seconds) ? shade(seconds) : { class: "none" };
@@ -179,7 +179,7 @@ extension ClusterPage {
           }
           const { tables, subscriptions } = database;
           const writer = ({ last_writer: id }) => state.hosts.has(id) ? label(state.hosts.get(id)) : id?.slice(0, 8) ?? "";
-          show("tables-note", `${count(database.table_count, "table")}, ${size(database.bytes + database.log_bytes)} on disk, including the WAL`,
+          show("tables-note", `${count(database.table_count, "table")}, ${size(database.bytes + database.log_bytes)} on disk with the WAL`,
             part(tables, database.table_count, "largest"));
           show("table-list", tables.length ? listing("Tables", [
             { name: "Table", by: (table) => table.name, cell: (table) => action({ title: "Show its first rows", class: "mono link" },
@@ -188,12 +188,12 @@ extension ClusterPage {
             amount("Changes per second", "changes_per_second", (rate) => rate >= 0.1 ? figure(rate) : dim(rate ? "< 0.1" : "0")),
             { name: "Last writer", by: writer, cell: writer }, amount("Written", "last_written", ago),
           ], tables, (table) => table.name) : empty("No table is replicated yet."));
-          show("subscriptions-note", `${whole(database.subscription_count)} at this host`,
+          show("subscriptions-note", `${whole(database.subscription_count)} on this host`,
             part(subscriptions, database.subscription_count, "most expensive"));
           show("subscription-list", subscriptions.length ? listing("Subscriptions", [
             { name: "Query", kind: "prose", cell: ({ id, sql }) => h("span", { class: "mono", title: id }, permitted(sql)) },
             amount("Subscribers", "listeners", whole), amount("Rows", "rows", whole),
-            amount("Cost so far", "cost_seconds", meter(delay, subscriptions, "cost_seconds")),
+            amount("CPU time", "cost_seconds", meter(delay, subscriptions, "cost_seconds")),
             amount("Backlog", "backlog", (changes, { stalled_seconds: stalled }) =>
               stalled >= 1 ? tinted("warning", `${whole(changes)}, stalled for ${span(stalled)}`) : changes ? whole(changes) : dim("none")),
           ], subscriptions, ({ id }) => id) : empty("This host has no subscriptions."));
@@ -205,35 +205,35 @@ extension ClusterPage {
           const { waiting_versions: waiting, refused, groups } = unapplied;
           const sums = [waiting > 0 && `${count(waiting, "version")} deferred`, refused > 0 && `${count(refused, "value")} rejected`];
           show("rows-note", sums.filter(Boolean).join(", "));
-          show("row-list", groups?.length ? listing("Deferred and rejected rows", [
+          show("row-list", groups?.length ? listing("Unapplied changes", [
             { name: "Table", cell: ({ table, column }) =>
               table ? h("span", { class: "mono" }, visible(column ? `${table}.${column}` : table)) : "whole versions" },
             { name: "Reason", kind: "prose", cell: ({ reason }) => permitted(reason) },
             { name: "First key", kind: "prose", cell: ({ first_key: key }) => key && h("span", { class: "mono" }, visible(key)) },
             amount("Count", "count", whole), amount("Size", "bytes", size),
           ], groups, ({ table, column, reason }) => `${table} ${column} ${reason}`)
-            : empty(waiting + refused > 0 ? sentence("Listing them timed out. Run `patina db waiting` to see them.")
-              : "No version is waiting for a schema change, and no row was rejected."));
-          const causes = { differs: "the correct value cannot be determined", dropped: "lost when it was dropped on this host",
+            : empty(waiting + refused > 0 ? sentence("Listing them timed out: use `patina db waiting`.")
+              : "The local schema accepts all remote changes."));
+          const causes = { differs: "the correct value is unknown", dropped: "dropped on this host",
             forgotten: "possibly deleted long ago" };
           const open = audit.open.length + audit.left + audit.not_mended;
           show("audit",
             h("dl", { class: "figures" },
               tile("Last pass", isKnown(audit.last_pass) ? ago(audit.last_pass) : "None yet"), tile("Passes", whole(audit.passes)),
               tile("Rows compared", whole(audit.rows)), tile("Repaired here", whole(audit.mended)),
-              tile("To repair elsewhere", whole(audit.mended_elsewhere)), tile("Still differing", whole(open), null, open ? "warning" : "")),
-            audit.open.length > 0 && h("div", { class: "below" }, listing("Rows that differ", [
+              tile("Divergent on peers", whole(audit.mended_elsewhere)), tile("Still divergent", whole(open), null, open ? "warning" : "")),
+            audit.open.length > 0 && h("div", { class: "below" }, listing("Divergent rows", [
               { name: "Table", cell: ({ table }) => h("span", { class: "mono" }, visible(table)) },
               { name: "Key", kind: "prose", cell: ({ key }) => h("span", { class: "mono" }, permitted(key)) },
               { name: "Reason", kind: "prose", cell: ({ cause }) => causes[cause] ?? cause },
             ], audit.open, ({ table, key }) => `${table} ${key}`)));
-          const isExpiring = (key) => problems.some(({ kind, text }) => kind === "certificate" && text.includes(key));
+          const expiresSoon = (key) => problems.some(({ kind, text }) => kind === "certificate" && text.includes(key));
           const left = ({ ends, key }) => ends <= time ? tinted("critical", "expired")
-            : tinted(isExpiring(key) ? "warning" : "", span((ends - time) / 1000));
+            : tinted(expiresSoon(key) ? "warning" : "", span((ends - time) / 1000));
           show("certificate-list", certificates.length ? listing("Certificates", [
             { name: "Certificate", kind: "prose", cell: ({ key, path }) =>
               [visible(key), h("div", { class: "mono dim" }, visible(path))] },
-            { name: "Expires", kind: "number", cell: ({ ends }) => day(ends) }, { name: "Time left", kind: "number", cell: left },
+            { name: "Expires", kind: "number", cell: ({ ends }) => day(ends) }, { name: "Remaining", kind: "number", cell: left },
           ], certificates, ({ key }) => key) : empty("This host has no certificate files."));
         }
         """#

@@ -5,14 +5,13 @@ import PatinaProtocol
 import PatinaStore
 import Synchronization
 
-/// Drives one `Node` for real: turns what happens into events, and effects into calls of the transport, the storage threads
-/// and the clock. Everything is on one event loop, so nothing is locked and events have one order. What operators are told is the
-/// business of a `NodeWatch`.
+/// Runs one `Node` in a real process. It feeds the node events from the transport, the store and timers, and performs its effects.
+/// Everything happens on one event loop, so nothing is locked and events are totally ordered. Logging and health reporting are left to
+/// `NodeMonitor`.
 ///
-/// Unchecked because the compiler does not know event loops: every method but `init` checks that it runs on `loop`, and
-/// nothing is touched elsewhere.
+/// Confined to `loop`, which is why `Sendable` is unchecked. Its entry points check this.
 final class NodeDriver: @unchecked Sendable {
-    /// What a driver is given to work with, once the transport is bound.
+    /// The driver's dependencies, available once the transport is bound.
     struct Start: Sendable {
         var node: NodeConfiguration
         var ledger: VersionLedger
@@ -22,7 +21,7 @@ final class NodeDriver: @unchecked Sendable {
         var readers: ReaderPool
         var resolver: BootstrapResolver
         var recorder: EventRecorder?
-        /// What was kept of `AbsentVersions` when the node ran last.
+        /// The `AbsentVersions` that the previous run persisted.
         var absentVersions: [UInt8] = []
         var keptFiles: [KeptFile] = []
         /// `Store.problems`
@@ -37,72 +36,72 @@ final class NodeDriver: @unchecked Sendable {
         let readers: ReaderPool
         let recorder: EventRecorder?
         let members: MemberWriter
-        let copies: CopyThread
+        let snapshots: SnapshotThread
     }
 
     let loop: EventLoop
-    private let commits: CommitCall
-    /// Completed when the farewell is on its way.
+    private let commits: CommitNotifier
+    /// Completed when the graceful leave has been sent.
     let left = OneShot<Void>()
-    /// Where others reach this node; nil before the start. For any thread.
+    /// The advertised address; nil before the start. Readable from any thread.
     let address = Mutex<Address?>(nil)
-    /// The one that the node is in. For any thread.
+    /// The node's cluster ID. Readable from any thread.
     let cluster = Mutex<UInt16>(0)
     let configuration: RuntimeConfiguration
     let logger: Logger
-    /// Nil before `start` and after `stop`: what happens then is nobody's business.
+    /// Nil before `start` and after `stop`. Events are ignored then.
     var running: Running?
     /// Nil when `running` is.
-    var watch: NodeWatch?
+    var monitor: NodeMonitor?
     var history: MemberHistory?
-    private(set) var leads: ClockLeads
-    /// The node says goodbye, and another is about to take its place: nobody here is to take that for the end.
+    private(set) var leads: ClockSkewDetector
+    /// True while a node that is about to be replaced leaves its cluster, so that its notices are not mistaken for a shutdown.
     var isRenewing = false
-    var ownCondition = OwnCondition()
-    /// Nodes that were here before the present one.
-    private var formerNodes = 0
-    /// Messages and sessions pass through it, in both directions. Nil when `running` is.
+    var ownHealth = OwnHealth()
+    /// How often the node has been replaced. It identifies replies that belong to an earlier node.
+    private var replacements = 0
+    /// The layer that messages and sessions pass through in both directions. Nil when `running` is.
     private(set) var compression: PeerCompression?
     private var bootstrap: BootstrapLoop?
     private var effects = Effects()
-    /// Events that wait for the one that is being handled; more than one only while timers fire or a transport calls back.
+    /// Inputs that wait to be handled. There is more than one only while timers fire or the transport calls back.
     private var backlog = Queue<NodeInput>()
     private var isHandling = false
     private var timers = DeadlineHeap<Timer>()
     private var alarm: (at: Instant, deadline: Deadline)?
     private var waits = VersionWaits()
-    private(set) var keeper: AddressKeeper?
-    /// The configuration names others, or the node knew some when it ended last.
+    private(set) var addressMonitor: AdvertisedAddressMonitor?
+    /// True if bootstrap entries are configured, or the previous run knew other members.
     private(set) var expectsOthers = false
-    /// Those of its figures that are sums.
+    /// The metrics that the driver accumulates.
     private(set) var counted = NodeMetrics()
     private var isRepeatingAudit = false
-    /// What is known of absent versions will be written soon.
+    /// A write of the absent versions is scheduled.
     private var isKeepingAbsent = false
-    /// Until what has changed about them is written.
+    /// The delay before changed absent versions are persisted.
     private static let absentPause = Duration.seconds(2)
 
     init(_ configuration: RuntimeConfiguration, loop: EventLoop, logger: Logger) {
         self.configuration = configuration
         self.loop = loop
-        commits = CommitCall(loop)
+        commits = CommitNotifier(loop)
         self.logger = logger
-        leads = ClockLeads(configuration.healthSettings)
+        leads = ClockSkewDetector(configuration.healthSettings)
     }
 
-    // MARK: Life
+    // MARK: Lifecycle
 
     func start(_ start: Start, in cluster: UInt16) {
         loop.preconditionCurrent()
-        precondition(running == nil, "a driver starts once")
+        precondition(running == nil, "a driver must be started only once")
         expectsOthers = start.members.contains { $0.actor != start.node.actor } || !configuration.bootstrap.isEmpty
-        keeper = AddressKeeper(
+        addressMonitor = AdvertisedAddressMonitor(
             bound: start.transport.localAddress, isChoosing: configuration.advertised == nil, bootstrap: start.resolver.literalEntries,
             driver: self, logger: logger)
-        watch = NodeWatch(
+        monitor = NodeMonitor(
             of: start.node.actor, bound: start.transport.localAddress, expectsOthers: expectsOthers, now: .now, logger: logger)
-        watch?.keptFiles = start.keptFiles
-        watch?.storeProblems = start.storeProblems
+        monitor?.keptFiles = start.keptFiles
+        monitor?.storeProblems = start.storeProblems
         address.withLock { $0 = start.node.address }
         self.cluster.withLock { $0 = cluster }
         let notes = MemberDetails(cluster: cluster, member: configuration.member, hasCorrosionForms: configuration.hasCorrosionForms)
@@ -116,30 +115,30 @@ final class NodeDriver: @unchecked Sendable {
             node: Node(configuration: start.node, ledger: start.ledger, members: start.members), transport: start.transport,
             writer: start.writer, readers: start.readers, recorder: start.recorder,
             members: MemberWriter(start.writer, loop: loop, logger: logger),
-            copies: CopyThread(start.readers.source))
+            snapshots: SnapshotThread(start.readers.source))
         running?.node.recall(absentVersions: start.absentVersions)
         start.recorder?.begin(
             start.node, ledger: start.ledger, members: start.members, absentVersions: start.absentVersions, wall: systemWallClock(),
             now: .now)
         bootstrap = BootstrapLoop(start.resolver, driver: self, configuration: configuration, logger: logger)
-        loop.schedule(after: NodeWatch.patienceForOthers) { [weak self] in self?.tellIfAlone() }
-        lookAtCertificates()
+        loop.schedule(after: NodeMonitor.peerDiscoveryTimeout) { [weak self] in self?.warnIfAlone() }
+        checkCertificates()
         deliver(.started)
         bootstrap?.resolve()
-        keeper?.start()
+        addressMonitor?.start()
     }
 
-    /// Handles nothing any more. Stores that are under way are forgotten.
+    /// Stops handling events. Replies to outstanding store tasks are ignored.
     func stop() {
         loop.preconditionCurrent()
         running?.recorder?.end()
-        running?.copies.stop()
+        running?.snapshots.stop()
         running = nil
-        watch = nil
+        monitor = nil
         compression = nil
         bootstrap?.stop()
         bootstrap = nil
-        keeper?.stop()
+        addressMonitor?.stop()
         alarm?.deadline.cancel()
         alarm = nil
         timers.removeAll()
@@ -147,17 +146,17 @@ final class NodeDriver: @unchecked Sendable {
         waits.endAll()
     }
 
-    /// Another node has taken the place of the one that set the timers and was asked for confirmations.
+    /// Drops the timers and confirmation requests of a node that was replaced.
     func forgetNode(missing: [ActorID]) {
-        formerNodes += 1
+        replacements += 1
         timers.removeAll()
         waits.endConfirmations(missing: missing)
-        if let ledger = running?.node.ledger { waits.look(at: ledger) }
+        if let ledger = running?.node.ledger { waits.update(with: ledger) }
     }
 
     // MARK: Events in
 
-    /// Hands an event to the node and does what the node wants, then the same with what happened meanwhile.
+    /// Passes an event to the node and performs its effects, and then does the same for inputs that arrived meanwhile.
     func deliver(_ event: Event) { take(.event(event)) }
 
     func send(_ command: NodeCommand) { take(.command(command)) }
@@ -179,7 +178,7 @@ final class NodeDriver: @unchecked Sendable {
             effects.drain {
                 perform($0, now: now)
             } thenNotifications: {
-                hear($0, now: now)
+                observe($0, now: now)
             }
             compression?.forgetMessages()
         }
@@ -187,15 +186,16 @@ final class NodeDriver: @unchecked Sendable {
         setAlarm()
     }
 
-    /// Delivers what the store has written, which somebody may wait for. Comes from the writer's thread, never within another event.
+    /// Delivers the result of a write, and resumes callers that wait for its versions. It is posted by the writer's thread, so it never
+    /// runs inside another event.
     private func deliverWritten(_ input: NodeInput) {
         take(input)
-        if !waits.isEmpty, let ledger = running?.node.ledger { waits.look(at: ledger) }
+        if !waits.isEmpty, let ledger = running?.node.ledger { waits.update(with: ledger) }
     }
 
     func storeUpdated(_ update: StoreUpdate) { deliverWritten(.storeUpdated(update)) }
 
-    /// Queries ask for gaps as well.
+    /// Publishes the absent versions to the readers, since SQL can query gaps, and persists them after a delay.
     private func passOnAbsentVersions() {
         if let versions = running?.node.absentVersions { running?.readers.source.note(versions) }
         guard !isKeepingAbsent else { return }
@@ -209,8 +209,8 @@ final class NodeDriver: @unchecked Sendable {
 
     /// A local transaction committed. Called in the order of the commits.
     func transactionCommitted(_ chunks: [Chunk]) {
-        watch?.writes.succeeded()
-        watch?.counters.versionsCommitted += 1
+        monitor?.writes.succeeded()
+        monitor?.counters.versionsCommitted += 1
         deliverWritten(.event(.transactionCommitted(chunks)))
         commits.heard(isAlone: isAlone)
     }
@@ -218,70 +218,71 @@ final class NodeDriver: @unchecked Sendable {
     private func stored(
         _ token: StoreToken, _ reply: StoreReply, for node: Int, isWrite: Bool = true, lags: [(actor: ActorID, lag: Duration)] = []
     ) {
-        guard node == formerNodes else { return storedForFormerNode() }
+        guard node == replacements else { return storeRepliedToReplacedNode() }
         let now = Instant.now
         notePause(now: now)
-        if case .failed(let reason) = reply { if isWrite { writeFailed(reason) } } else if isWrite { watch?.writes.succeeded() }
-        watch?.merged(lags, among: members, now: now)
+        if case .failed(let reason) = reply { if isWrite { writeFailed(reason) } } else if isWrite { monitor?.writes.succeeded() }
+        monitor?.merged(lags, among: members, now: now)
         for each in lags { counted.commitLag.record(each.lag) }
         deliverWritten(.storeReplied(token, reply))
     }
 
-    /// The database refused a write. It is tried again now and then, because nobody else might.
+    /// Records a failed write. A probe write is retried periodically, because otherwise nothing might show that the database has recovered.
     func writeFailed(_ reason: String) {
         loop.preconditionCurrent()
-        if watch?.writes.failed(reason, now: .now) == true { tryToWriteLater() }
+        if monitor?.writes.failed(reason, now: .now) == true { tryToWriteLater() }
     }
 
     private func tryToWriteLater() {
         _ = loop.schedule(after: WriteFailures.pause) { [weak self] in
-            guard let self, let writes = watch?.writes, writes.problem != nil else { return }
-            guard writes.needsTrial(now: .now), let versions = running?.node.absentVersions else { return tryToWriteLater() }
+            guard let self, let writes = monitor?.writes, writes.problem != nil else { return }
+            guard writes.needsProbe(now: .now), let versions = running?.node.absentVersions else { return tryToWriteLater() }
             running?.writer.keep(versions) { [self] failure in
                 loop.execute {
-                    guard failure == nil, self.watch?.writes.needsTrial(now: .now) == true else { return self.tryToWriteLater() }
-                    self.watch?.writes.succeeded()
+                    guard failure == nil, self.monitor?.writes.needsProbe(now: .now) == true else { return self.tryToWriteLater() }
+                    self.monitor?.writes.succeeded()
                 }
             }
         }
     }
 
-    /// A process that stood still, or whose machine did, is late with everything that others did meanwhile. That is no lag.
+    /// Detects a stall of the process or the machine. Writes that peers made meanwhile arrive late, which must not count as replication
+    /// lag.
     private func notePause(now: Instant) {
-        if let alarm, now - alarm.at >= Presence.pause { watch?.presence.stoodStill(until: now) }
+        if let alarm, now - alarm.at >= CatchUpFilter.pause { monitor?.catchUpFilter.stalled(until: now) }
     }
 
-    /// The bootstrap names were resolved. `entries`: what each entry of the list means.
+    /// Handles resolved bootstrap names. `entries` has the addresses of each entry.
     func resolved(_ addresses: [Address], _ entries: [[Address]]) {
-        keeper?.resolved(entries)
+        addressMonitor?.resolved(entries)
         deliver(.bootstrapResolved(addresses))
     }
 
-    /// The configuration names another address, or none any more. Returns the new one; nil when it is the old one.
-    func configured(_ external: Address?) -> Address? { keeper?.configured(external) }
+    /// Applies a reloaded external address. Returns the new advertised address; nil if it is unchanged.
+    func configured(_ external: Address?) -> Address? { addressMonitor?.configured(external) }
 
-    /// Announces this node again, under a new generation, at addresses that are resolved now.
+    /// Rejoins the cluster under a new generation, and resolves the bootstrap names again.
     func rejoin() {
         loop.preconditionCurrent()
         deliver(.commanded(.rejoin))
         bootstrap?.resolve()
     }
 
-    /// Others reach this node at `address` from now on. What went over its connections came from where it was.
+    /// Advertises a new address. Existing connections are closed, because they use the old one.
     func move(to address: Address) {
         self.address.withLock { $0 = address }
-        lookAtCertificates()
+        checkCertificates()
         closeConnections()
         send(.move(to: address))
     }
 
-    /// The certificates may be others, or the address that they have to name.
-    func lookAtCertificates() {
+    /// Checks the certificates again, since they or the advertised address may have changed.
+    func checkCertificates() {
         guard let identity = running?.transport.identity, let address = address.withLock({ $0 }) else { return }
-        watch?.look(at: identity, address: address)
+        monitor?.update(with: identity, address: address)
     }
 
-    /// Closes every connection to other nodes; new ones are made when they are wanted.
+    /// Closes every connection to other nodes. New ones are opened on demand.
     func closeConnections() {
         loop.preconditionCurrent()
         running?.transport.closeConnections()
@@ -312,27 +313,27 @@ final class NodeDriver: @unchecked Sendable {
         case .schedule(let timer, let deadline): timers.insert(timer, at: deadline)
         case .notify(let notice): if !isRenewing { tell(notice, now: now) }
         case .measure(let measurement):
-            if case .probed(let member, _) = measurement { watch?.presence.answered(member, at: now) }
-            watch?.counters.add(measurement)
-            history?.hear(measurement)
+            if case .probed(let member, _) = measurement { monitor?.catchUpFilter.answered(member, at: now) }
+            monitor?.counters.add(measurement)
+            history?.observe(measurement)
         }
     }
 
     func show(_ changes: MemberChanges) {
         compression?.show(changes)
-        watch?.origins.show(changes)
+        monitor?.origins.show(changes)
         history?.show(changes) { running?.node.member($0) }
         running?.members.show(changes)
     }
 
     /// Runs a task on the writer, a reader or the snapshot thread.
     private func store(_ task: StoreTask, _ token: StoreToken) {
-        guard let writer = running?.writer, let readers = running?.readers, let copies = running?.copies else { return }
-        let (wallClock, node) = (configuration.store.wallClock, formerNodes)
+        guard let writer = running?.writer, let readers = running?.readers, let snapshots = running?.snapshots else { return }
+        let (wallClock, node) = (configuration.store.wallClock, replacements)
         let answer = { @Sendable [self] (reply: StoreReply) in loop.execute { self.stored(token, reply, for: node, isWrite: false) } }
         switch task {
         case .apply(let chunks, _):
-            leads.look(at: chunks, wall: wallClock(), now: .now)
+            leads.update(with: chunks, wall: wallClock(), now: .now)
             writer.perform(task) { [self] reply in
                 let lags = LagWindow.lags(of: chunks, in: reply, wall: wallClock())
                 loop.execute { self.stored(token, reply, for: node, lags: lags) }
@@ -340,12 +341,12 @@ final class NodeDriver: @unchecked Sendable {
         case .saveMembers: writer.perform(task) { [self] reply in loop.execute { self.stored(token, reply, for: node) } }
         case .read, .audit: if task.needsWriter { writer.perform(task, completion: answer) } else { readers.read(task, completion: answer) }
         case .snapshot(let step):
-            watch?.hear(step, now: .now)
-            if task.needsWriter { writer.perform(task, completion: answer) } else { copies.perform(step) { answer(.snapshot($0)) } }
+            monitor?.observe(step, now: .now)
+            if task.needsWriter { writer.perform(task, completion: answer) } else { snapshots.perform(step) { answer(.snapshot($0)) } }
         }
     }
 
-    /// One deadline of the loop stands for the earliest timer. One that comes too early does no harm.
+    /// Arms one loop timer for the node's earliest timer. Firing too early is harmless.
     private func setAlarm() {
         guard running != nil, let earliest = timers.earliest else { return }
         if let alarm {
@@ -364,67 +365,69 @@ final class NodeDriver: @unchecked Sendable {
     }
 
     func tell(_ notice: Notice, now: Instant) {
-        watch?.hear(notice, among: members, now: now)
+        monitor?.observe(notice, among: members, now: now)
         switch notice {
         case .memberUp(let member):
-            keeper?.met(member)
-            running?.transport.endPauses(towards: member.address)
+            addressMonitor?.met(member)
+            running?.transport.resetBackoff(towards: member.address)
         case .memberSuspected(let member): running?.transport.renewConnections(to: member.address)
-        case .memberDown: tellIfAlone()
+        case .memberDown: warnIfAlone()
         case .left: left.complete(())
         case .confirmed(let number, var confirmation):
             if confirmation.holders.isEmpty, confirmation.missing.isEmpty, isAlone, expectsOthers { confirmation.missing = unreached }
             waits.confirmed(number, confirmation)
-        case .chunkRefused, .storeFailed: ownCondition.arrears.storeDropped()
+        case .chunkRefused, .storeFailed: ownHealth.lagMeter.storeDropped()
         case .memberLeft, .refuted, .versionApplied, .malformed: break
         }
         counted.add(notice)
         configuration.observe?(notice)
     }
 
-    /// Whom a node misses that is alone. Who was never met has no name, and is missing all the same; who has said goodbye is not.
+    /// The members that an isolated node cannot reach, excluding those that left. If it has never met one, a placeholder stands for them.
     private var unreached: [ActorID] {
         let others = members.filter { $0.record.actor != actor }
         return others.isEmpty ? [.unmet] : others.filter { $0.state != .left }.map(\.record.actor)
     }
 
-    private func hear(_ notification: NodeNotification, now: Instant) {
-        watch?.hear(notification, now: now)
+    private func observe(_ notification: NodeNotification, now: Instant) {
+        monitor?.observe(notification, now: now)
         switch notification {
         case .absentVersionsChanged: passOnAbsentVersions()
         case .resolveClone(let parting): if let writer = running?.writer { carryOut(parting, writer, logger) }
-        case .audited: if watch?.auditLog.isBehind == true { repeatAuditLater() }
+        case .audited: if monitor?.auditLog.isBehind == true { repeatAuditLater() }
         case .caughtUp, .foreignNodeSeen, .snapshot: break
         }
     }
 
-    /// The log has a line about audits now and then only, and the last findings must not wait for the next pass.
+    /// Audit log lines are rate-limited, and the last findings should not wait for the next pass.
     private func repeatAuditLater() {
         guard !isRepeatingAudit else { return }
         isRepeatingAudit = true
         loop.schedule(after: AuditLog.pause) { [weak self] in
             self?.isRepeatingAudit = false
-            if let status = self?.running?.node.auditStatus { self?.hear(.audited(status), now: .now) }
+            if let status = self?.running?.node.auditStatus { self?.observe(.audited(status), now: .now) }
         }
     }
 
-    private func tellIfAlone() { if running != nil, isAlone, let loneliness = sight.loneliness { logger.warning("\(loneliness)") } }
-
-    // MARK: Those who wait
-
-    /// Tells `told` true once all versions are here, false when the node ends first.
-    func wait(for versions: [ActorVersion], _ told: OneShot<Bool>) {
-        loop.preconditionCurrent()
-        guard let ledger = running?.node.ledger else { return told.complete(false) }
-        waits.add(versions, ledger, told)
+    private func warnIfAlone() {
+        if running != nil, isAlone, let isolationProblem = observation.isolationProblem { logger.warning("\(isolationProblem)") }
     }
 
-    /// Asks others for a version of this node. `number` of the request is given here.
-    func confirm(_ request: ConfirmationRequest, _ told: OneShot<ConfirmedVersion>) {
+    // MARK: Waiting for versions
+
+    /// Completes `promise` with true once all versions are present, or with false if the node stops first.
+    func wait(for versions: [ActorVersion], _ promise: OneShot<Bool>) {
         loop.preconditionCurrent()
-        guard running != nil else { return told.complete(ConfirmedVersion(version: request.version, holders: [], missing: [])) }
+        guard let ledger = running?.node.ledger else { return promise.complete(false) }
+        waits.add(versions, ledger, promise)
+    }
+
+    /// Asks peers to confirm a version of this node. The request's `number` is assigned here.
+    func confirm(_ request: ConfirmationRequest, _ promise: OneShot<ConfirmedVersion>) {
+        loop.preconditionCurrent()
+        guard running != nil else { return promise.complete(ConfirmedVersion(version: request.version, holders: [], missing: [])) }
         var request = request
-        request.number = waits.addConfirmation(told)
+        request.number = waits.addConfirmation(promise)
         deliver(.commanded(.confirm(request)))
     }
 }

@@ -44,7 +44,7 @@ private struct RuntimeSQLAccess: SQLAccess {
     }
 
     func subscribeToChanges(after last: UInt64?, into sink: any ChangeFeedSink) async throws(StoreError) -> @Sendable () -> Void {
-        // The first who asks makes the node keep a history.
+        // The first subscriber makes the node start keeping a change history.
         if let rights = bearer?.rights, rights.followsNothing {
             throw .forbidden("the token \(rights.name) may not follow any table", sql: nil)
         }
@@ -55,10 +55,10 @@ private struct RuntimeSQLAccess: SQLAccess {
     func confirm(
         _ version: UInt64, by wanted: ConfirmationRequest.Wanted, isRegional: Bool, timeout: Duration
     ) async -> ConfirmedVersion {
-        await node.confirm(version, by: wanted, isRegional: isRegional, patience: timeout)
+        await node.confirm(version, by: wanted, isRegional: isRegional, timeout: timeout)
     }
 
     func waitUntilSeen(_ versions: [ActorVersion], timeout: Duration) async -> Bool {
-        await node.waitUntilSeen(versions, patience: timeout)
+        await node.waitUntilSeen(versions, timeout: timeout)
     }
 }

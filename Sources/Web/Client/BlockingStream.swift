@@ -32,7 +32,7 @@ final class BlockingStream {
     deinit { close(descriptor) }
 
     private func handshake(_ secure: SecureStream) throws(HTTPClientError) {
-        Sockets.neverWait(descriptor)
+        Sockets.setNonBlocking(descriptor)
         while true {
             switch secure.handshake() {
             case .done: return

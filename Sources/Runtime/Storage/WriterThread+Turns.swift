@@ -13,7 +13,7 @@ extension WriterThread {
 
     /// - Parameters:
     ///   - notBefore: the end of a throttling delay. Only checkpoints run before it.
-    ///   - nextLook: when the database files are next checked.
+    ///   - nextCheck: when the database files are next checked.
     ///   - handoff: keeps a client's socket afterwards only if the turn is that client's transaction.
     func nextTurn(_ plan: MaintenancePlan, notBefore: Instant?, _ nextCheck: Instant, _ handoff: SocketHandoff) -> Turn {
         while let loan = handoff.loan() {

@@ -4,7 +4,7 @@ import Testing
 @testable import PatinaRuntime
 
 /// What counts as lag, and what the log says of refusals.
-@Suite("Presence")
+@Suite("Catch-up filter")
 struct PresenceTests {
     private let alice = ActorID(high: 1, low: 1)
     private let bob = ActorID(high: 1, low: 2)

@@ -103,7 +103,8 @@ extension Subscriptions {
         case .corrupt(let message): .storage(message)
         case .sqlite(_, let message, _):
             .query(
-                "the query fails on the current rows (\(message)): fix the row, or make the query skip such rows, and subscribe again", code: error.code)
+                "the query fails on the current rows (\(message)): fix the row, or make the query skip such rows, and subscribe again",
+                code: error.code)
         case let other: .query(other.description, code: other.code)
         }
     }

@@ -55,7 +55,9 @@ extension Subscriptions {
 
     /// Like `subscribeToTable`, with a rights check.
     package func subscribeToTable(_ table: String, _ sink: any TableSink, by bearer: Bearer?) -> ClientNumber? {
-        guard let rights = bearer?.rights, !rights.followsEverything, !rights.maySubscribe(table) else { return subscribeToTable(table, sink) }
+        guard let rights = bearer?.rights, !rights.followsEverything, !rights.maySubscribe(table) else {
+            return subscribeToTable(table, sink)
+        }
         sink.refuse(.forbidden("no such table: \(table), or the token \(rights.name) may not follow it"))
         return nil
     }

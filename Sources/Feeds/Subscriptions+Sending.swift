@@ -9,7 +9,8 @@ extension Subscriptions {
         if let from = request.from, from > 0 || request.skipsRows, request.otherwise == nil || hasChanges(behind: from, of: subscription) {
             guard from <= subscription.lastChange else {
                 client.sink.end(
-                    .failed("change \(from) does not exist yet, the last one is \(subscription.lastChange): subscribe again without `from`"))
+                    .failed("change \(from) does not exist yet, the last one is \(subscription.lastChange): subscribe again without `from`")
+                )
                 return leave(client.number)
             }
             client.next = from + 1

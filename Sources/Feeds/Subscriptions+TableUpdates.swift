@@ -79,7 +79,9 @@ extension Subscriptions {
         guard var waiting = client.waiting else { return send(keys, to: client) }
         waiting += keys
         client.waiting = waiting
-        if waiting.count > Self.waitingKeys { end(client, "more than \(Self.waitingKeys) changes are queued for this client: read the table again") }
+        if waiting.count > Self.waitingKeys {
+            end(client, "more than \(Self.waitingKeys) changes are queued for this client: read the table again")
+        }
     }
 
     private func end(_ client: TableClient, _ reason: String, code: ErrorCode = .historyLost) {

@@ -45,7 +45,8 @@ private struct Sample: Decodable, Equatable {
             message { _ = try row["text"] as String }
                 == "column text holds NULL, which is not a String: ask for String?, or give it a value with coalesce()")
         #expect(message { _ = try row["big"] as Int32 }.hasPrefix("column big holds the INTEGER 9223372036854775807, which is not a Int32"))
-        #expect(message { _ = try row["big"] as Double }.hasPrefix("column big holds the INTEGER 9223372036854775807, which is not a Double"))
+        #expect(
+            message { _ = try row["big"] as Double }.hasPrefix("column big holds the INTEGER 9223372036854775807, which is not a Double"))
         #expect(message { _ = try row["id"] as Bool }.hasPrefix("column id holds the INTEGER 7, which is not a Bool"))
         #expect(message { _ = try row["colour"] as [UInt8] }.hasPrefix("column colour holds TEXT"))
         #expect(message { _ = try row["name"] as Int }.hasPrefix("there is no column name: the row has id, big,"))

@@ -1,14 +1,13 @@
-import PatinaCore
-
-// Goal: every HTTP error carries a code, bodies change only on request, and the manual lists exactly the declared codes.
-
 import Foundation
+import PatinaCore
 import PatinaProtocol
 import PatinaStore
 import TestSupport
 import Testing
 
 @testable import PatinaHTTP
+
+// Goal: every HTTP error carries a code, bodies change only on request, and the manual lists exactly the declared codes.
 
 @Suite("HTTP error codes")
 struct ErrorCodeTests {

@@ -42,7 +42,8 @@ public enum AgentClientError: Error, Hashable, Sendable, CustomStringConvertible
             "\(request): the transaction is committed, but its rows are gone: \(reason). Do not send it again: read them from the table"
         case .lost(let request, let reason):
             "\(request): the stream cannot resume: \(reason). Start a new one, or pass `restart: true`"
-        case .malformed(let request, let reason): "\(request): the response is not from an agent: \(reason). Is this the URL of its HTTP API?"
+        case .malformed(let request, let reason):
+            "\(request): the response is not from an agent: \(reason). Is this the URL of its HTTP API?"
         case .misuse(let reason): reason
         case .cancelled: "the request was aborted because its task was cancelled"
         }
@@ -79,7 +80,7 @@ extension AgentClientError {
         case .refused:
             let advice =
                 "The agent's certificate must match the host name and be signed by the CA in ca_file under [api.tls], or by "
-                    + "one that the system trusts; api.uds_path needs no certificates"
+                + "one that the system trusts; api.uds_path needs no certificates"
             self = .unreachable(request: place, reason: "\(error). \(advice)")
         case .timedOut, .cutOff: self = .broken(request: place, reason: error.description)
         case .cancelled: self = .cancelled

@@ -66,9 +66,11 @@ extension APIHandler {
                     limit.leave()
                     return exchange.respond(
                         .error(
-                            503, "the versions in `after` have not reached this node: try again later, or query the node that wrote them", code: .timeout))
+                            503, "the versions in `after` have not reached this node: try again later, or query the node that wrote them",
+                            code: .timeout))
                 }
-                let answer = QueryResponseWriter(to: exchange, batchBytes: limits.rowBytes, limit: limit, blobs: blobs, inlineCodes: inlineCodes)
+                let answer = QueryResponseWriter(
+                    to: exchange, batchBytes: limits.rowBytes, limit: limit, blobs: blobs, inlineCodes: inlineCodes)
                 exchange.onGone(access.query(statement, timeout: timeout ?? limits.queryTimeout, into: answer))
             }
             return exchange.onGone { task.cancel() }

@@ -20,7 +20,9 @@ extension Route {
                 .init(
                     "wait", "Respond when this many other nodes have the transaction: N, all, region:N or region:all",
                     #""type": "string", "pattern": "^(region:)?([0-9]{1,4}|all)$""#),
-                .init("wait_timeout", "Seconds after which the agent responds without enough confirmations", #""type": "number", "minimum": 0, "maximum": 3600"#),
+                .init(
+                    "wait_timeout", "Seconds after which the agent responds without enough confirmations",
+                    #""type": "number", "minimum": 0, "maximum": 3600"#),
                 .init(
                     "idempotency-key", in: .header, "A transaction that is sent again with the same key runs only once",
                     #""type": "string", "minLength": 1, "maxLength": 255, "pattern": "^[!-~]+$""#),
@@ -62,7 +64,8 @@ extension Route {
         get: Operation(
             "Resume a subscription; after a 404, subscribe again",
             parameters: [
-                .init("id", in: .path, "The value of the corro-query-id response header", #""type": "string", "format": "uuid""#), .from, .skipRows,
+                .init("id", in: .path, "The value of the corro-query-id response header", #""type": "string", "format": "uuid""#), .from,
+                .skipRows,
                 .heartbeat, .inlineCodes,
             ], responses: stream
         ) { try $0.handleKnownSubscription($1) })

@@ -26,7 +26,8 @@ extension APIHandler {
     ) {
         let exchange = call.exchange
         guard let slot = call.limit.slot() else {
-            return exchange.respond(isEventSource ? .comeBack("too many subscriptions are starting at once", code: .overloaded) : .overloaded)
+            return exchange.respond(
+                isEventSource ? .comeBack("too many subscriptions are starting at once", code: .overloaded) : .overloaded)
         }
         let answer = SubscriptionResponseWriter(
             to: exchange, as: form, batchBytes: limits.rowBytes, slot: slot, isEventSource: isEventSource, heartbeat: heartbeat,
@@ -93,7 +94,8 @@ extension APIHandler {
     func handleUpdates(_ call: Route.Call) throws {
         let heartbeat = try Heartbeat(call.query)
         guard let slot = call.limit.slot() else { return call.exchange.respond(.overloaded) }
-        let answer = TableUpdatesWriter(to: call.exchange, slot: slot, heartbeat: heartbeat, inlineCodes: call.request.head.wantsInlineCodes)
+        let answer = TableUpdatesWriter(
+            to: call.exchange, slot: slot, heartbeat: heartbeat, inlineCodes: call.request.head.wantsInlineCodes)
         call.exchange.onGone(sql(for: call).subscribe(toTable: call.name, into: answer))
     }
 }

@@ -131,7 +131,8 @@ final class SubscriptionThread: Sendable {
                     switch command {
                     case .subscribe(let id, let request, let sink, let bearer):
                         clients[id] = subscriptions.subscribe(request, sink, by: bearer)
-                    case .follow(let id, let table, let sink, let bearer): clients[id] = subscriptions.subscribeToTable(table, sink, by: bearer)
+                    case .follow(let id, let table, let sink, let bearer):
+                        clients[id] = subscriptions.subscribeToTable(table, sink, by: bearer)
                     case .subscribeToChanges(let id, let last, let sink, let bearer):
                         clients[id] = subscriptions.subscribeToChanges(after: last, sink, by: bearer)
                     case .resume(let number): subscriptions.resume(number)

@@ -44,7 +44,8 @@ public final class AsyncHTTPClient: @unchecked Sendable {
             await withCheckedContinuation { continuation in
                 loop.execute { [self] in
                     let connection =
-                        request.isAlone ? ClientConnection(to: endpoint, on: loop, connectTimeout: connectTimeout) : take(endpoint, connectTimeout)
+                        request.isAlone
+                        ? ClientConnection(to: endpoint, on: loop, connectTimeout: connectTimeout) : take(endpoint, connectTimeout)
                     call.start(request, on: connection, timeout: timeout, coversBody: coversBody) { [weak self] connection in
                         self?.keep(connection)
                     } then: {

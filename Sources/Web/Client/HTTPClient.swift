@@ -20,7 +20,8 @@ public struct HTTPClient: Sendable {
         var request = request
         request.isAlone = true
         let bytes = try request.encoded(for: endpoint)
-        let response = BlockingResponse(try BlockingStream(to: endpoint, timeout: timeout, connecting: connectTimeout), method: request.method)
+        let response = BlockingResponse(
+            try BlockingStream(to: endpoint, timeout: timeout, connecting: connectTimeout), method: request.method)
         try response.begin(bytes)
         return response
     }

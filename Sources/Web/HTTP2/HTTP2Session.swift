@@ -102,7 +102,8 @@ final class HTTP2Session: WebSession {
     }
 
     private func giveSign(_ stream: HTTP2Stream, _ elapsed: Duration) {
-        guard case .streaming = stream.phase, !stream.isHeadOnly, let sign = stream.keepAliveTimer.pass(elapsed, atMost: limits.silence) else {
+        guard case .streaming = stream.phase, !stream.isHeadOnly, let sign = stream.keepAliveTimer.pass(elapsed, atMost: limits.silence)
+        else {
             return
         }
         stream.response.append(sign)

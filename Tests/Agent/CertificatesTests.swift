@@ -125,8 +125,8 @@ struct CertificatesTests {
                 key: path("app.key"))
             #expect(try await isTrusted(path("app.pem"), by: path("ca_cert.pem"), "-purpose", "sslclient"))
             #expect(try await !isTrusted(path("app.pem"), by: path("ca_cert.pem"), "-purpose", "sslserver"))
-            for (file, isMembers) in [("app.pem", false), ("client_cert.pem", true), ("server_cert.pem", true)] {
-                #expect(try MemberCertificate(try Files.read(path(file)), of: path(file)).isMembers == isMembers)
+            for (file, hasMemberName) in [("app.pem", false), ("client_cert.pem", true), ("server_cert.pem", true)] {
+                #expect(try MemberCertificate(try Files.read(path(file)), of: path(file)).hasMemberName == hasMemberName)
             }
         }
     }
@@ -188,7 +188,7 @@ struct CertificatesTests {
             #expect(generate("ca_key.pem", "ca_key.pem") == "ca_key.pem cannot be used: it is not a certificate in PEM form")
             #expect(generate("ca_cert.pem", "ca_cert.pem") == "ca_cert.pem cannot be used: it is not a private key in PEM form")
             #expect(generate("ca_cert.pem", "client_key.pem") == "the key client_key.pem does not belong to the certificate ca_cert.pem")
-            #expect(generate("client_cert.pem", "client_key.pem") == "client_cert.pem cannot be used: it is no authority's certificate")
+            #expect(generate("client_cert.pem", "client_key.pem") == "client_cert.pem cannot be used: it is not a CA certificate")
             #expect(generate("ca_cert.pem", "ca_key.pem", []) == "a server certificate needs at least one IP address or DNS name")
             for host in ["999.1.1.1", "a b", "-a", "a..b", "", "é"] {
                 #expect(generate("ca_cert.pem", "ca_key.pem", [host]) == "\"\(host)\" is neither an IP address nor a DNS name")

@@ -1,13 +1,13 @@
 import Glibc
 import PatinaIO
 
-/// The wish of a user, or of a supervisor, that a program ends.
+/// Waits for the signals with which a user or supervisor stops a process.
 public enum StopSignals {
-    /// A task that ends with the first SIGINT or SIGTERM; from then on further ones are ignored. Must not be cancelled.
+    /// A task that finishes on the first SIGINT or SIGTERM; later ones are ignored. It must not be cancelled.
     public static func task() -> Task<Void, Never> {
         Task {
             let first = OneShot<Void>()
-            // Where that fails the signals do what they always do, and end the program.
+            // If this fails, the signals keep their default action and terminate the process.
             _ = try? await watch([SIGINT, SIGTERM]) { _ in first.complete(()) }
             _ = await first.wait()
         }
@@ -15,17 +15,17 @@ public enum StopSignals {
 
     /// Calls `handler` with the number of each of these signals, until the result is cancelled; nil when there are none.
     @discardableResult
-    static func watch(_ signals: [CInt], _ handler: @escaping @Sendable (CInt) -> Void) async throws -> StopWatch? {
+    static func watch(_ signals: [CInt], _ handler: @escaping @Sendable (CInt) -> Void) async throws -> StopSignalWatch? {
         guard !signals.isEmpty else { return nil }
         let loop = EventLoop.shared
-        return try await loop.submit { StopWatch(try SignalWatch(signals, on: loop, handler), on: loop) }
+        return try await loop.submit { StopSignalWatch(try SignalWatch(signals, on: loop, handler), on: loop) }
     }
 }
 
-/// A watch for signals that any task may end.
+/// A signal watch that any task can cancel.
 ///
-/// Unchecked because the watch is only touched on its loop.
-final class StopWatch: @unchecked Sendable {
+/// `Sendable` is unchecked because the watch is accessed only on its event loop.
+final class StopSignalWatch: @unchecked Sendable {
     private let watch: SignalWatch
     private let loop: EventLoop
 
@@ -34,6 +34,6 @@ final class StopWatch: @unchecked Sendable {
         self.loop = loop
     }
 
-    /// The signals do again what they do by themselves.
+    /// Restores the signals' default actions.
     func cancel() async { try? await loop.submit { self.watch.cancel() } }
 }

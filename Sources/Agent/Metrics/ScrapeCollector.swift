@@ -4,14 +4,14 @@ import PatinaProtocol
 import PatinaRuntime
 import Synchronization
 
-/// Asks a node for all that a scrape tells. Nothing of it waits for the database.
+/// Collects the data for a Prometheus scrape. It never waits for the database's writer.
 final class ScrapeCollector: Sendable {
     private let node: any Telemetry
-    private let tellsTables: Bool
+    private let exportsTables: Bool
     private let certificates: @Sendable () -> [CertificateExpiry]
     private let memoryLimits: [(budget: String, bytes: Int)]
     private let labels = Mutex(ScrapeLabels())
-    private let conflicts = Mutex(LastingSum())
+    private let conflicts = Mutex(MonotonicSum())
 
     init(
         _ node: any Telemetry, _ configuration: AgentConfiguration,
@@ -19,7 +19,7 @@ final class ScrapeCollector: Sendable {
     ) {
         self.node = node
         self.certificates = certificates
-        tellsTables = configuration.metricsTellTables
+        exportsTables = configuration.exportsTableMetrics
         let memory = MemoryBudget(configuration)
         let limits = memory.bounding(Limits())
         memoryLimits = [
@@ -31,17 +31,17 @@ final class ScrapeCollector: Sendable {
     /// Nil once the node was shut down.
     func facts() async -> Scrape? {
         guard let status = await node.snapshot(including: [.members, .metrics, .database, .hosts]) else { return nil }
-        var facts = Scrape(status: status, memoryLimits: memoryLimits, process: ProcessFigures.read())
+        var facts = Scrape(status: status, memoryLimits: memoryLimits, process: ProcessMetrics.read())
         let tables = facts.database.tables
         facts.conflicts = conflicts.withLock { $0.total(tables.map { ($0.name, $0.conflicts) }) }
-        if tellsTables { facts.tables = labels.withLock { $0.bounded(tables) } }
+        if exportsTables { facts.tables = labels.withLock { $0.bounded(tables) } }
         if let own = facts.ownHost { (facts.lagTotals, facts.lags) = labels.withLock { ($0.bounded(own.lagTotals), $0.bounded(own.lags)) } }
         let now = time(nil)
         facts.certificates = certificates().map { (Self.use(of: $0.key), Int($0.end) - now) }
         return facts
     }
 
-    /// `gossip.tls.client.cert_file` is `gossip_client`.
+    /// Turns a key such as `gossip.tls.client.cert_file` into `gossip_client`.
     private static func use(of key: String) -> String {
         key.split(separator: ".").filter { $0 != "tls" && $0 != "cert_file" }.joined(separator: "_")
     }

@@ -1,29 +1,29 @@
 import PatinaIO
 import PatinaJSON
 
-/// Hosts of `ClusterOverview` as a table that fits a terminal.
+/// Renders the hosts of a `ClusterOverview` as a table that fits the terminal.
 package struct HostTable {
     private struct Column {
         let title: String
         var alignment = TextTable.Alignment.left
-        let cell: (ShownHost) -> String
+        let cell: (OverviewRecord) -> String
     }
 
-    /// The columns that give way when there is no room, in this order.
+    /// The columns to drop, in this order, when the terminal is too narrow.
     private static let dispensable = ["actor", "build", "disk", "RTT ms", "region", "address", "since"]
 
-    private let hosts: [ShownHost]
+    private let hosts: [OverviewRecord]
     private let width: Int?
 
     /// - Parameters:
     ///   - now: milliseconds since 1970.
-    ///   - width: columns of the terminal; nil: lines may have any length.
+    ///   - width: the terminal's width; nil for no limit.
     package init(_ hosts: [JSONValue], now: Int64, width: Int?) {
-        self.hosts = hosts.map { ShownHost($0, now: now) }
+        self.hosts = hosts.map { OverviewRecord($0, now: now) }
         self.width = width
     }
 
-    /// - Parameter isComplete: below each host stand its problems, when it was last heard, and the cells for which there was no room.
+    /// - Parameter isComplete: below each host, add its problems, when it was last seen, and the dropped columns.
     package func lines(isComplete: Bool) -> [String] {
         var columns = [
             Column(title: "host") { $0.text("name") + ($0.isSelf ? " *" : "") }, Column(title: "state") { $0.text("state") },
@@ -51,7 +51,7 @@ package struct HostTable {
         for (row, host) in hosts.enumerated() {
             var notes = moved.filter { !$0.cells[row].isEmpty }.map { "\($0.column.title) \($0.cells[row])" }
             if !host.isPresent, let age = host.age("last_heard") { notes.insert("last heard \(age) ago", at: 0) }
-            if host.isPresent, let lack = host.lack { notes.insert(lack, at: 0) }
+            if host.isPresent, let missing = host.missingText { notes.insert(missing, at: 0) }
             all.append(lines[row + 2])
             if !notes.isEmpty { all += StatusText.wrap(notes.joined(separator: ", "), after: "  ", width: width) }
             for problem in host.problems { all += StatusText.wrap(problem, after: "  ! ", width: width) }
@@ -60,8 +60,8 @@ package struct HostTable {
     }
 }
 
-/// An object of `ClusterOverview`, mostly a host, whose texts a terminal may be shown. It may be from an agent of another build.
-struct ShownHost {
+/// Terminal-safe access to an object of the `ClusterOverview` document, usually a host. The document may come from another release.
+struct OverviewRecord {
     private let json: JSONValue
     private let now: Int64
 
@@ -79,12 +79,12 @@ struct ShownHost {
     var isStarting: Bool { json["caught_up"] == .boolean(false) }
     var problems: [String] { (json["problems"]?.array ?? []).map { VisibleText.shown($0["text"]?.string ?? "") } }
 
-    /// Nothing for a host that is not there: what it said last is no longer so.
+    /// Empty for a host that is down, because its last report is stale.
     var behind: String {
         guard isPresent, let seconds = number("behind_seconds") else { return "" }
         return seconds < 1 && isStarting ? "start" : Amount.span(seconds: seconds)
     }
 
-    var arrears: String? { number("behind_seconds").flatMap { $0 >= 1 ? "\(Amount.span(seconds: $0)) behind" : nil } }
-    var lack: String? { number("missing_versions").flatMap { $0 > 0 ? "lacks \(Amount.count($0, "version"))" : nil } }
+    var lagText: String? { number("behind_seconds").flatMap { $0 >= 1 ? "\(Amount.span(seconds: $0)) behind" : nil } }
+    var missingText: String? { number("missing_versions").flatMap { $0 > 0 ? "missing \(Amount.count($0, "version"))" : nil } }
 }

@@ -11,7 +11,7 @@ extension NodeDriver.Running {
             return TelemetrySnapshot.Progress(
                 actor: actor, head: max(entry.head, needs.max ?? 0), needs: needs, partials: Array(entry.partials.keys))
         }
-        // Heads are what peers say: their sum may be any number.
+        // Heads come from peers, so their sum could overflow.
         let gaps = progress.reduce(UInt64(0)) { $0 + min($1.needs.count, .max - $0) }
         var status = TelemetrySnapshot(
             actor: node.configuration.actor, aliveMembers: core.aliveMembers, gaps: gaps,
@@ -25,46 +25,46 @@ extension NodeDriver.Running {
     }
 }
 
-/// What a driver is asked about its node.
+/// Read-only queries about the driver's node.
 extension NodeDriver {
     var members: [Member] {
         loop.preconditionCurrent()
         return running?.node.members ?? []
     }
 
-    /// Nil when the driver does not run.
+    /// Nil unless the driver is running.
     var actor: ActorID? { running?.node.configuration.actor }
 
     /// True while no other member is present.
     var isAlone: Bool { (running?.node.status.aliveMembers ?? 0) <= 1 }
 
-    /// Whether this node has had everything that its peers knew when it started, or there was nobody to have it from.
+    /// Whether this node has received everything that its peers knew when it started, or has found no peer.
     var hasCaughtUp: Bool {
         loop.preconditionCurrent()
-        return watch?.isReady(isAlone: isAlone, now: .now) ?? false
+        return monitor?.isReady(isAlone: isAlone, now: .now) ?? false
     }
 
-    var sight: NodeSight {
-        NodeSight(
+    var observation: NodeObservation {
+        NodeObservation(
             members: members, isAlone: isAlone, expectsOthers: expectsOthers, addressHolder: running?.node.addressHolder,
-            stranger: running?.node.stranger, addressDoubt: keeper?.doubt, waitingVersions: running?.writer.waitingVersions ?? 0,
+            stranger: running?.node.stranger, addressHint: addressMonitor?.hint, waitingVersions: running?.writer.waitingVersions ?? 0,
             waitingReason: running?.writer.waitingReason, heldValues: running?.writer.heldValues ?? 0,
             audit: running?.node.auditStatus ?? AuditStatus())
     }
 
-    /// Without its problems; nil when the driver does not run.
+    /// The status without its health problems; nil unless the driver is running.
     func status() -> TelemetrySnapshot? {
         let isReady = hasCaughtUp
-        guard let watch else { return nil }
+        guard let monitor else { return nil }
         var status = running?.status
         if let ledger = running?.node.ledger, let reports = configuration.quarantine?.reports {
             status?.include(quarantined: reports.map(\.entry.work), beside: ledger)
         }
-        status?.lag99 = watch.lag99(now: .now)
-        status?.counters = watch.counters
-        status?.copy = watch.copies.progress
+        status?.lag99 = monitor.lag99(now: .now)
+        status?.counters = monitor.counters
+        status?.copy = monitor.snapshots.progress
         if let compression { status?.compression = compression.counters }
-        status?.hasCaughtUp = isReady && watch.company == .caughtUp
+        status?.hasCaughtUp = isReady && monitor.catchUp == .caughtUp
         return status
     }
 }

@@ -1,15 +1,15 @@
 import PatinaJSON
 
-/// The keys of one kind of definition: what each holds, and what becomes of it.
+/// The schema of a service or check definition: the type of each key, and whether Patina supports it.
 ///
-/// They are read as Consul reads them: in any letter case, with or without underscores, the last one where a key is repeated.
+/// Keys are matched as in Consul: case-insensitively and ignoring underscores. If a key is repeated, the last value wins.
 struct DefinitionKeys: Sendable {
     enum Use: Hashable, Sendable {
-        /// It has its effect here.
-        case obeyed
-        /// It has none here, and is shown again as it was given.
+        /// The key takes effect.
+        case supported
+        /// The key has no effect, but is stored and returned unchanged.
         case kept
-        /// What it asks for would be missed: nobody may believe that it has an effect. Says why, and what to do.
+        /// The key is rejected, because silently ignoring it would mislead. The value explains why and what to use instead.
         case refused(String)
     }
 
@@ -17,11 +17,11 @@ struct DefinitionKeys: Sendable {
         case text
         case number
         case flag
-        /// A duration as Go writes it, or a number of nanoseconds, as its older programs do.
+        /// A Go duration string, or a number of nanoseconds as older Go clients send it.
         case time
-        /// One element may stand for itself.
+        /// A single element is accepted in place of a list.
         case list(Content)
-        /// Keys that the user chooses.
+        /// A map with arbitrary keys.
         case entries(Content)
         case object(DefinitionKeys)
         case anything
@@ -31,11 +31,11 @@ struct DefinitionKeys: Sendable {
         let name: String
         let content: Content
         let use: Use
-        /// Another name of the same.
+        /// An alternative name.
         let alias: String?
 
-        static func obeyed(_ name: String, _ content: Content = .text, alias: String? = nil) -> Key {
-            Key(name: name, content: content, use: .obeyed, alias: alias)
+        static func supported(_ name: String, _ content: Content = .text, alias: String? = nil) -> Key {
+            Key(name: name, content: content, use: .supported, alias: alias)
         }
 
         static func kept(_ name: String, _ content: Content = .text) -> Key { Key(name: name, content: content, use: .kept, alias: nil) }
@@ -57,20 +57,19 @@ struct DefinitionKeys: Sendable {
         self.places = places
     }
 
-    /// The key that somebody means; nil when there is none.
+    /// Looks up a key by any accepted spelling.
     func key(_ spelling: String) -> Key? { places[Self.folded(spelling)].map { keys[$0] } }
 
     private static func folded(_ name: String) -> String { name.lowercased().replacing("_", with: "") }
 
     // MARK: Reading
 
-    /// An object with its keys as they are declared here, each once, and its values of the kind that they should be. Nulls are
-    /// left out.
+    /// Normalizes a definition: keys get their declared spelling and appear once, values get their declared type, and nulls are dropped.
     ///
-    /// - Parameter isStored: what was taken before is read again, maybe by an earlier build: a value of another kind, which had no effect
-    ///   then, has none now, and a key that is not known here stays.
-    func read(_ value: JSONValue, isStored: Bool = false) throws(RegistryFault) -> JSONValue {
-        guard case .object(let members) = value else { throw RegistryFault("Request decode failed: an object is wanted") }
+    /// - Parameter isStored: the definition comes from the journal, possibly written by another release. Values of the wrong type had no
+    ///   effect then and are ignored, and unknown keys are preserved.
+    func read(_ value: JSONValue, isStored: Bool = false) throws(RegistryError) -> JSONValue {
+        guard case .object(let members) = value else { throw RegistryError("Request decode failed: expected an object") }
         var result: [JSONValue.Member] = []
         for member in members where !member.value.isNull {
             guard let key = key(member.key) else {
@@ -78,14 +77,14 @@ struct DefinitionKeys: Sendable {
                     result.append(member)
                     continue
                 }
-                throw RegistryFault("Request decode failed: json: unknown field \"\(member.key)\"")
+                throw RegistryError("Request decode failed: json: unknown field \"\(member.key)\"")
             }
-            do throws(RegistryFault) {
+            do throws(RegistryError) {
                 let value = try Self.read(member.value, key.content, key.name, isStored)
                 if case .refused(let reason) = key.use {
-                    // Clients write empty values of what nobody asked for.
+                    // Client libraries send empty values for unset fields.
                     if Self.isEmpty(value) { continue }
-                    throw RegistryFault("\(key.name) cannot be obeyed here: \(reason)")
+                    throw RegistryError("\(key.name) is not supported: \(reason)")
                 }
                 result.removeAll { $0.key == key.name }
                 result.append(.init(key.name, value))
@@ -105,16 +104,16 @@ struct DefinitionKeys: Sendable {
         }
     }
 
-    private static func read(_ value: JSONValue, _ content: Content, _ name: String, _ isStored: Bool) throws(RegistryFault) -> JSONValue {
-        func refuse(_ wanted: String) -> RegistryFault {
-            RegistryFault(
+    private static func read(_ value: JSONValue, _ content: Content, _ name: String, _ isStored: Bool) throws(RegistryError) -> JSONValue {
+        func refuse(_ wanted: String) -> RegistryError {
+            RegistryError(
                 "Request decode failed: \(name) must be \(wanted), not \(String(decoding: value.json().prefix(100), as: UTF8.self))")
         }
         switch (content, value) {
         case (.anything, _), (.text, .string), (.number, .integer), (.flag, .boolean): return value
         case (.text, .integer), (.text, .unsigned), (.text, .real), (.text, .boolean):
             return .string(String(decoding: value.json(), as: UTF8.self))
-        case (.text, _): throw refuse("a text")
+        case (.text, _): throw refuse("a string")
         case (.number, .string(let text)):
             guard let number = Int64(text) else { throw refuse("a number") }
             return .integer(number)
@@ -126,12 +125,12 @@ struct DefinitionKeys: Sendable {
         case (.flag, .string("false")), (.flag, .string("")): return .boolean(false)
         case (.flag, _): throw refuse("true or false")
         case (.time, .string(let text)):
-            guard text.isEmpty || GoDuration(text) != nil else { throw refuse("a time with its unit, such as \"10s\" or \"1m30s\"") }
+            guard text.isEmpty || GoDuration(text) != nil else { throw refuse("a duration with a unit, such as \"10s\" or \"1m30s\"") }
             return value
         case (.time, .integer(let nanoseconds)):
-            // Whoever writes 10 does not mean ten nanoseconds: the default is nearer to it.
+            // A small number such as 10 is not meant as nanoseconds, and the default is closer to the intent.
             return .string(nanoseconds < 1_000_000 ? "" : "\(nanoseconds)ns")
-        case (.time, _): throw refuse("a time with its unit, such as \"10s\" or \"1m30s\"")
+        case (.time, _): throw refuse("a duration with a unit, such as \"10s\" or \"1m30s\"")
         case (.list(let content), .array(let elements)):
             var result: [JSONValue] = []
             for element in elements where !element.isNull { result.append(try read(element, content, name, isStored)) }
@@ -153,36 +152,38 @@ struct DefinitionKeys: Sendable {
 // MARK: - The tables
 
 extension DefinitionKeys {
-    /// Of a service: those that Consul 1.12 documents, and those of its answers, which programs hand back.
+    /// The service keys that Consul 1.12 documents, plus those of its responses, which clients send back.
     static let service = DefinitionKeys([
-        .obeyed("ID"), .obeyed("Name"), .obeyed("Service"), .obeyed("Tags", .list(.text)), .obeyed("Meta", .entries(.text)),
-        .obeyed("Port", .number), .obeyed("Address"), .obeyed("Check", .anything), .obeyed("Checks", .list(.anything)),
+        .supported("ID"), .supported("Name"), .supported("Service"), .supported("Tags", .list(.text)), .supported("Meta", .entries(.text)),
+        .supported("Port", .number), .supported("Address"), .supported("Check", .anything), .supported("Checks", .list(.anything)),
         .kept("Weights", .object(DefinitionKeys([.kept("Passing", .number), .kept("Warning", .number)]))),
         .kept("TaggedAddresses", .entries(.object(DefinitionKeys([.kept("Address"), .kept("Port", .number)])))),
         .kept("EnableTagOverride", .flag), .kept("SocketPath"), .kept("Proxy", .anything), .kept("Connect", .anything),
         .kept("Token"), .kept("Namespace"), .kept("Partition"), .kept("Datacenter"), .kept("CreateIndex", .number),
         .kept("ModifyIndex", .number),
-        .refused("Kind", "proxies and gateways belong to a mesh, which is not offered"),
-        .refused("ProxyDestination", "proxies belong to a mesh, which is not offered"),
+        .refused("Kind", "proxies and gateways require a service mesh, which Patina does not provide"),
+        .refused("ProxyDestination", "proxies require a service mesh, which Patina does not provide"),
     ])
 
-    /// Of a check: those that Consul 1.12 documents, and those of later releases by name.
+    /// The check keys that Consul 1.12 documents. Keys of later releases are known by name only.
     static let check = DefinitionKeys([
-        .obeyed("ID"), .obeyed("CheckID"), .obeyed("ServiceID"), .obeyed("Name"), .obeyed("Status"),
-        .obeyed("HTTP"), .obeyed("Method"), .obeyed("Header", .entries(.list(.text))), .obeyed("Body"), .obeyed("DisableRedirects", .flag),
-        .obeyed("TCP"), .obeyed("GRPC"), .obeyed("GRPCUseTLS", .flag), .obeyed("H2PING"), .obeyed("H2PingUseTLS", .flag),
-        .obeyed("AliasService"), .obeyed("AliasNode"),
-        .obeyed("Args", .list(.text), alias: "ScriptArgs"), .obeyed("TTL", .time),
-        .obeyed("TLSSkipVerify", .flag), .obeyed("TLSServerName"),
-        .obeyed("Interval", .time), .obeyed("Timeout", .time), .obeyed("OutputMaxSize", .number),
-        .obeyed("FailuresBeforeCritical", .number), .obeyed("FailuresBeforeWarning", .number), .obeyed("SuccessBeforePassing", .number),
-        .obeyed("DeregisterCriticalServiceAfter", .time),
+        .supported("ID"), .supported("CheckID"), .supported("ServiceID"), .supported("Name"), .supported("Status"),
+        .supported("HTTP"), .supported("Method"), .supported("Header", .entries(.list(.text))), .supported("Body"),
+        .supported("DisableRedirects", .flag),
+        .supported("TCP"), .supported("GRPC"), .supported("GRPCUseTLS", .flag), .supported("H2PING"), .supported("H2PingUseTLS", .flag),
+        .supported("AliasService"), .supported("AliasNode"),
+        .supported("Args", .list(.text), alias: "ScriptArgs"), .supported("TTL", .time),
+        .supported("TLSSkipVerify", .flag), .supported("TLSServerName"),
+        .supported("Interval", .time), .supported("Timeout", .time), .supported("OutputMaxSize", .number),
+        .supported("FailuresBeforeCritical", .number), .supported("FailuresBeforeWarning", .number),
+        .supported("SuccessBeforePassing", .number),
+        .supported("DeregisterCriticalServiceAfter", .time),
         .kept("Notes"), .kept("Token"), .kept("Namespace"), .kept("Partition"),
-        // It says by what a command is run in a container, and nothing without one.
+        // This only selects the shell of a Docker check.
         .kept("Shell"),
-        .refused("DockerContainerID", "no command is run in a container; have Args run `docker exec`"),
-        .refused("Script", "Consul 1.0 has replaced it; write \"Args\": [\"/bin/sh\", \"-c\", \"…\"]"),
-        .refused("OSService", "Consul knows services of Windows alone by it; have Args run `systemctl is-active`"),
-        .refused("UDP", "silence says nothing, and most servers are silent; have Args run a client of the service"),
+        .refused("DockerContainerID", "Patina does not run commands in containers; use Args to run `docker exec`"),
+        .refused("Script", "it was removed in Consul 1.0; use \"Args\": [\"/bin/sh\", \"-c\", \"…\"]"),
+        .refused("OSService", "Consul supports it only for Windows services; use Args to run `systemctl is-active`"),
+        .refused("UDP", "most UDP servers do not reply, so a probe proves nothing; use Args to run a client of the service"),
     ])
 }

@@ -88,22 +88,22 @@ import Testing
         let (endless, short) = isLast ? (tasks[1], tasks[0]) : (tasks[0], tasks[1])
         #expect(try await short.value.version == 1)
         let error = await #expect(throws: StoreError.self) { try await endless.value }
-        #expect(error?.description.contains("while others waited to write (perf.sql_tx_timeout)") == true)
+        #expect(error?.description.contains("perf.sql_tx_timeout") == true)
         #expect(try await runtime.count() == 1)
         await runtime.shutdown()
     }
 
     @Test("transactions: after its turn one goes on while nobody waits, and is interrupted when somebody does", arguments: [true, false])
-    func indulgence(isWanted: Bool) throws {
+    func overtimeCheckInterval(isWanted: Bool) throws {
         let directory = try TemporaryDirectory()
         let store = try Store(.file(directory.file("a.db")), options: StoreOptions())
         defer { store.close() }
         let watchdog = Watchdog()
         watchdog.start()
         defer { watchdog.stop() }
-        let looks = Atomic<Int>(0)
+        let checks = Atomic<Int>(0)
         let gate = InterruptGate(store.interrupter, watchdog: watchdog) {
-            looks.add(1, ordering: .relaxed)
+            checks.add(1, ordering: .relaxed)
             return isWanted
         }
         let job = JobID.next()
@@ -113,7 +113,7 @@ import Testing
         let result = Result { () throws(StoreError) in
             repeat {
                 _ = try store.transact([Statement(longRead)]) { gate.allow(nil) }
-            } while isWanted || looks.load(ordering: .relaxed) == 0
+            } while isWanted || checks.load(ordering: .relaxed) == 0
         }
         gate.leave()
         #expect(gate.hasEvicted(job) == isWanted)
@@ -125,7 +125,7 @@ import Testing
         let directory = try TemporaryDirectory()
         let store = try Store(.file(directory.file("a.db")), options: StoreOptions())
         defer { store.close() }
-        let watchdog = Watchdog(patience: .milliseconds(1))
+        let watchdog = Watchdog(reportDelay: .milliseconds(1))
         watchdog.start()
         defer { watchdog.stop() }
         let gate = InterruptGate(store.interrupter, watchdog: watchdog)
@@ -133,7 +133,7 @@ import Testing
         gate.allow(.zero, for: "SELECT endless")
         var named: [String] = []
         while named.isEmpty { named = watchdog.overdue }
-        #expect(named.first?.hasSuffix("goes on: the log has its text") == true)
+        #expect(named.first?.hasSuffix("see the log for its SQL") == true)
         gate.leave()
         #expect(watchdog.overdue == [])
     }

@@ -108,13 +108,13 @@ import Testing
             let socket = try Sockets.connect(to: address, timeout: .seconds(60))
             defer { close(socket) }
             Sockets.set(socket, SOL_SOCKET, SO_RCVBUF, 65_536)
-            Sockets.neverWait(socket)
+            Sockets.setNonBlocking(socket)
             let client = try SecureStream(trust.credentials, on: socket, as: .client(of: trust.name))
             func wait(for events: CInt) {
                 var wanted = pollfd(fd: socket, events: Int16(events), revents: 0)
                 #expect(poll(&wanted, 1, 60_000) == 1)
             }
-            while case let greeting = client.greet(), greeting != .done {
+            while case let greeting = client.handshake(), greeting != .done {
                 try #require([.wantsRead, .wantsWrite].contains(greeting))
                 wait(for: greeting == .wantsRead ? POLLIN : POLLOUT)
             }

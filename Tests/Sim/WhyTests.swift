@@ -56,13 +56,13 @@ import Testing
 
     @Test("why: a witness is the first row or its first column, and is not found in a longer value")
     func witness() throws {
-        let objection = "at 2s node:1 finds what must not be, 2 rows: (seat = 1, n = 2), (seat = 3, n = 2)"
-        let witness = try #require(Witness(objection: objection, isWhole: false))
+        let evidence = FailureEvidence(rows: [["seat = 1", "n = 2"], ["seat = 3", "n = 2"]])
+        let witness = try #require(Witness(evidence, isWhole: false))
         #expect(witness.words == "seat = 1")
-        #expect(witness.isShown(in: "2 rows: (seat = 0, n = 2), (seat = 1, n = 3)"))
-        #expect(!witness.isShown(in: "1 row: (seat = 12, n = 2)"))
-        #expect(Witness(objection: objection, isWhole: true)?.words == "seat = 1, n = 2")
-        #expect(Witness(objection: "node:1 cannot run the query", isWhole: true) == nil)
+        #expect(witness.isShown(in: FailureEvidence(rows: [["seat = 0", "n = 2"], ["seat = 1", "n = 3"]])))
+        #expect(!witness.isShown(in: FailureEvidence(rows: [["seat = 12", "n = 2"]])))
+        #expect(Witness(evidence, isWhole: true)?.words == "seat = 1, n = 2")
+        #expect(Witness(FailureEvidence(), isWhole: true) == nil)
     }
 
     @Test("why: a future and its outcome pass to a worker and back, whatever a check is called")
@@ -70,7 +70,8 @@ import Testing
         let future = Future(kind: .omitting, steps: 7, number: 3, until: .zero + .seconds(2), check: "a \"b\"\nc", workMaximum: 9)
         #expect(!future.line.contains("\n"))
         #expect(try Future(line: future.line) == future)
-        for outcome in [Future.Outcome(work: 4, isGivenUp: true), Future.Outcome(objection: "x\n\\", work: 5)] {
+        let failures = [FailureEvidence(), FailureEvidence(isAboveBound: true, rows: [["x\n\\", "y"], ["z"]])]
+        for outcome in [Future.Outcome(work: 4, isGivenUp: true)] + failures.map({ Future.Outcome(objection: $0, work: 5) }) {
             #expect(try Future.Outcome(line: outcome.line) == outcome)
         }
         #expect(throws: JSONFailure.self) { try Future(line: "[\"calm\"]") }

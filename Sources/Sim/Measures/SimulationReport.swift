@@ -64,6 +64,7 @@ public struct SimulationReport: Hashable, Sendable {
         public var isJudged = true
         /// Of a rule in SQL that is broken: what the nodes answered.
         package var answers: RuleAnswers?
+        package var evidence = FailureEvidence()
 
         package init(name: String, valid: Bool, detail: String, occurrences: UInt64? = nil, mustOccur: Bool = false, isJudged: Bool = true)
         {

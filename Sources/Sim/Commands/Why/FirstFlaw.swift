@@ -25,8 +25,8 @@ struct FirstFlaw {
             simulation.process(happening)
             guard host?.ledger?.fingerprint != before else { continue }
             looks += 1
-            guard let objection = simulation.objection(of: rule), witness?.isShown(in: objection) != false else { continue }
-            return FirstFlaw(step: step, words: objection.replacing("at \(simulation.now) ", with: ""))
+            guard let objection = simulation.objection(of: rule), witness?.isShown(in: objection.evidence) != false else { continue }
+            return FirstFlaw(step: step, words: objection.detail.replacing("at \(simulation.now) ", with: ""))
         }
         return nil
     }

@@ -72,8 +72,8 @@ struct Future: Hashable {
     }
 
     struct Outcome: Hashable {
-        /// What the check objects to; nil when it holds.
-        var objection: String?
+        /// What the failed check observed. Nil if the check passed.
+        var objection: FailureEvidence?
         var work = 0
         /// True if a failed precondition killed the process.
         var hasDied = false
@@ -122,10 +122,10 @@ struct Future: Hashable {
             // The original run is rejected by this measure, so the trial run must use the same one.
             if (kind == .same ? simulation.work(steps: done) : work) > workMaximum { return Outcome(work: work, isGivenUp: true) }
             if let verdict = simulation.settledChecks.first(where: { $0.name == check && !$0.valid }) ?? held(in: simulation) {
-                return Outcome(objection: verdict.valid ? nil : verdict.detail, work: work)
+                return Outcome(objection: verdict.valid ? nil : verdict.evidence, work: work)
             }
         }
-        return Outcome(objection: simulation.failuresAtEnd().first { $0.name == check }?.detail, work: spent())
+        return Outcome(objection: simulation.failuresAtEnd().first { $0.name == check }?.evidence, work: spent())
     }
 
     /// The check's result, if it is final. Nil if another check has the same name.
@@ -192,13 +192,25 @@ extension Future {
 
 extension Future.Outcome {
     var line: String {
-        let said = objection.map { ",\"objection\":\(IndentedJSONWriter.quote($0))" } ?? ""
+        func list(_ items: [String]) -> String { "[\(items.joined(separator: ","))]" }
+        var said = ""
+        if let objection {
+            let rows = list(objection.rows.map { list($0.map { IndentedJSONWriter.quote($0) }) })
+            said = ",\"above_bound\":\(objection.isAboveBound),\"rows\":\(rows)"
+        }
         return "{\"work\":\(work)\(said)\(isGivenUp ? ",\"given_up\":true" : "")}"
     }
 
     init(line: String) throws(JSONFailure) {
         let document = try JSONDocument.parse(line)
-        self.init(objection: try document["objection"]?.string(), work: Int(clamping: try document.required("work").whole()))
+        self.init(work: Int(clamping: try document.required("work").whole()))
+        if let rows = document["rows"] {
+            var evidence = FailureEvidence(isAboveBound: try document.required("above_bound").boolean())
+            for row in try rows.elements() {
+                evidence.rows.append(try row.elements().map { (cell) throws(JSONFailure) in try cell.string() })
+            }
+            objection = evidence
+        }
         isGivenUp = document["given_up"] != nil
     }
 }

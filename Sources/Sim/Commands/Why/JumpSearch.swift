@@ -36,7 +36,7 @@ final class Explorer {
     /// Whether each forked run fails. An `open` fork may fail with any row; all others must fail with the witness.
     func failures(_ futures: [(kind: Future.Kind, steps: Int, number: Int)], until: Instant = .zero) throws(ScenarioError) -> [Bool] {
         // For a metric with two bounds, too small and too large are different failures.
-        let isExcess = journal.failure?.detail.contains(MetricBound.excess) == true
+        let isAboveBound = journal.failure?.evidence.isAboveBound == true
         let outcomes = try pool.outcomes(
             of: futures.map {
                 Future(
@@ -49,7 +49,7 @@ final class Explorer {
         cost.work += outcomes.reduce(0) { $0 + ($1.hasDied ? workOfRun : $1.work) }
         progress(WhyCommand.Progress(futures: cost.futures, percent: min(100, cost.work / max(1, cost.budget / 100))))
         return zip(futures, outcomes).map { future, outcome in
-            guard let objection = outcome.objection, objection.contains(MetricBound.excess) == isExcess else { return false }
+            guard let objection = outcome.objection, objection.isAboveBound == isAboveBound else { return false }
             return future.kind == .open || witness?.isShown(in: objection) != false
         }
     }

@@ -73,9 +73,9 @@ package struct WhyCommand {
         let rule = run.scenario.rules.first { $0.name == failure.name }
         let witness = rule.flatMap { rule in
             if case .always = rule.timing {
-                Witness(objection: failure.detail, isWhole: true)
+                Witness(failure.evidence, isWhole: true)
             } else {
-                Witness(objection: failure.detail, isWhole: false)
+                Witness(failure.evidence, isWhole: false)
             }
         }
         let explorer = Explorer(

@@ -250,6 +250,7 @@ package struct CheckBoard {
             case .metric(let name, let atMost, let atLeast):
                 let value = entry.condition == nil ? metrics.first { $0.name == name }?.value ?? 0 : Self.value(of: name, entry.latencies)
                 (result.valid, result.detail) = MetricBound.judge(value, atMost: atMost, atLeast: atLeast)
+                result.evidence.isAboveBound = !MetricBound.judge(value, atMost: atMost, atLeast: nil).valid
                 if value == 0, Self.hasNoSample(name, entry.condition == nil ? metrics : [], entry.latencies) {
                     result.isJudged = !result.valid
                     result.detail = result.valid ? "not judged: nothing was measured" : "nothing was measured: \(result.detail)"
@@ -287,14 +288,11 @@ package struct CheckBoard {
 }
 
 /// Whether a number is within bounds.
-package enum MetricBound {
-    /// What an objection says of a number that is too large.
-    package static let excess = " is more than "
-
+enum MetricBound {
     /// Bounds in thousandths.
     static func judge(_ value: Double, atMost: Int?, atLeast: Int?) -> (valid: Bool, detail: String) {
         let scaled = (value * 1_000).rounded()
-        if let atMost, scaled > Double(atMost) { return (false, "\(value)\(excess)\(Double(atMost) / 1_000)") }
+        if let atMost, scaled > Double(atMost) { return (false, "\(value) is more than \(Double(atMost) / 1_000)") }
         if let atLeast, scaled < Double(atLeast) { return (false, "\(value) is less than \(Double(atLeast) / 1_000)") }
         return (true, "\(value)")
     }

@@ -20,7 +20,10 @@ extension Simulation {
                 return nil
             }
             let (valid, detail) = MetricBound.judge(value, atMost: atMost, atLeast: nil)
-            return valid ? nil : SimulationReport.CheckResult(name: check.name, valid: false, detail: "\(detail) by \(clock.now) already")
+            guard !valid else { return nil }
+            var result = SimulationReport.CheckResult(name: check.name, valid: false, detail: "\(detail) by \(clock.now) already")
+            result.evidence.isAboveBound = true
+            return result
         }
     }
 
@@ -49,7 +52,7 @@ extension Simulation {
     }
 
     /// What a rule would object to if it had to hold at this moment.
-    package func objection(of rule: OwnRule) -> String? {
+    package func objection(of rule: OwnRule) -> SimulationReport.CheckResult? {
         var alone = scenario
         alone.rules = [rule]
         alone.rules[0].timing = .always(after: TimeAnchor(.beginning))
@@ -62,7 +65,7 @@ extension Simulation {
             }
             board.judge(index, at: clock.now)
         }
-        return board.results(in: self, hasWrites: true).first { !$0.valid }?.detail
+        return board.results(in: self, hasWrites: true).first { !$0.valid }
     }
 }
 

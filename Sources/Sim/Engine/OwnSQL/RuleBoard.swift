@@ -31,6 +31,7 @@ package struct RuleBoard: Sendable {
         /// Its query cannot be run, which is a failure wherever the cluster stands.
         var isFaulty = false
         var answers: RuleAnswers?
+        var evidence = FailureEvidence()
     }
 
     /// Rows that a failure shows, and bytes of each value.
@@ -95,13 +96,14 @@ package struct RuleBoard: Sendable {
             entries[rule].verdict = (true, "\(Instant.zero + (now - window.lowerBound)) after \(window.lowerBound)")
         case (.eventually, .offence), (.eventually, .nobody):
             guard now >= window.upperBound else { return }
-            let reason = if case .offence(let what) = finding { what } else { "no node is live" }
+            let reason = if case .offence(let what, _) = finding { what } else { "no node is live" }
             let length = Quantity.print(window.upperBound - window.lowerBound)
             entries[rule].verdict = (false, "not within \(length) after \(window.lowerBound): \(reason)")
-        case (_, .offence(let what)), (_, .failure(let what)): entries[rule].verdict = (false, "at \(now) \(what)")
+        case (_, .offence(let what, _)), (_, .failure(let what)): entries[rule].verdict = (false, "at \(now) \(what)")
         case (_, .nothing), (_, .nobody): break
         }
         guard entries[rule].verdict?.valid == false else { return }
+        if case .offence(_, let rows) = finding { entries[rule].evidence.rows = rows }
         entries[rule].answers = RuleAnswers(to: entry.rule, of: entry.nodes, replies: entry.replies, at: now, shown: Self.shown) {
             try? entry.rule.rows(over: $0, limit: limit)
         }
@@ -110,7 +112,7 @@ package struct RuleBoard: Sendable {
 
     private enum Finding: Equatable {
         case nothing, nobody
-        case offence(String)
+        case offence(String, rows: [[String]])
         case failure(String)
     }
 
@@ -126,23 +128,26 @@ package struct RuleBoard: Sendable {
         guard !answers.isEmpty else { return .nobody }
         guard entry.rule.isOfWhole else {
             let offending = answers.first { !$0.answer.rows.isEmpty }
-            return offending.map { .offence("node:\($0.node) finds what must not be, \(Self.shown($0.answer))") } ?? .nothing
+            return offending.map { .offence("node:\($0.node) finds what must not be, \(Self.shown($0.answer))", rows: Self.cells($0.answer)) } ?? .nothing
         }
         if let long = answers.first(where: \.answer.isCut) {
             return .failure("node:\(long.node) answers with more than \(QueryAnswer.rowsMaximum) rows; let each sum them up")
         }
         do throws(StoreError) {
             let result = try entry.rule.rows(over: answers, limit: limit)
-            return result.rows.isEmpty ? .nothing : .offence("the answers of the nodes show what must not be, \(Self.shown(result))")
+            return result.rows.isEmpty ? .nothing : .offence("the answers of the nodes show what must not be, \(Self.shown(result))", rows: Self.cells(result))
         } catch {
             return .failure("the query cannot be run on the answers: \(limit.reason(error))")
         }
     }
 
+    /// The rows that a failure shows, with each cell as `column = value`.
+    private static func cells(_ answer: QueryAnswer) -> [[String]] {
+        answer.rows.prefix(rowsShown).map { row in zip(answer.columns, row).map { "\($0) = \(shown($1))" } }
+    }
+
     private static func shown(_ answer: QueryAnswer) -> String {
-        let rows = answer.rows.prefix(rowsShown).map { row in
-            "(" + zip(answer.columns, row).map { "\($0) = \(shown($1))" }.joined(separator: ", ") + ")"
-        }
+        let rows = cells(answer).map { "(" + $0.joined(separator: ", ") + ")" }
         let count = "\(answer.isCut ? "more than " : "")\(answer.rows.count) \(answer.rows.count == 1 ? "row" : "rows")"
         return "\(count): \(rows.joined(separator: ", "))\(answer.rows.count > rowsShown ? ", …" : "")"
     }
@@ -171,7 +176,7 @@ package struct RuleBoard: Sendable {
             }
             if let verdict = entry.verdict, !verdict.valid {
                 var result = SimulationReport.CheckResult(name: entry.rule.name, valid: false, detail: verdict.detail)
-                result.answers = entry.answers
+                (result.answers, result.evidence) = (entry.answers, entry.evidence)
                 return result
             }
             guard entry.window != nil else { return unjudged("\(entry.rule.timing.after?.text ?? "") does not come in this run") }

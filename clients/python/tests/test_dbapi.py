@@ -231,7 +231,7 @@ def engine_of(local: LocalAgent, **options: Any) -> sa.Engine:
 def test_reflection_and_pandas(local: LocalAgent, client: Client) -> None:
     engine = engine_of(local)
     inspector = sa.inspect(engine)
-    assert inspector.get_table_names() == ["dbapi20test_barflys", "dbapi20test_booze", 'key"s', "notes"]
+    assert inspector.get_table_names() == ["dbapi20test_barflys", "dbapi20test_booze", 'key"s', "notes", "strictly"]
     assert [index["name"] for index in inspector.get_indexes("notes")] == ["notes_text"]
     notes = sa.Table("notes", sa.MetaData(), autoload_with=engine)
     assert ([column.name for column in notes.primary_key], type(notes.c.at.type)) == (["id"], sa.DATETIME)

@@ -39,7 +39,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "A host of {{ $labels.job }} is down or partitioned, according to {{ $value }} hosts"
-          description: "Start its agent, or check that UDP passes in both directions between it and the other hosts. See `patina status` for details."
+          description: "Start its agent, or check that UDP passes in both directions. See `patina status` for details."
           runbook_url: file:///usr/share/patina/monitoring/troubles.md#a-host-is-cut-off
 
       - alert: PatinaHostBehind

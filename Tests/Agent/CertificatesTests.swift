@@ -187,7 +187,7 @@ struct CertificatesTests {
             #expect(generate("none.pem", "ca_key.pem") == "cannot read none.pem: No such file or directory")
             #expect(generate("ca_key.pem", "ca_key.pem") == "ca_key.pem cannot be used: it is not a certificate in PEM form")
             #expect(generate("ca_cert.pem", "ca_cert.pem") == "ca_cert.pem cannot be used: it is not a private key in PEM form")
-            #expect(generate("ca_cert.pem", "client_key.pem") == "the key client_key.pem does not belong to the certificate ca_cert.pem")
+            #expect(generate("ca_cert.pem", "client_key.pem") == "the key client_key.pem does not match the certificate ca_cert.pem")
             #expect(generate("client_cert.pem", "client_key.pem") == "client_cert.pem cannot be used: it is not a CA certificate")
             #expect(generate("ca_cert.pem", "ca_key.pem", []) == "a server certificate needs at least one IP address or DNS name")
             for host in ["999.1.1.1", "a b", "-a", "a..b", "", "é"] {

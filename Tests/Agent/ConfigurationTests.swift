@@ -176,7 +176,7 @@ struct ConfigurationTests {
     static let securityRules: [(gossip: String, refusal: String?)] = [
         ("plaintext = true", nil),
         ("", "gossip has neither TLS nor plaintext: add [gossip.tls] with cert_file, key_file and ca_file, "),
-        (files, "nobody knows the key gossip.cert_file, which seems to decide who gets in: did you mean gossip.tls.cert_file?"),
+        (files, "unknown key gossip.cert_file, which looks like a security setting: did you mean gossip.tls.cert_file?"),
         ("plaintext = true\n[gossip.tls]\n\(files)\n\(authority)", "gossip.plaintext = true contradicts [gossip.tls]; remove one of them"),
         ("[gossip.tls]\n\(files)\n\(authority)", nil),
         ("[gossip.tls]\n\(files)\ninsecure = true", nil),
@@ -224,8 +224,8 @@ struct ConfigurationTests {
     @Test(
         "configuration: a bad value is named with what is allowed",
         arguments: [
-            ("path = \"/data/state.db\"", "path = [3]", "patina.toml: db.path is [3], but must be a text in quotes"),
-            ("path = \"/data/state.db\"", "path = \"\"", "patina.toml: db.path is \"\", but must be a text that is not empty"),
+            ("path = \"/data/state.db\"", "path = [3]", "patina.toml: db.path is [3], but must be a quoted string"),
+            ("path = \"/data/state.db\"", "path = \"\"", "patina.toml: db.path is \"\", but must be a non-empty string"),
             (
                 "path = \"/data/state.db\"", "path = \"x\"\nsynchronous = \"off\"",
                 "patina.toml: db.synchronous is \"off\", but must be \"normal\" or \"full\""
@@ -235,7 +235,7 @@ struct ConfigurationTests {
                 "patina.toml: api.bind_addr is \"localhost:8080\", but must be an IP address and a port, such as \"127.0.0.1:8080\" "
                     + "or \"[::1]:8080\""
             ),
-            ("bind_addr = \"127.0.0.1:8080\"", "bind_addr = [1, 2]", "patina.toml: api.bind_addr is [1, 2], but must be an array of texts"),
+            ("bind_addr = \"127.0.0.1:8080\"", "bind_addr = [1, 2]", "patina.toml: api.bind_addr is [1, 2], but must be an array of strings"),
             ("plaintext = true", "plaintext = \"ja\"", "patina.toml: gossip.plaintext is \"ja\", but must be true or false"),
             (
                 "plaintext = true", "plaintext = true\nmax_mtu = 100",
@@ -247,7 +247,7 @@ struct ConfigurationTests {
             ),
             (
                 "plaintext = true", "plaintext = true\nbootstrap = 2026-11-22",
-                "patina.toml: gossip.bootstrap is 2026-11-22, but must be an array of texts"
+                "patina.toml: gossip.bootstrap is 2026-11-22, but must be an array of strings"
             ),
             (
                 "plaintext = true", "plaintext = true\nbootstrap = [\"a:4001\", \"b:port\"]",
@@ -418,7 +418,7 @@ struct ConfigurationTests {
                 == "environment variable GOSSIP__MAX_MTU: gossip.max_mtu is \"big\", but must be an integer from 1200 to 65000")
         #expect(
             try parse(Self.minimal, ["GOSSIP__MAXMTU": "1400", "DB__PATH__X": "1"]).warnings == [
-                "environment variable DB__PATH__X has no effect: db.path is no section",
+                "environment variable DB__PATH__X has no effect: db.path is not a section",
                 "unknown key gossip.maxmtu (from environment variable GOSSIP__MAXMTU) is ignored; did you mean gossip.max_mtu?",
             ])
     }

@@ -83,8 +83,8 @@ import Testing
         let faults = [
             (#""Port":80.5"#, "Port must be"), (#""Port":"http""#, #"Port must be a number, not "http""#),
             (#""Meta":["a"]"#, "Meta must be an object"),
-            (#""Meta":{"a":[]}"#, "Meta.a must be a text"),
-            (#""Check":{"HTTP":"http://a","Interval":"5"}"#, #"Interval must be a time with its unit"#),
+            (#""Meta":{"a":[]}"#, "Meta.a must be a string"),
+            (#""Check":{"HTTP":"http://a","Interval":"5"}"#, #"Interval must be a duration with a unit"#),
             (#""Check":{"HTTP":"http://a","TLSSkipVerify":"maybe"}"#, "TLSSkipVerify must be true or false"),
         ]
         for (member, reason) in faults {

@@ -228,7 +228,7 @@ import Testing
             #expect(host.registry.problems.withLock { $0 } == [])
             try host.tables.show(ActorID(high: 1, low: 2), host: "h", address: "10.0.0.2:1")
             await host.registry.checkHostNames()
-            #expect(host.registry.problems.withLock { $0.first }?.contains("another host is called h too, at 10.0.0.2") == true)
+            #expect(host.registry.problems.withLock { $0.first }?.contains("another host, at 10.0.0.2, is also named h") == true)
             _ = try host.tables.transact([Statement("UPDATE consul_services SET port = 82")])
             let version = try host.version()
             await host.registry.reconcileRows()

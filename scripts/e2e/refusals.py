@@ -165,7 +165,7 @@ def test_a_block_that_cannot_be_read_ends_the_agent_with_the_reason(workspace):
         agent.client().query("SELECT sum(length(v)) FROM t")
     check_equal(agent.process.wait(10), 1, f"exit code\n{agent.log_end()}")
     last = agent.log_text().splitlines()[-1]
-    check(last.startswith("error: a block of ") and str(agent.database) in last, f"its last words: {last}")
+    check(last.startswith("error: failed to read a block of ") and str(agent.database) in last, f"its last words: {last}")
 
 
 def test_a_backup_needs_no_links(workspace):

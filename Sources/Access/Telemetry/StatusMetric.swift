@@ -126,7 +126,7 @@ extension StatusMetric {
     }
     static let rawBytes = StatusMetric(
         "compression.raw_bytes", .counter, .bytes,
-        "broadcast and sync traffic before compression; 0 unless this node [compresses](compression.md)"
+        "broadcast and sync traffic before compression; 0 unless this node [compresses](../internals/compression.md)"
     ) { .unsigned($0.compression.rawBytes) }
     static let sentBytes = StatusMetric(
         "compression.sent_bytes", .counter, .bytes, "broadcast and sync traffic after compression, including dictionaries"

@@ -74,7 +74,7 @@ struct ConfigurationReader {
         return nearest
     }
 
-    /// - Parameter told: the range that an error message states.
+    /// - Parameter documented: the range that an error message states.
     func integer(_ key: String, in range: ClosedRange<Int64>, documented: ClosedRange<Int64>) throws(ConfigurationError) -> Int64? {
         guard let value = value(key) else { return nil }
         guard let number = value.asInteger, range.contains(number) else {

@@ -35,7 +35,7 @@ enum ServiceSettings {
         },
         Setting(
             "api.dns.alt_domain", ours: true, "\"corp.example\"", fallback: "none",
-            "a second domain to serve; names in its answers stay within it"
+            "a second domain to serve; its answers use names in that domain"
         ) { (reader, key, new) throws(ConfigurationError) in new.services.dnsSettings.otherDomain = try reader.domain(key) },
         Setting(
             "api.dns.service_ttl", ours: true, "{ \"*\" = 0 }",

@@ -79,10 +79,9 @@ extension Settings {
         while let middle = text.firstRange(of: "]("), let open = text[..<middle.lowerBound].lastIndex(of: "["),
             let close = text[middle.upperBound...].firstIndex(of: ")")
         {
-            let words = text[text.index(after: open)..<middle.lowerBound]
-            text.replaceSubrange(open...close, with: words.hasSuffix(".md") ? "" : String(words))
+            text.replaceSubrange(open...close, with: String(text[text.index(after: open)..<middle.lowerBound]))
         }
-        return text.replacing(" ()", with: "")
+        return text
     }
 
     private static func wrapped(_ text: String, columns: Int) -> [String] {

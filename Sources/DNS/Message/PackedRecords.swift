@@ -153,7 +153,7 @@ final class PackedRecords {
     ///   - most: the number wanted, out of `all`.
     ///   - start: the offset of the first answer.
     ///   - isPlain: count sizes without name compression.
-    ///   - room: the maximum size of the message.
+    ///   - space: the maximum size of the message.
     private func draw(
         _ most: Int, of all: Int, behind start: Int, isPlain: Bool, space: Int, _ random: inout Random
     ) -> Draw {

@@ -1,7 +1,7 @@
 import PatinaCore
 
 /// Rate-limits UDP responses per client network, to prevent reflection attacks with spoofed source addresses. A client over its limit is
-/// told to retry over TCP, which proves its address.
+/// asked to retry over TCP, which proves its address.
 struct DNSRateLimiter {
     /// The rate and the burst size of each network's token bucket, in bytes.
     static let bytesPerSecond: Int64 = 128 << 10

@@ -65,7 +65,7 @@ public struct AgentConfiguration: Sendable {
         /// The directory of the subscription log; if nil, the log is next to the database.
         public var subscriptionsPath: String?
         /// Includes `perf.sql_tx_timeout`.
-        public var writer = WriterBounds()
+        public var writer = WriterLimits()
         /// Includes `reaper.check_interval` and `perf.partial_retry_backoff`.
         public var maintenance = MaintenanceConfiguration()
 

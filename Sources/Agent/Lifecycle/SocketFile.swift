@@ -38,7 +38,7 @@ struct SocketFile {
         }
         do throws(SystemError) {
             // A stalled agent has a full backlog but still owns the socket.
-            close(try Sockets.connectAtOnce(toUnix: path))
+            close(try Sockets.connectNonBlocking(toUnix: path))
         } catch {
             guard error.code == ECONNREFUSED else { throw refuse("another agent is already listening there") }
             guard unlink(path) == 0 else { throw refuse(SystemError("unlink").reason) }

@@ -126,7 +126,7 @@ struct HostOptions: ParsableArguments {
     @Option(help: ArgumentHelp("The address to listen on, if the host is behind NAT.", valueName: "ip"))
     var listen: String?
 
-    func validate() throws { _ = try listen.map { try Address($0, usualPort: HostSetup.usualPort) } }
+    func validate() throws { _ = try listen.map { try Address($0, defaultPort: HostSetup.defaultPort) } }
 
     func setup(_ global: GlobalOptions, at address: Address) throws -> HostSetup {
         let files: [(option: String, path: String?)] = [
@@ -139,7 +139,7 @@ struct HostOptions: ParsableArguments {
         let isChosen = global.namesConfiguration || Files.exists(global.configurationPath)
         var setup = HostSetup(configurationFile: isChosen ? global.configurationPath : HostSetup.systemConfiguration)
         (setup.user, setup.database, setup.adminSocket) = (user, global.dbPath, global.adminPath)
-        setup.listen = try listen.map { try Address($0, usualPort: address.port) }
+        setup.listen = try listen.map { try Address($0, defaultPort: address.port) }
         switch global.apiAddr {
         case .address(let api): setup.api = api
         case .secure, .unix:
@@ -166,7 +166,7 @@ extension Invitation {
 
 extension Address {
     /// Parses an IP address with an optional port.
-    fileprivate init(_ text: String, usualPort port: UInt16) throws {
+    fileprivate init(_ text: String, defaultPort port: UInt16) throws {
         guard let address = Address(text) ?? Address("\(text):\(port)") ?? Address("[\(text)]:\(port)"), address.port != 0 else {
             throw ValidationError("'\(text)' is not an IP address, such as 10.0.0.1, 10.0.0.1:4001 or 2001:db8::1.")
         }
@@ -174,7 +174,7 @@ extension Address {
     }
 
     fileprivate init(ofMember text: String) throws {
-        try self.init(text, usualPort: HostSetup.usualPort)
+        try self.init(text, defaultPort: HostSetup.defaultPort)
         // Multicast and broadcast.
         var isOfMany = high >> 56 == 0xFF
         if let number = ipv4 { isOfMany = number >> 28 == 0xE || number == UInt32.max }

@@ -45,7 +45,7 @@ struct Patina: ParsableCommand {
 /// The options that every command accepts, before or after its name.
 struct GlobalOptions: ParsableArguments {
     @Option(name: [.short, .customLong("config")], help: ArgumentHelp("The configuration file.", valueName: "path"))
-    var configurationPath = HostSetup.usualConfiguration
+    var configurationPath = HostSetup.defaultConfiguration
 
     /// Whether `--config` was given.
     var namesConfiguration: Bool { _configurationPath.isGiven }

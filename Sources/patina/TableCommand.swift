@@ -83,7 +83,7 @@ struct TableListCommand: ParsableCommand {
 
 struct TableSwitchOptions: ParsableArguments {
     @Option(help: ArgumentHelp("How long to wait for the other members to confirm, from 0 to 50 seconds.", valueName: "seconds"))
-    var wait = AdminTableCommand.usualWait
+    var wait = AdminTableCommand.defaultWait
 
     @OptionGroup var format: FormatOptions
 

@@ -14,7 +14,7 @@ public enum AdminTableCommand: Hashable, Sendable {
     /// In seconds. The maximum stays below the client's timeout of one minute.
     public static let waitLimits = 0...50
     /// The default wait in seconds.
-    public static let usualWait = 5
+    public static let defaultWait = 5
 
     /// Returns nil unless `tag` is `List`, `Pause` or `Resume` with valid content.
     init?(tag: String, _ content: JSONValue) {
@@ -23,7 +23,7 @@ public enum AdminTableCommand: Hashable, Sendable {
             return
         }
         guard tag == "Pause" || tag == "Resume", let name = content["name"]?.string,
-            let wait = (content["wait_secs"] ?? .integer(Int64(Self.usualWait))).integer.map(Int.init), Self.waitLimits.contains(wait)
+            let wait = (content["wait_secs"] ?? .integer(Int64(Self.defaultWait))).integer.map(Int.init), Self.waitLimits.contains(wait)
         else { return nil }
         self = tag == "Pause" ? .pause(name, wait: wait) : .resume(name, wait: wait)
     }

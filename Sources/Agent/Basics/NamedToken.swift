@@ -58,7 +58,7 @@ struct NamedToken: Hashable, Sendable {
     // MARK: Parsing values
 
     /// Why a token name is invalid, or nil if it is valid.
-    static func mistake(inName name: String) -> String? {
+    static func problem(inName name: String) -> String? {
         func isLetter(_ byte: UInt8) -> Bool { 0x61...0x7A ~= byte }
         let isGood =
             name.utf8.first.map(isLetter) == true && name.utf8.count <= Limits.nameBytes
@@ -70,7 +70,7 @@ struct NamedToken: Hashable, Sendable {
     }
 
     /// Why a right's list of tables is invalid, or nil if it is valid.
-    static func mistake(inTables names: [String]) -> String? {
+    static func problem(inTables names: [String]) -> String? {
         guard names.count <= Limits.tables else { return "more than \(Limits.tables) tables are listed: use \"*\" for all tables" }
         for name in names where name != "*" {
             let isPlain = name.unicodeScalars.allSatisfy { $0.properties.generalCategory != .control }

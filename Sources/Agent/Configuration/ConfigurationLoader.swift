@@ -7,7 +7,7 @@ import PatinaTOML
 import PatinaTemplates
 
 extension AgentConfiguration {
-    /// Corrosion's default configuration file. `HostSetup.usualConfiguration` chooses between it and Patina's.
+    /// Corrosion's default configuration file. `HostSetup.defaultConfiguration` chooses between it and Patina's.
     public static let defaultFile = "/etc/corrosion/config.toml"
     /// The maximum size of a configuration file.
     public static let maximumFileBytes = 4 * 1_024 * 1_024

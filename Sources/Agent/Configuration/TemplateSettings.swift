@@ -40,7 +40,7 @@ extension AgentConfiguration {
         }
         rule.resetLimits(memory: memory)
         rule.tokenName = try reader.string("template.token_name")
-        if let reason = rule.tokenName.flatMap(NamedToken.mistake(inName:)) { throw reader.unusable("template.token_name", reason) }
+        if let reason = rule.tokenName.flatMap(NamedToken.problem(inName:)) { throw reader.unusable("template.token_name", reason) }
         guard case .table(let limits)? = reader.tree[["template", "limits"]] else { return rule }
         for entry in limits.entries {
             let key = "template.limits.\(entry.key)"

@@ -11,13 +11,13 @@ import PatinaTOML
 package struct HostSetup {
     /// The package's configuration file, and the default location for a new one.
     package static let systemConfiguration = "/etc/patina/config.toml"
-    package static let usualPort: UInt16 = 4_001
+    package static let defaultPort: UInt16 = 4_001
     private static let systemDatabase = "/var/lib/patina/state.db"
     private static let systemUser = "patina"
     private static let defaultAPI = Address(ipv4: 0x7F00_0001, port: 8_080)
 
     /// The file that commands read without `--config`. Corrosion's file wins if it may exist, so that a migrated host keeps working.
-    package static var usualConfiguration: String {
+    package static var defaultConfiguration: String {
         let corrosions = AgentConfiguration.defaultFile
         guard Dialect.current == .patina, access(corrosions, F_OK) != 0, errno == ENOENT else { return corrosions }
         return systemConfiguration

@@ -23,9 +23,9 @@ package struct TokenGrant: Sendable {
     init(_ rights: Rights) { (name, tables, administers) = (rights.name, rights.tableRights.map { ($0, $1) }, rights.administers) }
 
     /// Why the grant is invalid, or nil. A token without any right is valid, and can query the node's health.
-    package var mistake: String? {
-        NamedToken.mistake(inName: name)
-            ?? tables.compactMap { list in NamedToken.mistake(inTables: list.names).map { "--\(list.right): \($0)" } }.first
+    package var problem: String? {
+        NamedToken.problem(inName: name)
+            ?? tables.compactMap { list in NamedToken.problem(inTables: list.names).map { "--\(list.right): \($0)" } }.first
     }
 
     var rights: Rights {

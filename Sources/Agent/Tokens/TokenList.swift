@@ -62,7 +62,7 @@ struct TokenList: Sendable {
     }
 
     private static func token(_ entry: TOMLTable.Entry) throws(ParseError) -> NamedToken {
-        if let reason = NamedToken.mistake(inName: entry.key) { throw ParseError(entry.line, reason) }
+        if let reason = NamedToken.problem(inName: entry.key) { throw ParseError(entry.line, reason) }
         guard case .table(let table) = entry.value else { throw ParseError(entry.line, "\(entry.key) must be inside a table [token.NAME]") }
         var rights = Rights(name: entry.key)
         var verifier: (value: ScramVerifier?, line: Int)?
@@ -98,7 +98,7 @@ struct TokenList: Sendable {
             }
             names.append(name)
         }
-        if let reason = NamedToken.mistake(inTables: names) { throw ParseError(field.line, "\(field.key): \(reason)") }
+        if let reason = NamedToken.problem(inTables: names) { throw ParseError(field.line, "\(field.key): \(reason)") }
         return Rights.Tables(listing: names)
     }
 

@@ -16,7 +16,7 @@ struct ConsulRequest: Sendable {
     }
 
     /// The default and the maximum wait time of a blocking query.
-    private static let usualWait: Duration = .seconds(300)
+    private static let defaultWait: Duration = .seconds(300)
     private static let longestWait: Duration = .seconds(600)
 
     let query: QueryPairs
@@ -48,9 +48,9 @@ struct ConsulRequest: Sendable {
         }
         if let text = query["wait"], !text.isEmpty {
             guard let duration = GoDuration(text) else { throw Refusal(400, "Invalid wait time") }
-            wait = duration.value <= .zero ? Self.usualWait : min(duration.value, Self.longestWait)
+            wait = duration.value <= .zero ? Self.defaultWait : min(duration.value, Self.longestWait)
         } else {
-            wait = Self.usualWait
+            wait = Self.defaultWait
         }
         switch query["passing"] {
         case nil: onlyPassing = false

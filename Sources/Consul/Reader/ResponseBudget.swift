@@ -46,7 +46,7 @@ final class ResponseBudget: Sendable {
         var bytes = 0
         var waiting: [OneShot<Void>] = []
         /// Responses that are known to need memory from the budget.
-        var waitingForRoom: [OneShot<Void>] = []
+        var waitingForBudget: [OneShot<Void>] = []
     }
 
     private let limit: Int
@@ -59,7 +59,7 @@ final class ResponseBudget: Sendable {
     ///
     /// - Parameter isLong: an earlier attempt exceeded the budget.
     func enter(isLong: Bool = false) async -> Place? {
-        let line = isLong ? \State.waitingForRoom : \State.waiting
+        let line = isLong ? \State.waitingForBudget : \State.waiting
         let turn = OneShot<Void>()
         let isWaiting = state.withLock { state in
             guard state[keyPath: line].count < Limits.waiting else { return false }
@@ -83,9 +83,9 @@ final class ResponseBudget: Sendable {
         let next = state.withLock { state -> OneShot<Void>? in
             body(&state)
             guard !state.isBusy else { return nil }
-            if state.bytes <= limit, !state.waitingForRoom.isEmpty {
+            if state.bytes <= limit, !state.waitingForBudget.isEmpty {
                 state.isBusy = true
-                return state.waitingForRoom.removeFirst()
+                return state.waitingForBudget.removeFirst()
             }
             guard !state.waiting.isEmpty else { return nil }
             state.isBusy = true

@@ -235,7 +235,10 @@ struct ConfigurationTests {
                 "patina.toml: api.bind_addr is \"localhost:8080\", but must be an IP address and a port, such as \"127.0.0.1:8080\" "
                     + "or \"[::1]:8080\""
             ),
-            ("bind_addr = \"127.0.0.1:8080\"", "bind_addr = [1, 2]", "patina.toml: api.bind_addr is [1, 2], but must be an array of strings"),
+            (
+                "bind_addr = \"127.0.0.1:8080\"", "bind_addr = [1, 2]",
+                "patina.toml: api.bind_addr is [1, 2], but must be an array of strings"
+            ),
             ("plaintext = true", "plaintext = \"ja\"", "patina.toml: gossip.plaintext is \"ja\", but must be true or false"),
             (
                 "plaintext = true", "plaintext = true\nmax_mtu = 100",

@@ -265,7 +265,8 @@ public enum Settings {
 
     /// Read together: `AgentConfiguration.templates`.
     private static let template: [Setting] = [
-        Setting("template.source", ours: true, required: true, "\"/etc/patina/upstreams.conf.rhai\"", "the [template](../guides/templates.md)"),
+        Setting(
+            "template.source", ours: true, required: true, "\"/etc/patina/upstreams.conf.rhai\"", "the [template](../guides/templates.md)"),
         Setting(
             "template.destination", ours: true, required: true, "\"/etc/nginx/conf.d/upstreams.conf\"",
             "the output file, which is rendered again whenever its data changes"),

@@ -55,7 +55,7 @@ struct TokenCreateCommand: ParsableCommand {
     private var grant: TokenGrant { TokenGrant(name, read: read, write: write, follow: follow, administers: administer) }
 
     func validate() throws {
-        if let mistake = grant.mistake { throw ValidationError(mistake + ".") }
+        if let mistake = grant.problem { throw ValidationError(mistake + ".") }
     }
 
     func run() async throws {

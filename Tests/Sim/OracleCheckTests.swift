@@ -43,7 +43,7 @@ import Testing
         let scenario = try Sample.scenario(adding: Self.conflicts)
         let noticed = (1...4 as ClosedRange<UInt64>).contains { seed in
             let simulation = Simulation(scenario: scenario, seed: seed)
-            simulation.oracle.mutation = mutation
+            simulation.oracle.log.mutation = mutation
             return failed(simulation.run())?.contains("table items") ?? false
         }
         #expect(noticed)

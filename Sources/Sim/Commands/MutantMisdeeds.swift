@@ -38,7 +38,7 @@ package struct MutantMisdeeds {
                 count
                     + host.members.count { member in
                         guard member.state == .down, let other = simulation.hostOf[member.record.actor] else { return false }
-                        return simulation.hosts[other].isUp && !simulation.network.isCut(from: host.index, to: other)
+                        return simulation.hosts[other].isUp && !simulation.transport.network.isCut(from: host.index, to: other)
                     }
             default: count
             }

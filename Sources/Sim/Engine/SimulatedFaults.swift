@@ -61,19 +61,19 @@ extension BackupAction: SimulatedFault {
 }
 
 extension LinkAction: SimulatedFault {
-    package func begin(in simulation: Simulation, strike: Int) { simulation.network.disturb(disturbance, strike: strike) }
+    package func begin(in simulation: Simulation, strike: Int) { simulation.transport.network.disturb(disturbance, strike: strike) }
 
     package func end(in simulation: Simulation, strike: Int) {
-        simulation.network.calm(strike: strike, at: simulation.clock.now)
+        simulation.transport.network.calm(strike: strike, at: simulation.clock.now)
         if case .clog = disturbance.change { simulation.referee.catchUpBegins(in: simulation) }
     }
 }
 
 extension PartitionAction: SimulatedFault {
-    package func begin(in simulation: Simulation, strike: Int) { simulation.network.cut(partition, occurrence: strike) }
+    package func begin(in simulation: Simulation, strike: Int) { simulation.transport.network.cut(partition, occurrence: strike) }
 
     package func end(in simulation: Simulation, strike: Int) {
-        simulation.network.heal(occurrence: strike, at: simulation.clock.now)
+        simulation.transport.network.heal(occurrence: strike, at: simulation.clock.now)
         simulation.referee.catchUpBegins(in: simulation)
     }
 }
@@ -142,9 +142,9 @@ extension SlowAction: SimulatedFault {
 extension ResetAction: SimulatedFault {
     package func begin(in simulation: Simulation, strike: Int) {
         for node in nodes {
-            for connection in simulation.hosts[node].connections where simulation.connections[connection].isEstablished {
+            for connection in simulation.hosts[node].connections where simulation.transport.connections[connection].isEstablished {
                 if simulation.hosts[node].isUp { simulation.strikes.mark(strike) }
-                simulation.lose(connection, initiator: nil)
+                simulation.transport.lose(connection, initiator: nil)
             }
         }
     }
@@ -153,11 +153,11 @@ extension ResetAction: SimulatedFault {
 extension CertificateAction: SimulatedFault {
     package func begin(in simulation: Simulation, strike: Int) {
         ResetAction(nodes: nodes).begin(in: simulation, strike: strike)
-        simulation.network.cut(partition, occurrence: strike)
+        simulation.transport.network.cut(partition, occurrence: strike)
     }
 
     package func end(in simulation: Simulation, strike: Int) {
-        simulation.network.heal(occurrence: strike, at: simulation.clock.now)
+        simulation.transport.network.heal(occurrence: strike, at: simulation.clock.now)
         simulation.referee.catchUpBegins(in: simulation)
     }
 }
@@ -171,7 +171,28 @@ extension SchemaAction: SimulatedFault {
 
 extension UpgradeAction: SimulatedFault {
     package func begin(in simulation: Simulation, strike: Int) {
-        for node in nodes { simulation.change(simulation.hosts[node], to: wire) }
+        for node in nodes { simulation.wires.change(simulation.hosts[node], to: wire) }
         simulation.strikes.mark(strike)
+    }
+}
+
+extension ClientAwayAction: SimulatedFault {
+    package func begin(in simulation: Simulation, strike: Int) {
+        if simulation.subscribers.hasClients(at: nodes) { simulation.strikes.mark(strike) }
+        simulation.subscribers.clientsLeave(nodes)
+    }
+    package func end(in simulation: Simulation, strike: Int) {
+        simulation.subscribers.clientsReturn(nodes)
+        for node in nodes { simulation.scheduleTurn(at: simulation.hosts[node]) }
+    }
+}
+
+extension ClientSlowAction: SimulatedFault {
+    package func begin(in simulation: Simulation, strike: Int) {
+        if simulation.subscribers.hasClients(at: nodes) { simulation.strikes.mark(strike) }
+        simulation.subscribers.clientsStall(nodes)
+    }
+    package func end(in simulation: Simulation, strike: Int) {
+        simulation.subscribers.clientsGoOn(nodes) { simulation.scheduleTurn(at: $0) }
     }
 }

@@ -10,18 +10,14 @@ extension Simulation {
     /// What is on its way arrives when it would have, and a fault that has begun ends when it would have.
     package func branch(_ number: UInt64) {
         let root = Random(seed: seed).fork("branch", number).fork("at", events)
-        mutantRandom = root.fork("mutant")
-        wireRandom = root.fork("wire")
-        network.reseed(root.fork("link"))
-        var cuts = root.fork("session cuts")
-        cutSeed = cuts.next()
+        injector.random = root.fork("mutant")
+        wires.random = root.fork("wire")
+        transport.reseed(root)
         for host in hosts {
             let own = root.fork("host", UInt64(host.index))
             host.reseed(own)
             host.process?.node.reseed(own.fork("running node"))
             host.process?.store?.chaos = Chaos(scenario.chaos.configuration, random: own.fork("store"))
-            // By their numbers, which are the same in every process.
-            for place in host.sessions.values.map(\.session).sorted() { sessions[place].random = own.fork("session", UInt64(place)) }
         }
         workloads.reseed(root.fork("workload"), at: clock.now)
         reschedule(root.fork("faults"))
@@ -30,7 +26,7 @@ extension Simulation {
     /// Draws the faults that have not begun anew, and puts them and the next transactions in the place of those that the heap has.
     private func reschedule(_ random: Random) {
         var entries: [(time: Int64, payload: Happening)] = []
-        while let entry = heap.pop() { entries.append(entry) }
+        while let entry = timeline.heap.pop() { entries.append(entry) }
         var begun = faults.occurrences.count
         for case (_, .faultStarts(let occurrence)) in entries { begun = min(begun, occurrence) }
         faults.redraw(after: begun, at: clock.now, random: random)
@@ -54,9 +50,9 @@ extension Simulation {
         for (index, source) in workloads.sources.enumerated() {
             if let next = source.next { first.append((next.nanoseconds, .transactionArrives(source: index))) }
         }
-        heap = EventHeap()
+        timeline.heap = EventHeap()
         for (_, entry) in (first + rest).enumerated().sorted(by: { ($0.element.time, $0.offset) < ($1.element.time, $1.offset) }) {
-            heap.push(entry.payload, at: entry.time)
+            timeline.heap.push(entry.payload, at: entry.time)
         }
     }
 }

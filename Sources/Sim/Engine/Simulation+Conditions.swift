@@ -9,7 +9,7 @@ extension Simulation {
     private static let roomPeriod = Duration.seconds(12)
 
     func scheduleCondition(at host: Host) {
-        heap.push(.tellsCondition(host: host.index, life: host.life), at: (clock.now + Self.conditionPeriod).nanoseconds)
+        timeline.heap.push(.tellsCondition(host: host.index, life: host.life), at: (clock.now + Self.conditionPeriod).nanoseconds)
     }
 
     func tellCondition(at host: Host, life: Int) {
@@ -19,7 +19,7 @@ extension Simulation {
         condition.build = "life \(life)"
         condition.missingVersions = process.node.lack.versions
         condition.freeBytes = 1 << (30 + time.nanoseconds / Self.roomPeriod.nanoseconds % 8)
-        trace.record(.timer, host: host.index, at: clock.now)
+        timeline.trace.record(.timer, host: host.index, at: clock.now)
         deliver(Event(.report(condition)), to: host)
         scheduleCondition(at: host)
     }

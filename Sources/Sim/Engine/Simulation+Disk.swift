@@ -215,7 +215,7 @@ extension Simulation {
         return isBroken
     }
 
-    func restartLater(_ host: Host) { heap.push(.hostStarts(host.index), at: (clock.now + Self.restartDelay).nanoseconds) }
+    func restartLater(_ host: Host) { timeline.heap.push(.hostStarts(host.index), at: (clock.now + Self.restartDelay).nanoseconds) }
 
     /// The disk is busy with the syncs of what was just done; the next write waits for them.
     func chargeSyncs(to host: Host) {

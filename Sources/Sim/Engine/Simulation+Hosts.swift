@@ -36,7 +36,7 @@ extension Simulation {
         options.awaitsCatchUp = true
         options.leavesCheckpoints = scenario.hasDisks
         options.home = scenario.hasDisks ? Int64(host.index) : nil
-        options.feed = commitFeed(of: host)
+        options.feed = host.clients.isEmpty ? nil : CommitFeed()
         do throws(StoreError) {
             let location = try storeLocation(of: host)
             if !scenario.hasDisks {
@@ -51,15 +51,16 @@ extension Simulation {
             let members = try store.members()
             follow(store.actor, at: host)
             let node = makeNode(at: host, store: store, generation: store.generation, ledger: store.ledger, members: members)
-            let followed = try options.feed.map { feed throws(StoreError) in try beginFollowing(at: host, store, feed) }
+            let followed = try options.feed.map { feed throws(StoreError) in try subscribers.beginFollowing(at: host, store, feed) }
+            if mutant == .formerRowsForgotten { followed?.subscriptions.mutant = .forgetsFormerRows }
             host.process = Process(node: node, store: store, followed: followed)
             host.upSince = clock.now
             host.diskFree = clock.now
             beginMaintenance(at: host)
-            noteSurvivors(of: host)
+            oracle.noteSurvivors(of: host)
         } catch {
             if openingFailed(at: host, error) { return false }
-            storeFailures.append("node:\(host.index) could not open its store at \(clock.now): \(error)")
+            stores.failures.append("node:\(host.index) could not open its store at \(clock.now): \(error)")
             return false
         }
         return true
@@ -87,8 +88,8 @@ extension Simulation {
         store?.chaos = Chaos(configuration.chaos, random: host.nodeRandom.fork("store", UInt64(host.life)))
         host.wire = host.nextWire
         host.heardSessions = []
-        if host.wire == .laterMinor { configuration.limits.datagramBytes -= Self.laterFieldBytes }
-        if let mutant { mutate(&configuration, by: mutant) }
+        if host.wire == .laterMinor { configuration.limits.datagramBytes -= WireTranslator.laterFieldBytes }
+        if let mutant { injector.mutate(&configuration, by: mutant) }
         var node = Node(configuration: configuration, ledger: ledger, members: members)
         // A log has all that an agent's node wants.
         if !showsMembers || store == nil, nodeLogs == nil { node.hideMembers() }
@@ -99,7 +100,7 @@ extension Simulation {
 
     /// Lets a process that was just made run.
     func begin(_ host: Host) {
-        trace.record(.started, host: host.index, at: clock.now)
+        timeline.trace.record(.started, host: host.index, at: clock.now)
         for strike in host.slowers { strikes.mark(strike) }
         referee.started(host, in: self)
         deliver(.started, to: host)
@@ -111,8 +112,8 @@ extension Simulation {
     package func crash(_ host: Host) {
         guard let process = host.process else { return }
         referee.ends(host, isStill: host.pausedBy > 0, at: clock.now)
-        origins.note(host.identity, host.ownHead)
-        trace.record(.crashed, host: host.index, at: clock.now)
+        stores.origins.note(host.identity, host.ownHead)
+        timeline.trace.record(.crashed, host: host.index, at: clock.now)
         count(process.node.auditStatus)
         host.process = nil
         process.followed?.abandon()
@@ -125,13 +126,7 @@ extension Simulation {
         if mutant == .logThrownAway { host.disk?.replace([DiskFault.File.log.path: nil]) }
         host.inbox = Inbox()
         host.busyUntil = clock.now
-        abandonSessions(of: host)
-        let silence = clock.now + host.settings.machine.idleTimeout
-        for connection in host.connections {
-            connections[connection].blockedSince = nil
-            guard connections[connection].isEstablished else { continue }
-            heap.push(.connectionExpires(connection: connection, epoch: connections[connection].epoch), at: silence.nanoseconds)
-        }
+        transport.processEnded(at: host)
     }
 
     // MARK: Faults
@@ -149,13 +144,13 @@ extension Simulation {
     }
 
     package func faultStarts(_ index: Int) {
-        trace.record(.faultStarted, host: index, at: clock.now)
+        timeline.trace.record(.faultStarted, host: index, at: clock.now)
         referee.faultStarted(index, at: clock.now)
         faults.occurrences[index].action.simulated.begin(in: self, strike: index)
     }
 
     package func faultEnds(_ index: Int) {
-        trace.record(.faultEnded, host: index, at: clock.now)
+        timeline.trace.record(.faultEnded, host: index, at: clock.now)
         referee.faultEnded(index, at: clock.now)
         faults.occurrences[index].action.simulated.end(in: self, strike: index)
     }

@@ -17,7 +17,7 @@ extension Simulation {
             if host.lacksRoomForSchema { return }
             // A process that ends with its disk gets the schema at its next start.
             if storeFailed(at: host, "\(error)", failure: error.isFatal ? error : nil) { return }
-            storeFailures.append("node:\(host.index) at \(clock.now): the schema cannot be changed: \(error)")
+            stores.failures.append("node:\(host.index) at \(clock.now): the schema cannot be changed: \(error)")
         }
         scheduleUpkeep(of: host)
         scheduleTurn(at: host)
@@ -46,7 +46,7 @@ extension Simulation {
         guard let store = host.process?.store, store.needsUpkeep || store.isResuming, !host.isUpkeepScheduled else { return }
         host.isUpkeepScheduled = true
         let turn = store.needsUpkeep ? write(at: host) : clock.now + Self.resumptionLook
-        heap.push(.storeUpkeep(host: host.index, life: host.life), at: turn.nanoseconds)
+        timeline.heap.push(.storeUpkeep(host: host.index, life: host.life), at: turn.nanoseconds)
     }
 
     package func storeUpkeep(at host: Host, life: Int) {
@@ -54,8 +54,8 @@ extension Simulation {
         host.isUpkeepScheduled = false
         do throws(StoreError) {
             let done = try store.upkeep()
-            trace.record(.upkeep, host: host.index, at: clock.now)
-            trace.record(number: UInt64(done.changes.count))
+            timeline.trace.record(.upkeep, host: host.index, at: clock.now)
+            timeline.trace.record(number: UInt64(done.changes.count))
             if !done.changes.isEmpty, mutant != .waitingNotTold { deliver(.storeChanged(done.changes), to: host) }
             scheduleTurn(at: host)
         } catch {

@@ -13,7 +13,7 @@ extension Simulation {
         case .read(let request) where request.copy?.isOfTaker == true: done = write(at: host)
         case .read: done = clock.now + host.diskRandom.duration(in: host.settings.machine.diskRead)
         }
-        heap.push(.storeFinishes(host: host.index, life: host.life, operation, token), at: done.nanoseconds)
+        timeline.heap.push(.storeFinishes(host: host.index, life: host.life, operation, token), at: done.nanoseconds)
     }
 
     /// Takes no time and leaves no trace but that of a disk that fails: nothing that a node does depends on it.
@@ -24,7 +24,7 @@ extension Simulation {
         } catch {
             // What the node wants besides comes first: the process ends after that.
             if store.failure != nil {
-                heap.push(.storeBreaks(host: host.index, life: host.life, reason: "\(error)"), at: clock.now.nanoseconds)
+                timeline.heap.push(.storeBreaks(host: host.index, life: host.life, reason: "\(error)"), at: clock.now.nanoseconds)
             }
         }
     }
@@ -40,23 +40,23 @@ extension Simulation {
         guard host.life == life, host.isUp else { return }
         let result: StoreResult
         if let mutant {
-            let asked = mutated(operation, by: mutant)
-            let answer = asked.map { host.perform($0) } ?? pretended(operation)
-            guard let told = mutated(answer, at: host, by: mutant) else { return }
+            let asked = injector.mutated(operation, by: mutant)
+            let answer = asked.map { host.perform($0) } ?? injector.pretended(operation)
+            guard let told = injector.mutated(answer, at: host, by: mutant) else { return }
             result = told
         } else {
             result = host.perform(operation)
         }
         chargeSyncs(to: host)
-        trace.record(.stored, host: host.index, at: clock.now)
-        trace.record(number: token.number)
+        timeline.trace.record(.stored, host: host.index, at: clock.now)
+        timeline.trace.record(number: token.number)
         switch result {
-        case .applied(let changes, let refused): trace.record(number: UInt64(changes.count) << 32 | UInt64(refused.count))
-        case .read(let chunks, let empties, _): trace.record(number: UInt64(chunks.count) << 32 | UInt64(empties.count))
+        case .applied(let changes, let refused): timeline.trace.record(number: UInt64(changes.count) << 32 | UInt64(refused.count))
+        case .read(let chunks, let empties, _): timeline.trace.record(number: UInt64(chunks.count) << 32 | UInt64(empties.count))
         case .savedMembers: break
         case .failed(let reason):
-            trace.record(number: .max)
-            if !storeFailed(at: host, reason) { storeFailures.append("node:\(host.index) at \(clock.now): \(reason)") }
+            timeline.trace.record(number: .max)
+            if !storeFailed(at: host, reason) { stores.failures.append("node:\(host.index) at \(clock.now): \(reason)") }
         }
         // The process may have ended because of it.
         guard host.life == life, host.isUp else { return }
@@ -68,7 +68,7 @@ extension Simulation {
 
     func storeBreaks(at host: Host, life: Int, _ reason: String) {
         guard host.life == life, host.process != nil else { return }
-        if !storeFailed(at: host, reason) { storeFailures.append("node:\(host.index) at \(clock.now): \(reason)") }
+        if !storeFailed(at: host, reason) { stores.failures.append("node:\(host.index) at \(clock.now): \(reason)") }
     }
 
     // MARK: What nobody asks for
@@ -89,7 +89,7 @@ extension Simulation {
 
     private func scheduleMaintenance(at host: Host) {
         let turn = max(host.plan.earliest, write(at: host))
-        heap.push(.storeMaintains(host: host.index, life: host.life), at: turn.nanoseconds)
+        timeline.heap.push(.storeMaintains(host: host.index, life: host.life), at: turn.nanoseconds)
     }
 
     func storeMaintains(at host: Host, life: Int) {
@@ -99,7 +99,7 @@ extension Simulation {
             do throws(StoreError) {
                 let hasMore = try store.maintain(task)
                 host.plan.done(step, hasMore: hasMore, now: clock.now)
-                trace.record(.upkeep, host: host.index, at: clock.now)
+                timeline.trace.record(.upkeep, host: host.index, at: clock.now)
             } catch {
                 host.plan.failed(step, now: clock.now)
                 noteFailure(of: error, at: host, "maintenance")
@@ -115,7 +115,7 @@ extension Simulation {
     func checkpointIfLong(at host: Host) {
         guard let process = host.process, process.isLogLong() else { return }
         let turn = clock.now + host.diskRandom.duration(in: host.settings.machine.diskWrite)
-        heap.push(.logMoves(host: host.index, life: host.life), at: turn.nanoseconds)
+        timeline.heap.push(.logMoves(host: host.index, life: host.life), at: turn.nanoseconds)
     }
 
     func logMoves(at host: Host, life: Int) {
@@ -132,7 +132,7 @@ extension Simulation {
     func noteFailure(of error: StoreError, at host: Host, _ what: String) {
         let reason = "\(what) failed: \(error)"
         if !storeFailed(at: host, reason, failure: error.isFatal ? error : nil) {
-            storeFailures.append("node:\(host.index) at \(clock.now): \(reason)")
+            stores.failures.append("node:\(host.index) at \(clock.now): \(reason)")
         }
     }
 }

@@ -9,7 +9,7 @@ extension Simulation {
 
     func scheduleTransaction(source: Int) {
         guard let next = workloads.sources[source].next else { return }
-        heap.push(.transactionArrives(source: source), at: next.nanoseconds)
+        timeline.heap.push(.transactionArrives(source: source), at: next.nanoseconds)
     }
 
     package func transactionArrives(source: Int) {
@@ -30,7 +30,7 @@ extension Simulation {
     }
 
     func refuse(at host: Host) {
-        trace.record(.refused, host: host.index, at: clock.now)
+        timeline.trace.record(.refused, host: host.index, at: clock.now)
         referee.metrics.transactionsRefused += 1
     }
 
@@ -42,7 +42,7 @@ extension Simulation {
     private func callWriter(at host: Host) {
         guard !host.isAwaited, !host.waiting.isEmpty else { return }
         host.isAwaited = true
-        heap.push(.transactionFinishes(host: host.index, life: host.life), at: write(at: host).nanoseconds)
+        timeline.heap.push(.transactionFinishes(host: host.index, life: host.life), at: write(at: host).nanoseconds)
     }
 
     /// The turn of the transactions that wait has come: they share a commit.
@@ -53,7 +53,7 @@ extension Simulation {
         let count = mutant == nil || mutant == .sharedCommitHalf ? min(host.waiting.count, Self.group) : 1
         let group = Array(host.waiting.prefix(count))
         host.waiting.removeFirst(count)
-        if mutant != nil, pretendsToCommit(group[0], at: host) { return }
+        if let mutant, injector.pretendsToCommit(group[0], at: host, by: mutant) { return }
         let results = commit(group, process, at: host)
         // Before the process that a failure may end is gone, and with it the name under which it writes.
         let writer = host.writer
@@ -92,27 +92,27 @@ extension Simulation {
     private func failed(_ transaction: PlannedTransaction, _ error: StoreError, _ writer: Int, at host: Host) {
         if isRefusedForSchema(error) { return refuse(at: host) }
         if let client = transaction.own, !error.isOfStorage { return clientRefused(client, at: host, scenario.stepLimit.reason(error)) }
-        if !pretendsSuccess(transaction, of: writer, at: host) {
+        if !injector.pretendsSuccess(transaction, of: writer, at: host, by: mutant) {
             referee.metrics.transactionsRefused += 1
             referee.acknowledged.recordUncertain(host: writer, rows: transaction.rows)
         }
         // The first failure of a shared commit has ended the process, if any does.
         if host.isUp, !storeFailed(at: host, "\(error)") {
-            storeFailures.append("node:\(host.index) at \(clock.now): a transaction failed: \(error)")
+            stores.failures.append("node:\(host.index) at \(clock.now): a transaction failed: \(error)")
         }
     }
 
     func committed(_ transaction: PlannedTransaction, _ outcome: TransactionOutcome, _ process: Process, at host: Host) {
-        trace.record(.transaction, host: host.index, at: clock.now)
+        timeline.trace.record(.transaction, host: host.index, at: clock.now)
         referee.metrics.transactionsAcknowledged += 1
         if let client = transaction.own { ownSQL?.tally.done(client, changed: outcome.version != nil) }
         guard let version = outcome.version else { return }
-        trace.record(number: version)
-        for chunk in outcome.chunks { trace.record(bytes: chunk.body) }
+        timeline.trace.record(number: version)
+        for chunk in outcome.chunks { timeline.trace.record(bytes: chunk.body) }
         var rows: [RowWrite] = []
         rows.reserveCapacity(transaction.rows.count)
         for (row, result) in zip(transaction.rows, outcome.results) where result.rowsAffected > 0 { rows.append(row) }
-        noteForOracle(outcome.chunks, version: version, by: host)
+        oracle.record(outcome.chunks, version: version, by: host)
         noteForPauses(rows, transaction.own, outcome, version: version, by: host)
         if host.disk != nil, let actor = process.store?.actor {
             let reuse = versions.record(actor, version, by: host.index, isShared: isShared(actor), at: clock.now)
@@ -120,10 +120,10 @@ extension Simulation {
         }
         referee.acknowledged.record(host: host.writer, actor: host.identity, version: version, rows: rows)
         referee.committed(version: version, by: host.index, at: clock.now)
-        referee.metrics.lightBound.record(network.latencyToFarthest(from: host.index))
-        awaitEvents(host.identity, version, at: host)
+        referee.metrics.lightBound.record(transport.network.latencyToFarthest(from: host.index))
+        subscribers.awaitEvents(version, writtenBy: hostOf[host.identity], at: host)
         if let mutant {
-            guard let chunks = mutated(committed: outcome.chunks, by: mutant) else { return }
+            guard let chunks = injector.mutated(committed: outcome.chunks, by: mutant) else { return }
             deliver(.transactionCommitted(chunks), to: host)
         } else {
             deliver(.transactionCommitted(outcome.chunks), to: host)

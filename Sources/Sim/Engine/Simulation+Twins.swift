@@ -28,17 +28,17 @@ extension Simulation {
     /// It waits for its turn at the writer.
     func schedule(_ parting: Parting, at host: Host) {
         guard mutant != .twinOverlooked, mutant != .twinUnheardOf || parting.address != nil else { return }
-        heap.push(.parts(host: host.index, life: host.life, parting), at: write(at: host).nanoseconds)
+        timeline.heap.push(.parts(host: host.index, life: host.life, parting), at: write(at: host).nanoseconds)
     }
 
     func carryOut(_ parting: Parting, at host: Host, life: Int) {
         guard host.life == life, let store = host.process?.store else { return }
-        trace.record(.upkeep, host: host.index, at: clock.now)
+        timeline.trace.record(.upkeep, host: host.index, at: clock.now)
         var parting = parting
         let floor = parting.floor
         if mutant == .twinStays { parting.step = .renumber }
         if mutant == .twinForgets, parting.step == .giveUpIdentity { parting.floor = .max }
-        if parting.step == .giveUpIdentity { origins.note(host.identity, store.ledger.head(of: host.identity)) }
+        if parting.step == .giveUpIdentity { stores.origins.note(host.identity, store.ledger.head(of: host.identity)) }
         do throws(StoreError) {
             switch try store.part(parting) {
             case .identityGivenUp:
@@ -49,13 +49,13 @@ extension Simulation {
                 restartLater(host)
             case .renumbered(let changes):
                 guard !changes.isEmpty else { return }
-                noteSurvivors(of: host)
+                oracle.noteSurvivors(of: host)
                 chargeSyncs(to: host)
                 deliver(.storeChanged(changes), to: host)
             }
         } catch {
             noteFailure(of: error, at: host, "parting from a copy")
-            heap.push(.parts(host: host.index, life: life, parting), at: (clock.now + Store.partingPause).nanoseconds)
+            timeline.heap.push(.parts(host: host.index, life: life, parting), at: (clock.now + Store.partingPause).nanoseconds)
         }
     }
 }

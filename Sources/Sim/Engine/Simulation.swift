@@ -12,28 +12,26 @@ import PatinaStore
 public final class Simulation {
     package let scenario: Scenario
     package let seed: UInt64
-    package let clock = VirtualClock()
-    @exclusivity(unchecked) package var heap = EventHeap<Happening>()
-    @exclusivity(unchecked) package var network: Network
-    @exclusivity(unchecked) package var hosts: [Host] = []
+    package let timeline: Timeline
+    package let clock: VirtualClock
+    package let transport: SimulatedTransport
+    @exclusivity(unchecked) var wires: WireTranslator
+    let injector: MutantInjector
+    let subscribers: SubscriberPool
+    let oracle: OracleChecker
+    let stores: StoreChecker
+    package let hosts: [Host]
     /// Numbers of hosts by identity.
     @exclusivity(unchecked) package var hostOf: [ActorID: Int] = [:]
     package internal(set) var faults: FaultPlan
     package var workloads: WorkloadPlan
-    @exclusivity(unchecked) package var trace = TraceHash()
     /// Judges the run.
     package let referee: Referee
-    /// Clients that follow queries.
-    private(set) var following: [FollowingClient] = []
     /// Nil unless the scenario has workloads or checks in SQL.
     let ownSQL: OwnSQLState?
-    package var oracle = OracleLog()
     package var versions = VersionRegister()
     /// Nil unless there are light stores or preloaded rows.
     let shelf: VersionShelf?
-    /// The light store that was found last to be what its node believes, and that node's digest.
-    var soundLight: (bits: [UInt64], digest: Fingerprint)?
-    var origins = VersionOrigin()
     package var losses = SchemaLosses()
     /// Some node gets other schema files.
     let changesSchemas: Bool
@@ -46,18 +44,10 @@ public final class Simulation {
     var pausedTables: [OperatorPause] = []
     /// Copies of disks for faults that put them back, by the mark of the fault and by node.
     var backups: [UInt64: [Int: DiskCopy]] = [:]
-    @exclusivity(unchecked) var connections: [SimulatedConnection] = []
-    @exclusivity(unchecked) var refusals = Refusals()
-    @exclusivity(unchecked) var coldConnections = ColdConnections()
-    @exclusivity(unchecked) package var sessions = SessionTable()
-    /// Seeds the cuts of session bytes.
-    @exclusivity(unchecked) var cutSeed: UInt64
     /// Used again and again for what a node wants.
     @exclusivity(unchecked) package var effects = Effects()
     /// Events that nodes have handled.
     @exclusivity(unchecked) package var events: UInt64 = 0
-    /// Times that something went wrong with a store that no scenario asked for.
-    var storeFailures: [String] = []
     /// Machines that stand still, are slow, or have not caught up since.
     @exclusivity(unchecked) var hinderedHosts = 0
     /// Made with the first database in memory.
@@ -67,47 +57,43 @@ public final class Simulation {
     /// Nil unless somebody looks whether nodes do their duties.
     @exclusivity(unchecked) package var crossings: Crossings?
 
-    /// Some machine is a copy of another one, or will be.
-    let hasClones: Bool
-    /// Some process speaks, or has spoken, another wire version than this build's.
-    @exclusivity(unchecked) var speaksOtherWires = false
-    /// Draws what only a later build says.
-    var wireRandom: Random
 
     /// In release builds the invariants of a node are checked at one of this many of its events.
     private static let invariantStride: UInt64 = 256
 
     /// The mistake that the cluster has; nil outside of tests of checkers.
     @exclusivity(unchecked) package internal(set) var mutant: Mutant?
-    var mutantRandom: Random
-    /// Chunks that the mutant `arrival-wins` has seen.
-    package var arrivals: UInt64 = 0
 
     /// - Parameter mutant: a mistake that all nodes have, to see whether the checks find it.
     public init(scenario: Scenario, seed: UInt64, mutant: Mutant? = nil) {
         self.scenario = scenario
         self.seed = seed
         self.mutant = mutant
-        mutantRandom = Random(seed: seed).fork("mutant")
         let root = Random(seed: seed)
-        wireRandom = root.fork("wire")
-        network = Network(scenario: scenario, random: root.fork("link"))
+        timeline = Timeline()
+        clock = timeline.clock
         faults = FaultPlan(scenario: scenario, random: root.fork("faults"))
         workloads = WorkloadPlan(scenario: scenario, faults: faults, random: root.fork("workload"))
-        hasClones = faults.occurrences.contains { ($0.action as? DiskAction)?.isClone == true }
         showsMembers = scenario.showsMembers
         changesSchemas = scenario.faults.contains { !$0.schemaFiles.isEmpty }
         shelf = scenario.sharesVersions ? VersionShelf(tables: scenario.tables) : nil
         referee = Referee(scenario: scenario, faults: faults)
-        ownSQL = scenario.hasOwnSQL ? OwnSQLState(scenario: scenario, faults: faults) : nil
-        var cuts = root.fork("session cuts")
-        cutSeed = cuts.next()
-        oracle.tombstoneRetention = scenario.node.machine.tombstoneRetention
-        makeHosts(root.fork("host"))
+        hosts = Host.all(of: scenario, clock: clock, random: root.fork("host"))
+        transport = SimulatedTransport(scenario: scenario, hosts: hosts, timeline: timeline, referee: referee, root: root)
+        wires = WireTranslator(random: root.fork("wire"))
+        injector = MutantInjector(hosts: hosts, transport: transport, referee: referee, random: root.fork("mutant"))
+        subscribers = SubscriberPool(hosts: hosts, timeline: timeline, referee: referee)
+        oracle = OracleChecker(scenario: scenario, faults: faults, hosts: hosts, clock: clock, referee: referee)
+        stores = StoreChecker(scenario: scenario, hosts: hosts, clock: clock, referee: referee)
+        ownSQL = scenario.hasOwnSQL ? OwnSQLState(scenario: scenario, faults: faults, hosts: hosts, clock: clock, referee: referee) : nil
+
+        transport.retriesAtOnce = mutant == .retryAtOnce
+        for host in hosts { hostOf[host.identity] = host.index }
+        precondition(hostOf.count == hosts.count, "two hosts drew the same identity")
+        for host in hosts where host.eventCost > .zero { hinder(host) }
         dealOutStores(root.fork("stores"))
         preload()
-        following = workloads.subscribers.filter { hosts[$0.node].light == nil }.map { FollowingClient($0) }
-        for client in following { hosts[client.subscriber.node].clients.append(client) }
+        subscribers.add(workloads.subscribers)
         scheduleEverything()
     }
 
@@ -120,47 +106,19 @@ public final class Simulation {
         }
     }
 
-    private func makeHosts(_ random: Random) {
-        let count = scenario.topology.nodes
-        let unique = StoreLocation.uniqueName("simulation")
-        let settings = scenario.nodeSettings(random.fork("where"))
-        hosts.reserveCapacity(count)
-        for index in 0..<count {
-            let own = random.fork("host", UInt64(index))
-            var choices = own.fork("choices")
-            let settings = settings[index]
-            let limit = settings.machine.clockSkew
-            let skew: Duration = limit > .zero ? choices.duration(in: .zero...(limit * 2)) - limit : .zero
-            let wall = WallClock(clock: clock, skew: skew)
-            if settings.machine.clockDrift > 0 {
-                var drifts = own.fork("drift")
-                wall.drift(by: drifts.below(2 * settings.machine.clockDrift + 1) - settings.machine.clockDrift, strike: -1)
-            }
-            hosts.append(
-                Host(
-                    index: index, address: Host.address(of: index),
-                    bootstrap: scenario.topology.contacts(of: index, using: &choices).map(Host.address),
-                    storeName: "\(unique)-\(index)", settings: settings, wall: wall,
-                    startAt: .zero + .nanoseconds(scenario.topology.join.over.nanoseconds / Int64(count) * Int64(index)), random: own))
-            hostOf[hosts[index].identity] = index
-        }
-        for host in hosts where host.eventCost > .zero { hinder(host) }
-        precondition(hostOf.count == count, "two hosts drew the same identity")
-    }
-
     private func scheduleEverything() {
         // The first of a cluster that is formed starts all.
         for host in hosts.prefix(scenario.topology.join.isFormed ? 1 : hosts.count) {
-            heap.push(.hostStarts(host.index), at: host.startAt.nanoseconds)
+            timeline.heap.push(.hostStarts(host.index), at: host.startAt.nanoseconds)
         }
         for (index, occurrence) in faults.occurrences.enumerated() {
-            heap.push(.faultStarts(occurrence: index), at: occurrence.start.nanoseconds)
-            if let end = occurrence.end { heap.push(.faultEnds(occurrence: index), at: end.nanoseconds) }
+            timeline.heap.push(.faultStarts(occurrence: index), at: occurrence.start.nanoseconds)
+            if let end = occurrence.end { timeline.heap.push(.faultEnds(occurrence: index), at: end.nanoseconds) }
         }
         for index in workloads.sources.indices { scheduleTransaction(source: index) }
-        for (index, time) in referee.checks.beginnings { heap.push(.checkBegins(index), at: time.nanoseconds) }
-        for time in ownSQL?.rules.moments ?? [] { heap.push(.rulesAsked, at: time.nanoseconds) }
-        heap.push(.look, at: (Instant.zero + scenario.warmup).nanoseconds)
+        for (index, time) in referee.checks.beginnings { timeline.heap.push(.checkBegins(index), at: time.nanoseconds) }
+        for time in ownSQL?.rules.moments ?? [] { timeline.heap.push(.rulesAsked, at: time.nanoseconds) }
+        timeline.heap.push(.look, at: (Instant.zero + scenario.warmup).nanoseconds)
     }
 
     /// Runs to the end and judges every check.
@@ -171,10 +129,10 @@ public final class Simulation {
 
     /// Lets everything happen that happens until `end`, inclusive.
     package func advance(to end: Instant) {
-        while let time = heap.firstTime, time <= end.nanoseconds {
+        while let time = timeline.heap.firstTime, time <= end.nanoseconds {
             clock.now = Instant(nanoseconds: time)
-            process(heap.removeFirst())
-            referee.recorder?.traced(trace.digest)
+            process(timeline.heap.removeFirst())
+            referee.recorder?.traced(timeline.trace.digest)
         }
         clock.now = end
     }
@@ -191,17 +149,17 @@ public final class Simulation {
         case .timer(let index, let life, let timer):
             let host = hosts[index]
             guard host.life == life, host.isUp else { return }
-            trace.record(.timer, host: index, at: clock.now)
+            timeline.trace.record(.timer, host: index, at: clock.now)
             deliver(.deadlinePassed(timer), to: host)
         case .datagram(let from, let to, let bytes): datagramArrives(from: from, to: to, bytes: bytes)
         case .message(let message): messageArrives(message)
-        case .messageRetry(let message): attempt(message)
-        case .sessionItem(let arrival): sessionItemArrives(arrival)
+        case .messageRetry(let message): transport.attempt(message)
+        case .sessionItem(let arrival): transport.sessionItemArrives(arrival) { deliver($0, to: $1) }
         case .sessionRetry(let session, let serial, let direction, let attempt):
-            pump(session, serial: serial, direction: direction, attempt: attempt)
+            transport.pump(session, serial: serial, direction: direction, attempt: attempt)
         case .transportEvent(let host, let life, let event): transportEventArrives(event, at: hosts[host], life: life)
         case .connectionExpires(let connection, let epoch):
-            if connections[connection].epoch == epoch { lose(connection, initiator: nil) }
+            if transport.connections[connection].epoch == epoch { transport.lose(connection, initiator: nil) }
         case .storeFinishes(let host, let life, let operation, let token):
             storeFinishes(operation, token, at: hosts[host], life: life)
         case .storeBreaks(let host, let life, let reason): storeBreaks(at: hosts[host], life: life, reason)
@@ -213,7 +171,7 @@ public final class Simulation {
         case .transactionFinishes(let host, let life): transactionFinishes(at: hosts[host], life: life)
         case .clientReads(let transaction): clientReads(transaction)
         case .clientWrites(let transaction, let answer): clientWrites(transaction, after: answer)
-        case .rulesAsked: askRules()
+        case .rulesAsked: ownSQL?.askRules()
         case .faultStarts(let occurrence): faultStarts(occurrence)
         case .faultEnds(let occurrence): faultEnds(occurrence)
         case .checkBegins(let check): referee.checkBegins(check, in: self)
@@ -222,16 +180,23 @@ public final class Simulation {
             resumeTables()
             look()
         case .hostResumes(let index): takeFromInbox(of: hosts[index])
-        case .subscriptionTurn(let host, let life): subscriptionTurn(at: hosts[host], life: life)
+        case .subscriptionTurn(let host, let life):
+            if subscribers.takeTurn(at: hosts[host], life: life) { scheduleTurn(at: hosts[host]) }
         case .tellsCondition(let host, let life): tellCondition(at: hosts[host], life: life)
         case .sample: sample()
         }
     }
 
+    /// Reevaluates the SQL checks and the subscriptions of a host. Call it after anything that may have changed the host's rows.
+    func scheduleTurn(at host: Host) {
+        ownSQL?.askRules(changed: host)
+        subscribers.scheduleTurn(at: host)
+    }
+
     /// Hands one event to a running node and does what it wants.
     package func deliver(_ event: Event, to host: Host) {
         crossings?.events.append((host, event))
-        guard speaksOtherWires || mutant != nil else { return hand(event, to: host) }
+        guard wires.isActive || mutant != nil else { return hand(event, to: host) }
         if let crossed = crossing(event, into: host) { hand(crossed, to: host) }
     }
 
@@ -268,7 +233,7 @@ public final class Simulation {
         if let mutant {
             var changed = Effects()
             effects.drain { effect in
-                for effect in mutated(effect, of: host, by: mutant) { changed.append(effect) }
+                for effect in injector.mutated(effect, of: host, by: mutant) { changed.append(effect) }
             }
             swap(&effects, &changed)
         }
@@ -276,25 +241,30 @@ public final class Simulation {
         if host.wire != .own {
             var changed = Effects()
             effects.drain { effect in
-                for effect in translated(effect, of: host) { changed.append(effect) }
+                for effect in wires.translated(effect, of: host) { changed.append(effect) }
             }
             swap(&effects, &changed)
         }
         effects.drain { effect in
             switch effect {
             case .schedule(let timer, let at):
-                heap.push(.timer(host: host.index, life: host.life, timer), at: max(at, now).nanoseconds)
-            case .sendDatagram(let to, let bytes): sendDatagram(bytes, from: host, to: to)
-            case .sendMessage(let to, let bytes): sendMessage(bytes, from: host, to: to)
-            case .openSession(let id, let to): openSession(id, from: host, to: to)
-            case .writeSession(let id, let bytes): writeSession(id, .bytes(bytes), at: host)
-            case .finishSession(let id): writeSession(id, .finish, at: host)
-            case .resetSession(let id): resetSession(id, at: host)
+                timeline.heap.push(.timer(host: host.index, life: host.life, timer), at: max(at, now).nanoseconds)
+            case .sendDatagram(let to, let bytes):
+                transport.sendDatagram(bytes, from: host, to: to) { peer in
+                    referee.occurred(.datagramLost, at: host, in: self, " to node:\(peer)")
+                }
+            case .sendMessage(let to, let bytes): transport.sendMessage(bytes, from: host, to: to)
+            case .openSession(let id, let to): transport.openSession(id, from: host, to: to)
+            case .writeSession(let id, let bytes): transport.writeSession(id, .bytes(bytes), at: host)
+            case .finishSession(let id): transport.writeSession(id, .finish, at: host)
+            case .resetSession(let id): transport.resetSession(id, at: host)
             case .store(let operation, let token): startStore(operation, token, at: host)
             case .showMembers(let changes): if showsMembers { showMembers(changes, at: host) }
             case .notify(let notice):
                 referee.noticed(notice, at: host, in: self)
-                if !host.clients.isEmpty, case .versionApplied(let actor, let version) = notice { awaitEvents(actor, version, at: host) }
+                if !host.clients.isEmpty, case .versionApplied(let actor, let version) = notice {
+                    subscribers.awaitEvents(version, writtenBy: hostOf[actor], at: host)
+                }
             case .measure(let measurement): referee.measured(measurement, at: host, in: self)
             }
         }

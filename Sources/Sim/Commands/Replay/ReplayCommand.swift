@@ -146,7 +146,7 @@ public struct ReplayCommand: Sendable {
         simulation.advance(
             until: { simulation in
                 switch place {
-                case .time(let time): simulation.heap.firstTime.map { $0 > time.nanoseconds } ?? true
+                case .time(let time): simulation.timeline.heap.firstTime.map { $0 > time.nanoseconds } ?? true
                 case .step(let step): number >= step
                 case .violation: simulation.referee.checks.firstViolation != nil
                 }

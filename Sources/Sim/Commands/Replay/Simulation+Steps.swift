@@ -11,11 +11,11 @@ extension Simulation {
     func advance(until isDone: (Simulation) -> Bool, watch: (Instant, Happening) -> Void) -> UInt64 {
         let end = (Instant.zero + scenario.duration).nanoseconds
         var steps: UInt64 = 0
-        while !isDone(self), let time = heap.firstTime, time <= end, let (_, happening) = heap.pop() {
+        while !isDone(self), let time = timeline.heap.firstTime, time <= end, let (_, happening) = timeline.heap.pop() {
             clock.now = Instant(nanoseconds: time)
             watch(clock.now, happening)
             process(happening)
-            referee.recorder?.traced(trace.digest)
+            referee.recorder?.traced(timeline.trace.digest)
             steps += 1
         }
         return steps

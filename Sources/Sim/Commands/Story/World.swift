@@ -80,7 +80,7 @@ public final class World {
     public var now: Duration { simulation.clock.now - .zero }
     public var nodeCount: Int { simulation.hosts.count }
     /// Digest of everything that has happened.
-    public var traceHash: String { simulation.trace.digest.description }
+    public var traceHash: String { simulation.timeline.trace.digest.description }
 
     /// Lets time pass.
     public func run(for duration: Duration) { simulation.advance(to: simulation.clock.now + duration) }

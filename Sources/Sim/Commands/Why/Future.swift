@@ -30,7 +30,7 @@ extension Simulation {
 
     /// Takes the next entry out of the heap and lets its time come; nil at the end of the run.
     func nextHappening() -> Happening? {
-        guard let time = heap.firstTime, time <= scenario.duration.nanoseconds, let entry = heap.pop() else { return nil }
+        guard let time = timeline.heap.firstTime, time <= scenario.duration.nanoseconds, let entry = timeline.heap.pop() else { return nil }
         clock.now = Instant(nanoseconds: time)
         return entry.payload
     }
@@ -104,7 +104,7 @@ struct Future: Hashable {
         var done = steps
         let stored = simulation.workOfStores
         func spent() -> Int { simulation.work(steps: done) + max(0, simulation.workOfStores - stored) }
-        if kind == .shaken { simulation.network.reseed(Random(seed: number)) }
+        if kind == .shaken { simulation.transport.network.reseed(Random(seed: number)) }
         if kind == .omitting || kind == .shaken { done += goOn(with: simulation) }
         if kind != .same {
             simulation.branch(number)
@@ -136,7 +136,7 @@ struct Future: Hashable {
     /// - Returns: how many entries happened.
     private func goOn(with simulation: Simulation) -> Int {
         var done = 0
-        while let time = simulation.heap.firstTime, time <= until.nanoseconds, let happening = simulation.nextHappening() {
+        while let time = simulation.timeline.heap.firstTime, time <= until.nanoseconds, let happening = simulation.nextHappening() {
             if kind == .omitting, done == 0, let node = simulation.node(at: happening) {
                 let host = simulation.hosts[node]
                 for place in host.uncommitted.indices { host.uncommitted[place].statements = [Statement("SELECT 1")] }

@@ -46,8 +46,8 @@ struct RunJournal {
         let simulation = run.begin()
         strikes = simulation.faults.occurrences
         func isWanted(_ check: SimulationReport.CheckResult) -> Bool { !check.valid && wanted.map { check.name.contains($0) } != false }
-        var parents = [Int](repeating: 0, count: Int(simulation.heap.added))
-        while failure == nil, let place = simulation.heap.addedBeforeFirst, let happening = simulation.nextHappening() {
+        var parents = [Int](repeating: 0, count: Int(simulation.timeline.heap.added))
+        while failure == nil, let place = simulation.timeline.heap.addedBeforeFirst, let happening = simulation.nextHappening() {
             var step = Step(at: simulation.now, node: simulation.node(at: happening), parent: parents[Int(place)])
             var writer: Host?
             switch happening {
@@ -67,8 +67,8 @@ struct RunJournal {
                         versions: (head + 1)..<(max(head, Self.head(of: writer)) + 1),
                         transactions: Array(waiting.prefix(taken)), endsProcess: !writer.isUp))
             }
-            parents += repeatElement(steps.count, count: Int(simulation.heap.added) - parents.count)
-            step.trace = simulation.trace.digest.low
+            parents += repeatElement(steps.count, count: Int(simulation.timeline.heap.added) - parents.count)
+            step.trace = simulation.timeline.trace.digest.low
             steps.append(step)
             if simulation.referee.checks.firstViolation != nil || !simulation.exceededCounts.isEmpty {
                 failure = simulation.settledChecks.first(where: isWanted)

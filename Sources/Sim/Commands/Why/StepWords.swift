@@ -52,7 +52,7 @@ struct StepWords {
         case .message(let message): "node:\(node) got a \(Self.kind(of: message.bytes)) message from node:\(message.from)"
         case .messageRetry(let message): "node:\(node) tried again to reach node:\(message.to)"
         case .sessionItem(let arrival):
-            "node:\(node) heard from node:\(simulation.sessions[arrival.session].ends[arrival.direction].host) in a sync session"
+            "node:\(node) heard from node:\(simulation.transport.sessions[arrival.session].ends[arrival.direction].host) in a sync session"
         case .storeFinishes(_, _, .apply(let chunks, _), _):
             "node:\(node) merged \(chunks.isEmpty ? "word that some versions are empty" : versions(of: chunks))"
         case .storeFinishes(_, _, .read(let request), _):
@@ -91,7 +91,7 @@ struct StepWords {
     }
 
     private func circumstances(of node: Int) -> String {
-        let network = simulation.network
+        let network = simulation.transport.network
         let apart = simulation.hosts.indices.filter {
             $0 != node && (network.isCut(from: node, to: $0) || network.isCut(from: $0, to: node))
         }

@@ -63,9 +63,3 @@ package struct NodeNames {
         return "node:\(node)"
     }
 }
-
-extension Simulation {
-    package var names: NodeNames {
-        NodeNames(writer: node(of:), listener: { [count = hosts.count] in Host.index(of: $0, among: count) })
-    }
-}

@@ -107,7 +107,7 @@ package final class Referee {
         case .begun(let giver, let offset, _):
             if offset > 0 { metrics.copies.resumed += 1 }
             text =
-                "takes a copy from \(Host.index(of: giver, among: scenario.topology.nodes).map { "node:\($0)" } ?? "\(giver)"), "
+                "takes a copy from \(SimulatedAddress.index(of: giver, among: scenario.topology.nodes).map { "node:\($0)" } ?? "\(giver)"), "
                 + "from byte \(offset) on"
         case .installed(_, let bytes):
             metrics.copies.installed += 1

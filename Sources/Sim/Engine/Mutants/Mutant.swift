@@ -129,3 +129,18 @@ public enum Mutant: String, Hashable, Sendable, CaseIterable {
         }
     }
 }
+
+extension Mutant {
+    /// It is a setting of a node or a store, which no process loses while it runs.
+    package var isBuiltIn: Bool {
+        switch self {
+        case .tieBreakReversed, .tombstonesHasty, .confirmedEarly, .chunkBoundIgnored, .byteBoundIgnored, .suspicionNeverRefuted,
+            .incarnationNotRaised, .suspicionNotWaited, .staleTimerObeyed, .rumourBelieved:
+            true
+        default: false
+        }
+    }
+
+    /// One that does nothing where this one is shown. With no mutant at all transactions share commits, so that every run is another one.
+    package var bystander: Mutant { rawValue.hasPrefix("twin") ? .backfillSent : .twinStays }
+}

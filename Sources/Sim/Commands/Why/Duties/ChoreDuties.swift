@@ -51,7 +51,7 @@ struct ChoreDuties {
 extension Simulation {
     /// Whether such a thing is going to happen.
     func awaits(_ isMeant: (Happening) -> Bool) -> Bool {
-        var coming = heap
+        var coming = timeline.heap
         while let entry = coming.pop() { if isMeant(entry.payload) { return true } }
         return false
     }

@@ -27,7 +27,7 @@ struct Lapse: Equatable {
             (crossings.events, crossings.effects) = ([], [])
             chores.expect(happening, in: simulation)
             simulation.process(happening)
-            guard simulation.trace.digest.low == journal.steps[step].trace else { throw Divergence(step: step) }
+            guard simulation.timeline.trace.digest.low == journal.steps[step].trace else { throw Divergence(step: step) }
             let words = peers.lapse(in: crossings) ?? answers.lapse(in: crossings) ?? chores.lapse(in: simulation)
             if let words { return Lapse(step: step, words: words) }
             if let lapse = lives.lapse(after: happening, at: step, in: simulation) { return lapse }

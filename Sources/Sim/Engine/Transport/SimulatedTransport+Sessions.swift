@@ -1,11 +1,11 @@
 import PatinaProtocol
 
 /// Sessions: two ordered streams of bytes between two processes.
-extension Simulation {
-    package func openSession(_ id: SessionID, from host: Host, to address: Address) {
-        guard let to = Host.index(of: address, among: hosts.count), to != host.index else {
+extension SimulatedTransport {
+    func openSession(_ id: SessionID, from host: Host, to address: Address) {
+        guard let to = SimulatedAddress.index(of: address, among: hosts.count), to != host.index else {
             referee.metrics.unroutable += 1
-            heap.push(.transportEvent(host: host.index, life: host.life, .sessionLost(id)), at: clock.now.nanoseconds)
+            timeline.heap.push(.transportEvent(host: host.index, life: host.life, .sessionLost(id)), at: clock.now.nanoseconds)
             return
         }
         let connection = connection(from: host, to: to)
@@ -22,13 +22,13 @@ extension Simulation {
     }
 
     /// Bytes, or the end of what a process writes.
-    package func writeSession(_ id: SessionID, _ item: SessionItem, at host: Host) {
+    func writeSession(_ id: SessionID, _ item: SessionItem, at host: Host) {
         // A node may write in the same instant in which the session is lost: it has not heard of it yet.
         guard let end = host.sessions[id] else { return }
         send(item, on: end.session, from: end.end)
     }
 
-    package func resetSession(_ id: SessionID, at host: Host) {
+    func resetSession(_ id: SessionID, at host: Host) {
         guard let own = host.sessions[id] else { return }
         closeEnd(own.end, of: own.session, tell: false)
         guard !removeIfOver(own.session) else { return }
@@ -64,7 +64,7 @@ extension Simulation {
                 let arrival = max(at, sessions[place].ends[direction].lastArrival)
                 sessions[place].ends[direction].lastArrival = arrival
                 if case .bytes(let bytes) = item { recordSent(bytes, .session, from: host.index, to: to, arrival: arrival) }
-                heap.push(
+                timeline.heap.push(
                     .sessionItem(
                         Happening.SessionArrival(session: place, serial: serial, direction: direction, toLife: life, item: item)),
                     at: arrival.nanoseconds)
@@ -73,7 +73,7 @@ extension Simulation {
             case .retry(let at):
                 sessions[place].ends[direction].outbox.removeFirst(sent)
                 sessions[place].ends[direction].isRetrying = true
-                heap.push(
+                timeline.heap.push(
                     .sessionRetry(session: place, serial: serial, direction: direction, attempt: attempt + 1), at: at.nanoseconds)
                 return
             case .lost:
@@ -84,7 +84,8 @@ extension Simulation {
         sessions[place].ends[direction].outbox.removeFirst(sent)
     }
 
-    func sessionItemArrives(_ arrival: Happening.SessionArrival) {
+    /// - Parameter deliver: hands an event to a node, which may use the transport before the call returns.
+    func sessionItemArrives(_ arrival: Happening.SessionArrival, deliver: (Event, Host) -> Void) {
         let place = arrival.session
         guard sessions.holds(place, serial: arrival.serial) else { return }
         let receiver = 1 - arrival.direction
@@ -98,16 +99,16 @@ extension Simulation {
             sessions[place].ends[receiver].id = id
             sessions[place].ends[receiver].life = host.life
             host.sessions[id] = Host.SessionEnd(session: place, end: receiver)
-            trace.record(.sessionOpened, host: host.index, at: clock.now)
-            deliver(.sessionOpened(id, from: hosts[sessions[place].ends[arrival.direction].host].address), to: host)
+            timeline.trace.record(.sessionOpened, host: host.index, at: clock.now)
+            deliver(.sessionOpened(id, from: hosts[sessions[place].ends[arrival.direction].host].address), host)
         case .bytes(let bytes):
             guard let id = end.id else { return }
-            receive(bytes, of: id, place: place, serial: arrival.serial, receiver: receiver, at: host)
+            receive(bytes, of: id, place: place, serial: arrival.serial, receiver: receiver, at: host, deliver: deliver)
         case .finish:
             guard let id = end.id else { return }
             sessions[place].ends[arrival.direction].finishArrived = true
-            trace.record(.sessionFinished, host: host.index, at: clock.now)
-            deliver(.sessionFinished(id), to: host)
+            timeline.trace.record(.sessionFinished, host: host.index, at: clock.now)
+            deliver(.sessionFinished(id), host)
             if sessions.holds(place, serial: arrival.serial), sessions[place].ends.allSatisfy(\.finishArrived) {
                 for end in 0..<2 { closeEnd(end, of: place, tell: false) }
                 _ = removeIfOver(place)
@@ -116,32 +117,32 @@ extension Simulation {
             guard let id = end.id else { return }
             closeEnd(receiver, of: place, tell: false)
             _ = removeIfOver(place)
-            trace.record(.sessionLost, host: host.index, at: clock.now)
-            deliver(.sessionLost(id), to: host)
+            timeline.trace.record(.sessionLost, host: host.index, at: clock.now)
+            deliver(.sessionLost(id), host)
         }
     }
 
     /// Delivers bytes, one time in four in two or three pieces: a stream keeps the order of bytes, not the borders of writes.
-    private func receive(_ bytes: [UInt8], of id: SessionID, place: Int, serial: UInt64, receiver: Int, at host: Host) {
+    private func receive(_ bytes: [UInt8], of id: SessionID, place: Int, serial: UInt64, receiver: Int, at host: Host, deliver: (Event, Host) -> Void) {
         referee.metrics.deliveredBytes += UInt64(bytes.count)
-        trace.record(.sessionBytes, host: host.index, at: clock.now, bytes: bytes)
+        timeline.trace.record(.sessionBytes, host: host.index, at: clock.now, bytes: bytes)
         guard bytes.count > 1, sessions[place].random.below(4) == 0 else {
             referee.metrics.deliveredMessages += 1
-            deliver(.sessionReceived(id, bytes: bytes), to: host)
+            deliver(.sessionReceived(id, bytes: bytes), host)
             return
         }
         var start = 0
         for _ in 0..<2 where start < bytes.count {
             let end = start + 1 + sessions[place].random.below(bytes.count - start)
             referee.metrics.deliveredMessages += 1
-            deliver(.sessionReceived(id, bytes: Array(bytes[start..<end])), to: host)
+            deliver(.sessionReceived(id, bytes: Array(bytes[start..<end])), host)
             start = end
             // The node may have reset the session because of the first piece.
             guard sessions.holds(place, serial: serial), !sessions[place].ends[receiver].isClosed else { return }
         }
         guard start < bytes.count else { return }
         referee.metrics.deliveredMessages += 1
-        deliver(.sessionReceived(id, bytes: Array(bytes[start...])), to: host)
+        deliver(.sessionReceived(id, bytes: Array(bytes[start...])), host)
     }
 
     // MARK: Ends
@@ -154,7 +155,7 @@ extension Simulation {
         let host = hosts[closing.host]
         guard let id = closing.id, host.isUp, host.life == closing.life else { return }
         host.sessions[id] = nil
-        if tell { heap.push(.transportEvent(host: host.index, life: host.life, .sessionLost(id)), at: clock.now.nanoseconds) }
+        if tell { timeline.heap.push(.transportEvent(host: host.index, life: host.life, .sessionLost(id)), at: clock.now.nanoseconds) }
     }
 
     /// Forgets a session of which both ends are closed.

@@ -1,33 +1,4 @@
 import PatinaProtocol
-import PatinaSimDisk
-
-/// What waits for a process that stands still or is busy, in order.
-package struct Inbox {
-    /// Datagrams that wait, at most: those of a socket buffer of a few megabytes. The others are dropped.
-    static let datagramsMaximum = 4_096
-
-    private var waiting: [Happening] = []
-    private var first = 0
-    /// A `hostResumes` is in the heap.
-    var isScheduled = false
-
-    package var count: Int { waiting.count - first }
-    package var isEmpty: Bool { count == 0 }
-
-    package mutating func append(_ happening: consuming Happening) { waiting.append(happening) }
-
-    mutating func take() -> Happening? {
-        guard first < waiting.count else { return nil }
-        defer {
-            first += 1
-            if first == waiting.count || first > 1_024 {
-                waiting.removeFirst(first)
-                first = 0
-            }
-        }
-        return waiting[first]
-    }
-}
 
 /// Machines that stand still or are slow: what is meant for their processes waits in the inbox.
 extension Simulation {
@@ -83,7 +54,7 @@ extension Simulation {
     private func schedule(_ host: Host) {
         guard host.pausedBy == 0, !host.inbox.isEmpty, !host.inbox.isScheduled else { return }
         host.inbox.isScheduled = true
-        heap.push(.hostResumes(host.index), at: max(clock.now, host.busyUntil).nanoseconds)
+        timeline.heap.push(.hostResumes(host.index), at: max(clock.now, host.busyUntil).nanoseconds)
     }
 
     func hinder(_ host: Host) {
@@ -111,9 +82,9 @@ extension Simulation {
         case .message(let message): message.to
         case .messageRetry(let message): message.from
         case .sessionItem(let arrival):
-            sessions.holds(arrival.session, serial: arrival.serial) ? sessions[arrival.session].ends[1 - arrival.direction].host : nil
+            transport.sessions.holds(arrival.session, serial: arrival.serial) ? transport.sessions[arrival.session].ends[1 - arrival.direction].host : nil
         case .sessionRetry(let session, let serial, let direction, _):
-            sessions.holds(session, serial: serial) ? sessions[session].ends[direction].host : nil
+            transport.sessions.holds(session, serial: serial) ? transport.sessions[session].ends[direction].host : nil
         case .hostStarts, .connectionExpires, .transactionArrives, .faultStarts, .faultEnds, .checkBegins, .poll, .look, .hostResumes,
             .sample, .storeBreaks, .clientWrites, .rulesAsked:
             nil

@@ -2,10 +2,22 @@ import PatinaProtocol
 import PatinaSimScenario
 import PatinaStore
 
-/// Where a mutant changes what passes between a node and the world. Without one none of this is called.
-extension Simulation {
+/// Injects a mutant's bug by altering what passes between a node, its store and the network. A run without a mutant never calls it.
+final class MutantInjector {
+    /// Decides when an intermittent bug occurs.
+    var random: Random
+    /// The number of chunks that the mutant `arrival-wins` has seen.
+    private var arrivals: UInt64 = 0
+    let hosts: [Host]
+    let referee: Referee
+    private let transport: SimulatedTransport
+
+    init(hosts: [Host], transport: SimulatedTransport, referee: Referee, random: Random) {
+        (self.hosts, self.transport, self.referee, self.random) = (hosts, transport, referee, random)
+    }
+
     /// Draws whether a mutant that errs once in a while errs now.
-    private func errs(oneIn count: Int) -> Bool { mutantRandom.below(count) == 0 }
+    private func errs(oneIn count: Int) -> Bool { random.below(count) == 0 }
 
     // MARK: The store
 
@@ -100,7 +112,7 @@ extension Simulation {
     // MARK: Transactions
 
     /// True when a transaction is acknowledged instead of being committed.
-    func pretendsToCommit(_ transaction: PlannedTransaction, at host: Host) -> Bool {
+    func pretendsToCommit(_ transaction: PlannedTransaction, at host: Host, by mutant: Mutant) -> Bool {
         guard mutant == .acknowledgedWithoutCommit, host.isUp, errs(oneIn: 8) else { return false }
         let version = host.ownHead + 1
         referee.acknowledged.record(host: host.index, actor: host.identity, version: version, rows: transaction.rows)
@@ -141,14 +153,14 @@ extension Simulation {
     // MARK: Reading
 
     /// Whether a node reads an event as it should.
-    package enum Reading {
+    enum Reading {
         case right
         /// It takes this for it; nil: nothing.
         case wrong(Event?)
     }
 
     /// A later build puts fields behind everything and unknown kinds into everything, so all that it says is misread.
-    package func reading(_ event: Event, at host: Host, by mutant: Mutant) -> Reading {
+    func reading(_ event: Event, at host: Host, by mutant: Mutant) -> Reading {
         guard host.wire == .own, mutant == .laterFieldsRefused || mutant == .laterKindSpoilsAll else { return .right }
         let refuses = mutant == .laterFieldsRefused
         switch event {
@@ -157,7 +169,7 @@ extension Simulation {
         case .messageReceived(let from, let bytes) where isLater(from):
             return .wrong(refuses ? .messageReceived(from: from, bytes: Array(bytes.prefix(Envelope.overhead))) : nil)
         case .sessionReceived(let id, _):
-            guard let end = host.sessions[id], hosts[sessions[end.session].ends[1 - end.end].host].wire == .laterMinor else {
+            guard let end = host.sessions[id], hosts[transport.sessions[end.session].ends[1 - end.end].host].wire == .laterMinor else {
                 return .right
             }
             // A frame without a kind: no session goes on after that.
@@ -178,7 +190,7 @@ extension Simulation {
     }
 
     private func isLater(_ sender: Address) -> Bool {
-        Host.index(of: sender, among: hosts.count).map { hosts[$0].wire == .laterMinor } ?? false
+        SimulatedAddress.index(of: sender, among: hosts.count).map { hosts[$0].wire == .laterMinor } ?? false
     }
 
     // MARK: Setup

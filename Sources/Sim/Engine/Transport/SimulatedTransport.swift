@@ -1,15 +1,65 @@
 import PatinaProtocol
+import PatinaSimMeasures
+import PatinaSimScenario
 
-/// Datagrams, connections and messages.
+/// Carries datagrams, reliable messages and sessions between simulated hosts. It stands in for QUIC.
 ///
-/// The model of the reliable transport, and what it leaves out, is in `docs/internals/determinism.md`: a handshake of one round trip,
-/// losses as delay, waiting behind a cut until the idle timeout, loss of what was in flight when a process ends. No congestion window, no
-/// flow control.
-extension Simulation {
+/// It decides whether and when something arrives, and schedules that arrival on the timeline. The model has a handshake of one round
+/// trip and turns packet loss into delay. Data waits behind a partition until the idle timeout, and data in flight is lost when a process
+/// ends. There is no congestion or flow control. See `docs/internals/determinism.md`.
+package final class SimulatedTransport {
+    @exclusivity(unchecked) package var network: Network
+    @exclusivity(unchecked) package var sessions = SessionTable()
+    @exclusivity(unchecked) var connections: [SimulatedConnection] = []
+    @exclusivity(unchecked) private var refusals = Refusals()
+    @exclusivity(unchecked) private var coldConnections = ColdConnections()
+    /// Seeds the positions at which session bytes are split.
+    @exclusivity(unchecked) private(set) var cutSeed: UInt64
+    /// Disables the backoff after a refused handshake, for the mutant `retry-at-once`.
+    var retriesAtOnce = false
+    let hosts: [Host]
+    let timeline: Timeline
+    let clock: VirtualClock
+    /// Receives the traffic metrics.
+    let referee: Referee
+
+    /// - Parameter root: the run's root random stream.
+    init(scenario: Scenario, hosts: [Host], timeline: Timeline, referee: Referee, root: Random) {
+        network = Network(scenario: scenario, random: root.fork("link"))
+        var cuts = root.fork("session cuts")
+        cutSeed = cuts.next()
+        (self.hosts, self.timeline, self.referee) = (hosts, timeline, referee)
+        clock = timeline.clock
+    }
+
+    /// Switches links and sessions to random streams derived from a new root.
+    func reseed(_ root: Random) {
+        network.reseed(root.fork("link"))
+        var cuts = root.fork("session cuts")
+        cutSeed = cuts.next()
+        for host in hosts {
+            let own = root.fork("host", UInt64(host.index))
+            // Sorted, because the order of a dictionary differs between processes.
+            for place in host.sessions.values.map(\.session).sorted() { sessions[place].random = own.fork("session", UInt64(place)) }
+        }
+    }
+
+    /// Drops the sessions of a process that has ended. Its peers notice when their connections time out.
+    func processEnded(at host: Host) {
+        abandonSessions(of: host)
+        let silence = clock.now + host.settings.machine.idleTimeout
+        for connection in host.connections {
+            connections[connection].blockedSince = nil
+            guard connections[connection].isEstablished else { continue }
+            timeline.heap.push(.connectionExpires(connection: connection, epoch: connections[connection].epoch), at: silence.nanoseconds)
+        }
+    }
+
     // MARK: Datagrams
 
-    package func sendDatagram(_ bytes: [UInt8], from host: Host, to address: Address) {
-        guard let to = Host.index(of: address, among: hosts.count), to != host.index else {
+    /// - Parameter lost: called with the receiver's number if the link loses the datagram.
+    func sendDatagram(_ bytes: [UInt8], from host: Host, to address: Address, lost: (Int) -> Void) {
+        guard let to = SimulatedAddress.index(of: address, among: hosts.count), to != host.index else {
             referee.metrics.unroutable += 1
             return
         }
@@ -24,18 +74,18 @@ extension Simulation {
         case .delivered(let arrival):
             let at = arrival + host.transportTime()
             recordSent(bytes, .datagram, from: host.index, to: to, arrival: at)
-            heap.push(.datagram(from: host.index, to: to, bytes: bytes), at: at.nanoseconds)
+            timeline.heap.push(.datagram(from: host.index, to: to, bytes: bytes), at: at.nanoseconds)
         case .deliveredTwice(let one, let other):
             let (first, second) = (one + host.transportTime(), other + host.transportTime())
             referee.metrics.datagramsDoubled += 1
             recordSent(bytes, .datagram, from: host.index, to: to, arrival: first)
             recordSent(bytes, .datagram, from: host.index, to: to, arrival: second)
-            heap.push(.datagram(from: host.index, to: to, bytes: bytes), at: first.nanoseconds)
-            heap.push(.datagram(from: host.index, to: to, bytes: bytes), at: second.nanoseconds)
+            timeline.heap.push(.datagram(from: host.index, to: to, bytes: bytes), at: first.nanoseconds)
+            timeline.heap.push(.datagram(from: host.index, to: to, bytes: bytes), at: second.nanoseconds)
         case .lost:
             referee.metrics.datagramsLost += 1
             recordSent(bytes, .datagram, from: host.index, to: to, arrival: nil)
-            referee.occurred(.datagramLost, at: host, in: self, " to node:\(to)")
+            lost(to)
         case .corrupted:
             referee.metrics.datagramsCorrupted += 1
             recordSent(bytes, .datagram, from: host.index, to: to, arrival: nil)
@@ -45,18 +95,10 @@ extension Simulation {
         }
     }
 
-    func datagramArrives(from: Int, to: Int, bytes: [UInt8]) {
-        let host = hosts[to]
-        guard host.isUp else { return }
-        trace.record(.datagram, host: to, at: clock.now, bytes: bytes)
-        referee.metrics.delivered(bytes: bytes.count)
-        deliver(.datagramReceived(from: hosts[from].address, bytes: bytes), to: host)
-    }
-
     // MARK: Messages
 
-    package func sendMessage(_ bytes: [UInt8], from host: Host, to address: Address) {
-        guard let to = Host.index(of: address, among: hosts.count), to != host.index else {
+    func sendMessage(_ bytes: [UInt8], from host: Host, to address: Address) {
+        guard let to = SimulatedAddress.index(of: address, among: hosts.count), to != host.index else {
             referee.metrics.unroutable += 1
             return
         }
@@ -68,7 +110,7 @@ extension Simulation {
     }
 
     /// Sends a message, or puts it off.
-    package func attempt(_ message: consuming Happening.Message) {
+    func attempt(_ message: consuming Happening.Message) {
         let host = hosts[message.from]
         guard host.life == message.fromLife, host.isUp else { return }
         guard connections[message.connection].epoch == message.epoch else {
@@ -79,30 +121,19 @@ extension Simulation {
         case .arrives(let at, let life):
             message.toLife = life
             recordSent(message.bytes, .message, from: message.from, to: message.to, arrival: at)
-            heap.push(.message(message), at: at.nanoseconds)
+            timeline.heap.push(.message(message), at: at.nanoseconds)
         case .retry(let at):
             message.attempt += 1
-            heap.push(.messageRetry(message), at: at.nanoseconds)
+            timeline.heap.push(.messageRetry(message), at: at.nanoseconds)
         case .lost: referee.metrics.messagesLost += 1
         }
-    }
-
-    func messageArrives(_ message: Happening.Message) {
-        let host = hosts[message.to]
-        guard host.life == message.toLife, host.isUp else {
-            referee.metrics.messagesLost += 1
-            return
-        }
-        trace.record(.message, host: host.index, at: clock.now, bytes: message.bytes)
-        referee.metrics.delivered(bytes: message.bytes.count)
-        deliver(.messageReceived(from: hosts[message.from].address, bytes: message.bytes), to: host)
     }
 
     // MARK: Connections
 
     /// The connection between two machines, made known to both when it is new. One that an earlier process of `host` left behind is
     /// lost first.
-    package func connection(from host: Host, to: Int) -> Int {
+    func connection(from host: Host, to: Int) -> Int {
         let known = network.connection(between: host.index, and: to)
         if known >= 0 {
             if connections[known].isEstablished, connections[known].life(of: host.index) != host.life { lose(known, initiator: nil) }
@@ -116,14 +147,14 @@ extension Simulation {
         return index
     }
 
-    package enum Attempt {
+    enum Attempt {
         case arrives(Instant, life: Int)
         case retry(Instant)
         case lost
     }
 
     /// Tries to get bytes through a connection, making it first where needed.
-    package func attempt(bytes: Int, on index: Int, from host: Host, to: Int, attempt: Int) -> Attempt {
+    func attempt(bytes: Int, on index: Int, from host: Host, to: Int, attempt: Int) -> Attempt {
         let peer = hosts[to]
         let now = clock.now
         // The earliest next try, where a refusal says so.
@@ -174,7 +205,7 @@ extension Simulation {
         let back = network.transfer(40, from: peer.index, to: host.index, at: there) ?? there + .seconds(1)
         let pause = min(Self.backoff.minimum * (1 << min(refused.count, 20)), Self.backoff.maximum)
         refused.count += 1
-        refused.notBefore = mutant == .retryAtOnce ? back : back + pause
+        refused.notBefore = retriesAtOnce ? back : back + pause
         refusals[end] = refused
         return refused.notBefore
     }
@@ -194,7 +225,7 @@ extension Simulation {
     /// Ends a connection: its sessions are lost, messages that wait are gone, and both processes are told.
     ///
     /// - Parameter initiator: who is told when there never was a connection.
-    package func lose(_ index: Int, initiator: Int?) {
+    func lose(_ index: Int, initiator: Int?) {
         let connection = connections[index]
         connections[index].beginEpoch()
         connections[index].isEstablished = false
@@ -209,17 +240,32 @@ extension Simulation {
         for (host, other) in [(connection.left, connection.right), (connection.right, connection.left)] {
             let life = connection.isEstablished ? connection.life(of: host) : hosts[host].life
             guard connection.isEstablished || host == initiator, hosts[host].life == life, hosts[host].isUp else { continue }
-            heap.push(.transportEvent(host: host, life: life, .peerLost(hosts[other].address)), at: clock.now.nanoseconds)
+            timeline.heap.push(.transportEvent(host: host, life: life, .peerLost(hosts[other].address)), at: clock.now.nanoseconds)
         }
     }
 
-    func transportEventArrives(_ event: Event, at host: Host, life: Int) {
-        guard host.life == life, host.isUp else { return }
-        switch event {
-        case .sessionLost: trace.record(.sessionLost, host: host.index, at: clock.now)
-        case .peerLost: trace.record(.peerLost, host: host.index, at: clock.now)
-        default: preconditionFailure("the transport reports losses only, not \(event)")
-        }
-        deliver(event, to: host)
+    /// When something of now can leave `host`; nil when there is no connection for it, and none can be made.
+    @inline(__always)
+    private func departure(from host: Host, to: Int) -> Instant? {
+        guard host.settings.machine.isCold, hosts[to].settings.machine.isCold, hosts[to].isUp else { return clock.now }
+        return coldConnections.departure(from: host, to: hosts[to], now: clock.now, over: &network)
+    }
+
+    // MARK: Recording
+
+    /// A message left, and will arrive at `arrival`; nil: the network lost it.
+    @inline(__always)
+    func recordSent(_ bytes: [UInt8], _ transport: RecordedMessage.Transport, from: Int, to: Int, arrival: Instant?) {
+        if let recorder = referee.recorder { recordSent(bytes, transport, from: from, to: to, arrival: arrival, by: recorder) }
+    }
+
+    private func recordSent(
+        _ bytes: [UInt8], _ transport: RecordedMessage.Transport, from: Int, to: Int, arrival: Instant?, by recorder: RunRecorder
+    ) {
+        if let first = referee.checks.firstViolation { recorder.violated(at: first) }
+        recorder.sent(
+            RecordedMessage(
+                from: from, to: to, sent: clock.now.nanoseconds, arrival: arrival?.nanoseconds,
+                traffic: transport == .session ? .sync : TrafficClass(of: bytes), transport: transport, bytes: bytes.count))
     }
 }

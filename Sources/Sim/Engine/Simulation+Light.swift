@@ -35,7 +35,7 @@ extension Simulation {
             let host = hosts[transaction.node]
             let outcome = LightStore(shelf: shelf).transact(
                 transaction, as: host.identity, wall: VirtualClock.epochNanoseconds, chunkBytes: host.settings.limits.chunkBytes)
-            noteForOracle(outcome.chunks, version: 1, by: host)
+            oracle.record(outcome.chunks, version: 1, by: host)
             referee.acknowledged.record(host: host.writer, actor: host.identity, version: 1, rows: transaction.rows)
         }
         shelf.endPreloading()
@@ -52,36 +52,7 @@ extension Simulation {
             _ = store.perform(.apply(chunks: Array(chunks[first...].prefix(batch)), empties: []))
         }
         if store.ledger.fingerprint != shelf.preloadedLedger.fingerprint {
-            storeFailures.append("node:\(host.index) does not take the preloaded rows")
-        }
-    }
-
-    // MARK: Looks
-
-    /// Checks take the ledger of a light node for that of its store. This sees to it that they may.
-    func checkLightStore(of host: Host) {
-        guard let light = host.light, let process = host.process else { return }
-        let digest = process.node.digest
-        // At the end thousands have the same.
-        if light.pieces.isEmpty, let soundLight, soundLight.digest == digest, soundLight.bits == light.bits { return }
-        guard let problem = LedgerCopy.difference(process.node.ledger, light.makeLedger()) else {
-            if light.pieces.isEmpty { soundLight = (light.bits, digest) }
-            return
-        }
-        if scenario.checks.contains(.always(.ledgerMatchesStore)) {
-            referee.checks.violated(.ledgerMatchesStore, at: clock.now, "node:\(host.index): \(problem)")
-        } else {
-            storeFailures.append("node:\(host.index) at \(clock.now): \(problem)")
-        }
-    }
-
-    /// What needs SQLite is not judged by nodes without it.
-    func doubtWithoutStores() {
-        guard hosts.contains(where: { $0.light != nil }) else { return }
-        if following.isEmpty { referee.checks.doubted(.eventsMatchQuery, "no client follows a query at a node with a real store") }
-        guard !hosts.contains(where: { $0.process?.store != nil }) else { return }
-        for invariant in [Check.Invariant.noAcknowledgedWriteLost, .bookkeepingMatchesRows] {
-            referee.checks.doubted(invariant, "no node with a real store is live at the end, so no rows could be looked at")
+            stores.failures.append("node:\(host.index) does not take the preloaded rows")
         }
     }
 }

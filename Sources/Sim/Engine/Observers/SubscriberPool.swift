@@ -3,53 +3,66 @@ import PatinaProtocol
 import PatinaSimScenario
 import PatinaStore
 
-/// Clients that follow queries, and the look at what they were told.
-extension Simulation {
+/// Runs the simulated subscription clients, and checks that the events they receive match the result of their query.
+final class SubscriberPool {
+    private(set) var clients: [FollowingClient] = []
+    private let hosts: [Host]
+    private let timeline: Timeline
+    private let clock: VirtualClock
+    private let referee: Referee
+
+    init(hosts: [Host], timeline: Timeline, referee: Referee) {
+        (self.hosts, self.timeline, self.referee) = (hosts, timeline, referee)
+        clock = timeline.clock
+    }
+
+    /// Creates a client for each subscriber whose host has a real store.
+    func add(_ subscribers: [Subscriber]) {
+        clients = subscribers.filter { hosts[$0.node].light == nil }.map { FollowingClient($0) }
+        for client in clients { hosts[client.subscriber.node].clients.append(client) }
+    }
+
+    func hasClients(at nodes: [Int]) -> Bool { clients.contains { nodes.contains($0.subscriber.node) } }
+
     /// How long after a commit the results are brought up to date.
     private static let turnDelay: Duration = .milliseconds(5)
-
-    /// The feed that the store of a new process tells its commits to; nil where nobody follows a query.
-    func commitFeed(of host: Host) -> CommitFeed? { host.clients.isEmpty ? nil : CommitFeed() }
 
     func beginFollowing(at host: Host, _ store: Store, _ feed: CommitFeed) throws(StoreError) -> FollowedQueries {
         // The log outlives a crash of the process, as a file does, and no power loss: its name says so to itself.
         let name = "\(host.storeName)-subscriptions"
         if host.logAnchor == nil { host.logAnchor = try MemoryAnchor(name: name) }
-        let followed = try FollowedQueries(
+        return try FollowedQueries(
             store, feed: feed, log: .memory(name: name), boot: "\(host.powerLosses)",
             random: host.nodeRandom.fork("subscriptions", UInt64(host.life)), clock: clock)
-        if mutant == .formerRowsForgotten { followed.subscriptions.mutant = .forgetsFormerRows }
-        return followed
     }
 
     /// Looks at the results soon, if somebody follows them.
     func scheduleTurn(at host: Host) {
-        // Whatever may have changed rows comes by here.
-        if ownSQL != nil { askRules(changed: host) }
         guard let followed = host.process?.followed, !followed.isScheduled else { return }
         followed.isScheduled = true
-        heap.push(.subscriptionTurn(host: host.index, life: host.life), at: (clock.now + Self.turnDelay).nanoseconds)
+        timeline.heap.push(.subscriptionTurn(host: host.index, life: host.life), at: (clock.now + Self.turnDelay).nanoseconds)
     }
 
-    func subscriptionTurn(at host: Host, life: Int) {
-        guard host.life == life, let followed = host.process?.followed else { return }
+    /// Updates the subscriptions of a host. Returns true if they need another turn.
+    func takeTurn(at host: Host, life: Int) -> Bool {
+        guard host.life == life, let followed = host.process?.followed else { return false }
         followed.isScheduled = false
         connectClients(of: host, followed)
         followed.subscriptions.turn()
-        trace.record(.followed, host: host.index, at: clock.now)
+        timeline.trace.record(.followed, host: host.index, at: clock.now)
         for client in host.clients {
-            trace.record(number: client.result.lastChange)
+            timeline.trace.record(number: client.result.lastChange)
             check(client, at: host, followed)
             if !followed.subscriptions.needsTurn { time(client) }
         }
         // Queries that rest, and clients that are to come.
         let isWaiting = host.clients.contains { $0.number == nil && isPresent($0) }
-        if isWaiting || followed.subscriptions.needsTurn { scheduleTurn(at: host) }
+        return isWaiting || followed.subscriptions.needsTurn
     }
 
     /// A version has become visible at a node. As for propagation, what was written before its process started is no latency.
-    func awaitEvents(_ actor: ActorID, _ version: UInt64, at host: Host) {
-        guard !host.clients.isEmpty, let writer = hostOf[actor], let start = referee.metrics.acknowledgement(of: version, by: writer),
+    func awaitEvents(_ version: UInt64, writtenBy writer: @autoclosure () -> Int?, at host: Host) {
+        guard !host.clients.isEmpty, let writer = writer(), let start = referee.metrics.acknowledgement(of: version, by: writer),
             host.upSince <= start
         else { return }
         for client in host.clients where client.id != nil && clock.now < client.subscriber.to { client.awaited.append(start) }
@@ -99,50 +112,29 @@ extension Simulation {
 
     // MARK: Faults
 
-    fileprivate func markClients(of nodes: [Int], _ strike: Int) {
-        if following.contains(where: { nodes.contains($0.subscriber.node) }) { strikes.mark(strike) }
-    }
-
-    package func clientsLeave(_ nodes: [Int]) {
-        for client in following where nodes.contains(client.subscriber.node) {
+    func clientsLeave(_ nodes: [Int]) {
+        for client in clients where nodes.contains(client.subscriber.node) {
             client.awayBy += 1
             if let number = client.number { hosts[client.subscriber.node].process?.followed?.subscriptions.leave(number) }
             client.disconnected()
         }
     }
 
-    package func clientsReturn(_ nodes: [Int]) {
-        for client in following where nodes.contains(client.subscriber.node) { client.awayBy -= 1 }
-        for node in nodes { scheduleTurn(at: hosts[node]) }
+    func clientsReturn(_ nodes: [Int]) {
+        for client in clients where nodes.contains(client.subscriber.node) { client.awayBy -= 1 }
     }
 
-    package func clientsStall(_ nodes: [Int]) {
-        for client in following where nodes.contains(client.subscriber.node) { client.slowBy += 1 }
+    func clientsStall(_ nodes: [Int]) {
+        for client in clients where nodes.contains(client.subscriber.node) { client.slowBy += 1 }
     }
 
-    package func clientsGoOn(_ nodes: [Int]) {
-        for client in following where nodes.contains(client.subscriber.node) {
+    func clientsGoOn(_ nodes: [Int], resumed: (Host) -> Void) {
+        for client in clients where nodes.contains(client.subscriber.node) {
             client.slowBy -= 1
             guard client.slowBy == 0 else { continue }
             client.caughtUp()
             if let number = client.number { hosts[client.subscriber.node].process?.followed?.subscriptions.resume(number) }
-            scheduleTurn(at: hosts[client.subscriber.node])
+            resumed(hosts[client.subscriber.node])
         }
     }
-}
-
-extension ClientAwayAction: SimulatedFault {
-    package func begin(in simulation: Simulation, strike: Int) {
-        simulation.markClients(of: nodes, strike)
-        simulation.clientsLeave(nodes)
-    }
-    package func end(in simulation: Simulation, strike: Int) { simulation.clientsReturn(nodes) }
-}
-
-extension ClientSlowAction: SimulatedFault {
-    package func begin(in simulation: Simulation, strike: Int) {
-        simulation.markClients(of: nodes, strike)
-        simulation.clientsStall(nodes)
-    }
-    package func end(in simulation: Simulation, strike: Int) { simulation.clientsGoOn(nodes) }
 }

@@ -3,7 +3,7 @@ import PatinaSimScenario
 import PatinaStore
 
 /// Mistakes in what stores do by themselves, and in audits.
-extension Simulation {
+extension MutantInjector {
     /// What an audit asks in place of `task`; nil when it is not asked at all.
     func mutated(_ task: AuditTask, by mutant: Mutant) -> AuditTask? {
         switch (mutant, task) {
@@ -28,18 +28,11 @@ extension Simulation {
     }
 
     /// The storage refused a transaction, and its client is told that it is committed.
-    func pretendsSuccess(_ transaction: PlannedTransaction, of writer: Int, at host: Host) -> Bool {
+    func pretendsSuccess(_ transaction: PlannedTransaction, of writer: Int, at host: Host, by mutant: Mutant?) -> Bool {
         guard mutant == .failureAcknowledged else { return false }
-        let version = (referee.observedHead(of: host.identity, in: self) ?? 0) + 1
+        let version = (hosts.compactMap { $0.ledger?.head(of: host.identity) }.max() ?? 0) + 1
         referee.acknowledged.record(host: writer, actor: host.identity, version: version, rows: transaction.rows)
         referee.metrics.transactionsAcknowledged += 1
         return true
-    }
-}
-
-extension Referee {
-    /// The highest version of an actor that any node knows.
-    fileprivate func observedHead(of actor: ActorID, in simulation: Simulation) -> UInt64? {
-        simulation.hosts.compactMap { $0.ledger?.head(of: actor) }.max()
     }
 }

@@ -2,22 +2,30 @@ import PatinaProtocol
 import PatinaSimScenario
 import PatinaStore
 
-/// Processes that speak another wire version than this build's. The machines of such a node are this build's; what differs is what
-/// crosses its border. Without one of them none of this is called.
-extension Simulation {
+/// Makes nodes appear to run an older or newer release by rewriting the bytes that enter and leave them.
+///
+/// The nodes themselves always run this build's code. A run in which all nodes use this build's wire version never calls the translator.
+struct WireTranslator {
+    /// Decides when a newer release sends messages of unknown kinds.
+    var random: Random
+    /// True once any process has been given a different wire version.
+    private(set) var isActive = false
+
+    init(random: Random) { self.random = random }
+
     /// Bytes that a later build keeps free in its datagrams for what only it knows.
     static let laterFieldBytes = 48
 
     /// Gives a machine another wire version. Its next process speaks it.
-    package func change(_ host: Host, to wire: WireVersion) {
+    mutating func change(_ host: Host, to wire: WireVersion) {
         host.nextWire = wire
-        if wire != .own { speaksOtherWires = true }
+        if wire != .own { isActive = true }
     }
 
     // MARK: Out
 
     /// What leaves the border for an effect of a node that speaks another version.
-    func translated(_ effect: Effect, of host: Host) -> [Effect] {
+    mutating func translated(_ effect: Effect, of host: Host) -> [Effect] {
         switch host.wire {
         case .own: return [effect]
         case .earlier:
@@ -38,17 +46,17 @@ extension Simulation {
         }
     }
 
-    private func later(_ effect: Effect, of host: Host) -> [Effect] {
+    private mutating func later(_ effect: Effect, of host: Host) -> [Effect] {
         let limits = host.settings.limits
         let wire = LaterWire(datagramBytes: limits.datagramBytes, messageBytes: limits.messageBytes)
         switch effect {
         case .sendDatagram(let to, let bytes):
             let grown = Effect.sendDatagram(to: to, bytes: wire.grown(bytes, isDatagram: true))
-            guard wireRandom.below(8) == 0 else { return [grown] }
+            guard random.below(8) == 0 else { return [grown] }
             return [.sendDatagram(to: to, bytes: LaterWire.unknownMessage(like: bytes)), grown]
         case .sendMessage(let to, let bytes):
             let grown = Effect.sendMessage(to: to, bytes: wire.grown(bytes, isDatagram: false))
-            guard wireRandom.below(8) == 0 else { return [grown] }
+            guard random.below(8) == 0 else { return [grown] }
             return [.sendMessage(to: to, bytes: LaterWire.unknownMessage(like: bytes)), grown]
         case .writeSession(let id, let bytes): return [.writeSession(id, bytes: wire.grownSession(bytes))]
         default: return [effect]
@@ -65,16 +73,7 @@ extension Simulation {
 
     // MARK: In
 
-    /// What a node is given for an event, in a run with other wire versions or with a mutant. Nil: nothing.
-    func crossing(_ event: Event, into host: Host) -> Event? {
-        guard let mutant else { return translated(event, for: host) }
-        switch reading(event, at: host, by: mutant) {
-        case .wrong(let misread): return misread
-        case .right: return translated(mutated(event, at: host, by: mutant), for: host)
-        }
-    }
-
-    private func translated(_ event: Event, for host: Host) -> Event {
+    func translated(_ event: Event, for host: Host) -> Event {
         switch (host.wire, event) {
         case (.earlier, .datagramReceived(let from, let bytes)): return .datagramReceived(from: from, bytes: EarlierWire.shrunk(bytes))
         case (.earlier, .messageReceived(let from, let bytes)): return .messageReceived(from: from, bytes: EarlierWire.shrunk(bytes))

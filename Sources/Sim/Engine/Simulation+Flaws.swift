@@ -45,7 +45,7 @@ extension Simulation {
         guard referee.checks.watches(.matchesOracle) else { return nil }
         let ledger = store.ledger
         var compared = 0
-        return try? difference(oracle.outcome { ledger[$0]?.complete ?? IntervalSet() }, store, of: host, &compared)
+        return try? oracle.difference(oracle.log.outcome { ledger[$0]?.complete ?? IntervalSet() }, store, of: host, losses: losses, &compared)
     }
 
     /// What a rule would object to if it had to hold at this moment.
@@ -64,15 +64,4 @@ extension Simulation {
         }
         return board.results(in: self, hasWrites: true).first { !$0.valid }?.detail
     }
-}
-
-extension Host {
-    /// The transactions that wait for the writer.
-    package var uncommitted: [PlannedTransaction] {
-        get { waiting }
-        set { waiting = newValue }
-    }
-
-    /// Its store may refuse what it is asked, or hold what nobody wrote. A look at such a disk draws, and takes the run elsewhere.
-    package var hasFailingDisk: Bool { isDamaged || disk.map { $0.isDead || $0.faults != SimulatedDisk.Faults() } == true }
 }

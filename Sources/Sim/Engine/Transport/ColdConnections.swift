@@ -72,12 +72,3 @@ struct ColdConnections {
         return nil
     }
 }
-
-extension Simulation {
-    /// When something of now can leave `host`; nil when there is no connection for it, and none can be made.
-    @inline(__always)
-    func departure(from host: Host, to: Int) -> Instant? {
-        guard host.settings.machine.isCold, hosts[to].settings.machine.isCold, hosts[to].isUp else { return clock.now }
-        return coldConnections.departure(from: host, to: hosts[to], now: clock.now, over: &network)
-    }
-}

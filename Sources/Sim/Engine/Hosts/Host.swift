@@ -3,16 +3,6 @@ import PatinaSimDisk
 import PatinaSimScenario
 import PatinaStore
 
-/// The time of a run. A class, because the stores' wall clocks read it.
-///
-/// Not checked for races: a simulation and its stores belong to one thread.
-package final class VirtualClock: @unchecked Sendable {
-    /// Where the wall clocks of all runs begin: 2026-01-01T00:00:00Z.
-    static let epochNanoseconds: Int64 = 1_767_225_600_000_000_000
-
-    @exclusivity(unchecked) package var now = Instant.zero
-}
-
 /// A simulated machine: it outlives the processes that run on it, and so does its disk.
 package final class Host {
     package let index: Int
@@ -129,6 +119,34 @@ package final class Host {
         nodeRandom = random.fork("node")
     }
 
+    /// Creates the hosts of a scenario, each with its own settings, wall clock and random streams.
+    static func all(of scenario: Scenario, clock: VirtualClock, random: Random) -> [Host] {
+        let count = scenario.topology.nodes
+        let unique = StoreLocation.uniqueName("simulation")
+        let settings = scenario.nodeSettings(random.fork("where"))
+        var hosts: [Host] = []
+        hosts.reserveCapacity(count)
+        for index in 0..<count {
+            let own = random.fork("host", UInt64(index))
+            var choices = own.fork("choices")
+            let settings = settings[index]
+            let limit = settings.machine.clockSkew
+            let skew: Duration = limit > .zero ? choices.duration(in: .zero...(limit * 2)) - limit : .zero
+            let wall = WallClock(clock: clock, skew: skew)
+            if settings.machine.clockDrift > 0 {
+                var drifts = own.fork("drift")
+                wall.drift(by: drifts.below(2 * settings.machine.clockDrift + 1) - settings.machine.clockDrift, strike: -1)
+            }
+            hosts.append(
+                Host(
+                    index: index, address: SimulatedAddress.address(of: index),
+                    bootstrap: scenario.topology.contacts(of: index, using: &choices).map(SimulatedAddress.address),
+                    storeName: "\(unique)-\(index)", settings: settings, wall: wall,
+                    startAt: .zero + .nanoseconds(scenario.topology.join.over.nanoseconds / Int64(count) * Int64(index)), random: own))
+        }
+        return hosts
+    }
+
     /// The machine, and the processes that it starts from now on, draw from other streams.
     func reseed(_ random: Random) {
         diskRandom = random.fork("disk")
@@ -141,16 +159,6 @@ package final class Host {
     func transportTime() -> Duration {
         let range = settings.machine.transportTime
         return range.upperBound == .zero ? .zero : transportRandom.duration(in: range)
-    }
-
-    /// Addresses are numbers of hosts, so that finding the host of an address takes no table.
-    package static func address(of index: Int) -> Address { Address(ipv4: 0x0A00_0000 | UInt32(index + 1), port: 4_001) }
-
-    /// The number of the host with this address; nil when there is none.
-    package static func index(of address: Address, among count: Int) -> Int? {
-        guard let ipv4 = address.ipv4, ipv4 >> 24 == 10, address.port == 4_001 else { return nil }
-        let index = Int(ipv4 & 0xFF_FFFF) - 1
-        return index >= 0 && index < count ? index : nil
     }
 }
 

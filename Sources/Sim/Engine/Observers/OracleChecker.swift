@@ -8,11 +8,25 @@ import PatinaStore
 /// A value is compared as the column's present type has it. Not judged: tables and columns that a node lacks, and those that it got anew
 /// after somebody had dropped them (`SchemaLosses`). What no live node has any more, because whoever had it dropped its column or was put
 /// back to an old state, nobody must have; what one has, all must.
-extension Simulation {
-    func noteForOracle(_ chunks: [Chunk], version: UInt64, by host: Host) {
+final class OracleChecker {
+    var log = OracleLog()
+    private let scenario: Scenario
+    private let hosts: [Host]
+    private let clock: VirtualClock
+    private let referee: Referee
+    /// True if some host is or will be a clone, which may use a version number a second time.
+    private let hasClones: Bool
+
+    init(scenario: Scenario, faults: FaultPlan, hosts: [Host], clock: VirtualClock, referee: Referee) {
+        (self.scenario, self.hosts, self.clock, self.referee) = (scenario, hosts, clock, referee)
+        hasClones = faults.occurrences.contains { ($0.action as? DiskAction)?.isClone == true }
+        log.tombstoneRetention = scenario.node.machine.tombstoneRetention
+    }
+
+    func record(_ chunks: [Chunk], version: UInt64, by host: Host) {
         guard referee.checks.watches(.matchesOracle) else { return }
         do throws(MalformedInput) {
-            try oracle.record(actor: host.identity, version: version, chunks: chunks, again: hasClones)
+            try log.record(actor: host.identity, version: version, chunks: chunks, again: hasClones)
         } catch {
             referee.checks.violated(.matchesOracle, at: clock.now, "node:\(host.index) wrote a chunk that cannot be read: \(error)")
         }
@@ -23,17 +37,17 @@ extension Simulation {
     func noteSurvivors(of host: Host) {
         guard referee.checks.watches(.matchesOracle), host.disk != nil, let store = host.process?.store else { return }
         let (actor, head) = (store.actor, store.ledger.head(of: store.actor))
-        guard head > 0, !oracle.knows(actor, head) else { return }
+        guard head > 0, !log.knows(actor, head) else { return }
         // As many as may share a commit, and numbers that were given up.
         let newest = (head > 255 ? head - 255 : 1)...head
         let request = ReadRequest(wants: [.versions(actor, newest)], byteLimit: .max)
         guard case .read(let chunks, _, _) = store.perform(.read(request)) else { return }
-        for version in Set(chunks.map(\.id.version)).sorted() where !oracle.knows(actor, version) {
-            noteForOracle(chunks.filter { $0.id.version == version }, version: version, by: host)
+        for version in Set(chunks.map(\.id.version)).sorted() where !log.knows(actor, version) {
+            record(chunks.filter { $0.id.version == version }, version: version, by: host)
         }
     }
 
-    func checkOracle() {
+    func check(losses: SchemaLosses) {
         guard referee.checks.watches(.matchesOracle) else { return }
         var known: [ActorID: IntervalSet] = [:]
         for host in hosts {
@@ -43,7 +57,7 @@ extension Simulation {
             }
         }
         let actors = known.keys.sorted()
-        let outcome = oracle.outcome { known[$0] ?? IntervalSet() }
+        let outcome = log.outcome { known[$0] ?? IntervalSet() }
         var (compared, tables) = (0, 0)
         for host in hosts {
             guard let store = host.process?.store else { continue }
@@ -53,7 +67,7 @@ extension Simulation {
             guard isCurrent else { continue }
             compared += 1
             do throws(StoreError) {
-                if let difference = try difference(outcome, store, of: host, &tables) {
+                if let difference = try difference(outcome, store, of: host, losses: losses, &tables) {
                     return referee.checks.violated(.matchesOracle, at: clock.now, "node:\(host.index), \(difference)")
                 }
             } catch {
@@ -69,7 +83,7 @@ extension Simulation {
 
     /// - Parameter compared: raised by one for each table that was looked at.
     func difference(
-        _ outcome: OracleLog.Outcome, _ store: Store, of host: Host, _ compared: inout Int
+        _ outcome: OracleLog.Outcome, _ store: Store, of host: Host, losses: SchemaLosses, _ compared: inout Int
     ) throws(StoreError) -> String? {
         let reader = try store.makeReader()
         defer { reader.close() }
@@ -87,7 +101,7 @@ extension Simulation {
             let cursor = try reader.prepare(Statement("SELECT \(columns) FROM \(WorkloadTable.quote(table.name))"))
             var rows: [(key: [Value], values: [Value])] = []
             while let row = try cursor.next() { rows.append((Array(row.prefix(shape.keys.count)), Array(row.dropFirst(shape.keys.count)))) }
-            let lost = try lostVersions(of: table.name, columns: table.columns, at: host)
+            let lost = try lostVersions(of: table.name, columns: table.columns, at: host, losses: losses)
             let difference = outcome.difference(
                 table: index, columns: judged, rows: rows,
                 stored: { value, column, key in copy.stored(value, in: table.columns[column], keys: keys, key) },
@@ -107,7 +121,7 @@ extension Simulation {
 
     /// The versions of which a node took what was left, because no live node has what they wrote to a table or to its columns.
     private func lostVersions(
-        of table: String, columns: [String], at host: Host
+        of table: String, columns: [String], at host: Host, losses: SchemaLosses
     ) throws(StoreError) -> (ofTable: Versions, ofColumns: [Versions]) {
         if losses.isEmpty { return ([:], columns.map { _ in [:] }) }
         var ofColumns: [Versions] = []

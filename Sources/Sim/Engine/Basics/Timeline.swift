@@ -1,0 +1,20 @@
+import PatinaProtocol
+
+/// The time of a run. A class, because the stores' wall clocks read it.
+///
+/// Not checked for races: a simulation and its stores belong to one thread.
+package final class VirtualClock: @unchecked Sendable {
+    /// Where the wall clocks of all runs begin: 2026-01-01T00:00:00Z.
+    static let epochNanoseconds: Int64 = 1_767_225_600_000_000_000
+
+    @exclusivity(unchecked) package var now = Instant.zero
+}
+
+/// The future and the past of a run: the queue of pending events, and the hash of what has happened.
+///
+/// It is a class so that the simulation and its parts can all schedule events. Exclusivity checks are off, as in `Simulation`.
+package final class Timeline {
+    package let clock = VirtualClock()
+    @exclusivity(unchecked) package var heap = EventHeap<Happening>()
+    @exclusivity(unchecked) package var trace = TraceHash()
+}

@@ -1,0 +1,67 @@
+import PatinaProtocol
+import PatinaSimMeasures
+import PatinaSimScenario
+import PatinaStore
+
+/// Runs the queries of a scenario's SQL workloads and SQL checks on the simulated hosts, and keeps their results.
+final class OwnSQLState {
+    private(set) var rules: RuleBoard
+    var tally: OwnTally
+    /// The step limits, indexed by workload and by rule.
+    let workloadBounds: [StepBound]
+    private let ruleBounds: [StepBound]
+    private let stepLimit: StepLimit
+    private let hosts: [Host]
+    private let clock: VirtualClock
+    private let referee: Referee
+
+    init(scenario: Scenario, faults: FaultPlan, hosts: [Host], clock: VirtualClock, referee: Referee) {
+        rules = RuleBoard(scenario: scenario, faults: faults)
+        tally = OwnTally(scenario)
+        workloadBounds = scenario.workloads.map { _ in scenario.stepLimit.makeBound() }
+        ruleBounds = scenario.rules.map { _ in scenario.stepLimit.makeBound() }
+        stepLimit = scenario.stepLimit
+        (self.hosts, self.clock, self.referee) = (hosts, clock, referee)
+    }
+
+    /// Reads as a client does: what is committed, on a connection beside the writer.
+    func ask(_ query: Statement, at host: Host, within bound: StepBound, isFirstEnough: Bool = false) -> RuleBoard.Reply {
+        guard let process = host.process, let store = process.store else { return .silence }
+        do throws(StoreError) {
+            let reader = if let open = process.reader { open } else { try store.makeReader() }
+            process.reader = reader
+            bound.begin(on: reader.interrupter)
+            defer { bound.end(on: reader.interrupter) }
+            return .rows(try QueryAnswer(to: query, from: reader, isFirstEnough: isFirstEnough))
+        } catch {
+            let reason = stepLimit.reason(error)
+            return error.isOfStorage || tally.isOfOtherSchema(reason) ? .silence : .failure(reason)
+        }
+    }
+
+    /// - Parameter changed: the only node that has to be asked anew; nil: all are.
+    func askRules(changed: Host? = nil, isEnd: Bool = false) {
+        for (rule, question, nodes) in rules.due(at: clock.now, isEnd: isEnd) {
+            if let changed, !nodes.contains(changed.index) || !rules.hasBegun(rule) { continue }
+            for node in nodes where changed == nil || changed?.index == node || !hosts[node].isUp {
+                let reply = ask(question, at: hosts[node], within: ruleBounds[rule])
+                rules.hear(reply, of: node, to: rule)
+            }
+            rules.judge(rule, at: clock.now)
+        }
+        if let first = rules.firstViolation { referee.checks.violatedElsewhere(at: first) }
+    }
+
+    /// Asks for the last time.
+    func finish(in cluster: some ClusterView) -> [SimulationReport.CheckResult] {
+        askRules(isEnd: true)
+        let results = rules.results(in: cluster, hasWrites: referee.metrics.versionsAcknowledged > 0)
+        if results.contains(where: { !$0.valid }) { referee.checks.violatedElsewhere(at: clock.now) }
+        return results + tally.results
+    }
+}
+
+extension StoreError {
+    /// It says nothing about the statement. Nothing but its bound interrupts one in a simulation.
+    var isOfStorage: Bool { isFatal || isPassing && self != .interrupted || self == .closed }
+}

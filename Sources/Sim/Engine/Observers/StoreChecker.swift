@@ -1,0 +1,81 @@
+import CSQLite
+import PatinaProtocol
+import PatinaSimDisk
+import PatinaSimScenario
+import PatinaStore
+
+/// Checks the invariants that need direct access to the stores, which only a simulator has. It does not affect the run.
+final class StoreChecker {
+    /// Store errors that no injected fault explains. Any of them invalidates the run.
+    var failures: [String] = []
+    var origins = VersionOrigin()
+    /// The last light store that matched its node, with that node's digest.
+    private var soundLight: (bits: [UInt64], digest: Fingerprint)?
+    private let scenario: Scenario
+    private let hosts: [Host]
+    private let clock: VirtualClock
+    private let referee: Referee
+
+    init(scenario: Scenario, hosts: [Host], clock: VirtualClock, referee: Referee) {
+        (self.scenario, self.hosts, self.clock, self.referee) = (scenario, hosts, clock, referee)
+    }
+
+    func checkOrigin(of host: Host) {
+        guard referee.checks.watches(.noVersionFromNowhere), let ledger = host.process?.node.ledger else { return }
+        let open = hosts.filter(\.isUp).map { (host: $0.index, actor: $0.identity, head: $0.ownHead) }
+        if let problem = origins.problem(ledger, open: open) {
+            referee.checks.violated(.noVersionFromNowhere, at: clock.now, "node:\(host.index) \(problem)")
+        }
+    }
+
+    func checkStore(of host: Host) {
+        if let store = host.process?.store { checkBookkeeping(of: store, at: host) } else { checkLightStore(of: host) }
+    }
+
+    private func checkBookkeeping(of store: Store, at host: Host) {
+        guard referee.checks.watches(.bookkeepingMatchesRows) else { return }
+        // What was right is right as long as nothing is written.
+        if let state = VerifiedState(store), host.process?.verified == state { return }
+        do throws(StoreError) {
+            let problems = try store.verify()
+            host.process?.verified = VerifiedState(store)
+            if let first = problems.first {
+                referee.checks.violated(
+                    .bookkeepingMatchesRows, at: clock.now, "node:\(host.index), \(problems.count) problems: \(first)")
+            }
+        } catch {
+            // Reading may need room for the log's index: that there is none, or that a fault of the scenario refuses it, says nothing of
+            // the rows. The next look will.
+            if case .sqlite(let code, _, _) = error, code & 0xFF == SQLITE_FULL { return }
+            if let disk = host.disk, disk.isDead || disk.faults != SimulatedDisk.Faults() { return }
+            referee.checks.violated(.bookkeepingMatchesRows, at: clock.now, "node:\(host.index) cannot be verified: \(error)")
+        }
+    }
+
+    /// Checks take the ledger of a light node for that of its store. This sees to it that they may.
+    private func checkLightStore(of host: Host) {
+        guard let light = host.light, let process = host.process else { return }
+        let digest = process.node.digest
+        // At the end thousands have the same.
+        if light.pieces.isEmpty, let soundLight, soundLight.digest == digest, soundLight.bits == light.bits { return }
+        guard let problem = LedgerCopy.difference(process.node.ledger, light.makeLedger()) else {
+            if light.pieces.isEmpty { soundLight = (light.bits, digest) }
+            return
+        }
+        if scenario.checks.contains(.always(.ledgerMatchesStore)) {
+            referee.checks.violated(.ledgerMatchesStore, at: clock.now, "node:\(host.index): \(problem)")
+        } else {
+            failures.append("node:\(host.index) at \(clock.now): \(problem)")
+        }
+    }
+
+    /// What needs SQLite is not judged by nodes without it.
+    func doubtWithoutStores(hasSubscribers: Bool) {
+        guard hosts.contains(where: { $0.light != nil }) else { return }
+        if !hasSubscribers { referee.checks.doubted(.eventsMatchQuery, "no client follows a query at a node with a real store") }
+        guard !hosts.contains(where: { $0.process?.store != nil }) else { return }
+        for invariant in [Check.Invariant.noAcknowledgedWriteLost, .bookkeepingMatchesRows] {
+            referee.checks.doubted(invariant, "no node with a real store is live at the end, so no rows could be looked at")
+        }
+    }
+}

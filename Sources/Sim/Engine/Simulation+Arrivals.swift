@@ -1,0 +1,33 @@
+import PatinaProtocol
+
+/// Hands what the transport has carried to the receiving node.
+extension Simulation {
+    func datagramArrives(from: Int, to: Int, bytes: [UInt8]) {
+        let host = hosts[to]
+        guard host.isUp else { return }
+        timeline.trace.record(.datagram, host: to, at: clock.now, bytes: bytes)
+        referee.metrics.delivered(bytes: bytes.count)
+        deliver(.datagramReceived(from: hosts[from].address, bytes: bytes), to: host)
+    }
+
+    func messageArrives(_ message: Happening.Message) {
+        let host = hosts[message.to]
+        guard host.life == message.toLife, host.isUp else {
+            referee.metrics.messagesLost += 1
+            return
+        }
+        timeline.trace.record(.message, host: host.index, at: clock.now, bytes: message.bytes)
+        referee.metrics.delivered(bytes: message.bytes.count)
+        deliver(.messageReceived(from: hosts[message.from].address, bytes: message.bytes), to: host)
+    }
+
+    func transportEventArrives(_ event: Event, at host: Host, life: Int) {
+        guard host.life == life, host.isUp else { return }
+        switch event {
+        case .sessionLost: timeline.trace.record(.sessionLost, host: host.index, at: clock.now)
+        case .peerLost: timeline.trace.record(.peerLost, host: host.index, at: clock.now)
+        default: preconditionFailure("the transport reports losses only, not \(event)")
+        }
+        deliver(event, to: host)
+    }
+}

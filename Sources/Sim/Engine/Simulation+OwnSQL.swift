@@ -1,0 +1,42 @@
+import PatinaProtocol
+import PatinaSimMeasures
+import PatinaSimScenario
+import PatinaStore
+
+/// The transactions and the rules of a scenario's author.
+extension Simulation {
+    func clientArrives(_ transaction: PlannedTransaction, _ client: OwnTransaction) {
+        // Through the inbox, because a machine that stands still answers no query.
+        if client.workload.read == nil { clientWrites(transaction, after: nil) } else { process(.clientReads(transaction)) }
+    }
+
+    func clientReads(_ transaction: PlannedTransaction) {
+        let host = hosts[transaction.node]
+        guard let ownSQL, let client = transaction.own, let query = client.query(at: moment(at: host)) else { return }
+        switch ownSQL.ask(query, at: host, within: ownSQL.workloadBounds[client.index], isFirstEnough: true) {
+        case .silence: refuse(at: host)
+        case .failure(let reason): clientRefused(client, at: host, reason)
+        case .rows(let answer) where answer.rows.isEmpty: ownSQL.tally.done(client, changed: false)
+        case .rows(let answer): timeline.heap.push(.clientWrites(transaction, answer), at: (clock.now + client.think).nanoseconds)
+        }
+    }
+
+    func clientWrites(_ transaction: PlannedTransaction, after answer: QueryAnswer?) {
+        var transaction = transaction
+        transaction.statements = transaction.own?.statements(at: moment(at: hosts[transaction.node]), after: answer) ?? []
+        submit(transaction)
+    }
+
+    func bounded(_ transaction: PlannedTransaction, in store: Store) -> SharedTransaction {
+        guard let ownSQL, let client = transaction.own else { return SharedTransaction(transaction.statements) }
+        return ownSQL.workloadBounds[client.index].transaction(transaction.statements, in: store)
+    }
+
+    func clientRefused(_ client: OwnTransaction, at host: Host, _ reason: String) {
+        refuse(at: host)
+        ownSQL?.tally.refused(client, by: host.index, at: clock.now, reason)
+        if let failure = ownSQL?.tally.firstFailure { referee.checks.violatedElsewhere(at: failure.at) }
+    }
+
+    private func moment(at host: Host) -> OwnTransaction.Moment { OwnTransaction.Moment(wall: host.wall.nanoseconds, now: clock.now) }
+}

@@ -45,7 +45,8 @@ extension Simulation {
         guard referee.checks.watches(.matchesOracle) else { return nil }
         let ledger = store.ledger
         var compared = 0
-        return try? oracle.difference(oracle.log.outcome { ledger[$0]?.complete ?? IntervalSet() }, store, of: host, losses: losses, &compared)
+        return try? oracle.difference(
+            oracle.log.outcome { ledger[$0]?.complete ?? IntervalSet() }, store, of: host, losses: losses, &compared)
     }
 
     /// What a rule would object to if it had to hold at this moment.

@@ -82,7 +82,8 @@ extension Simulation {
         case .message(let message): message.to
         case .messageRetry(let message): message.from
         case .sessionItem(let arrival):
-            transport.sessions.holds(arrival.session, serial: arrival.serial) ? transport.sessions[arrival.session].ends[1 - arrival.direction].host : nil
+            transport.sessions.holds(arrival.session, serial: arrival.serial)
+                ? transport.sessions[arrival.session].ends[1 - arrival.direction].host : nil
         case .sessionRetry(let session, let serial, let direction, _):
             transport.sessions.holds(session, serial: serial) ? transport.sessions[session].ends[direction].host : nil
         case .hostStarts, .connectionExpires, .transactionArrives, .faultStarts, .faultEnds, .checkBegins, .poll, .look, .hostResumes,

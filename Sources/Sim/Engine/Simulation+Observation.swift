@@ -91,7 +91,8 @@ extension Simulation {
         if let first = stores.failures.first {
             // No scenario asks for this one: a store that fails by itself invalidates every run.
             results.append(
-                SimulationReport.CheckResult(name: "stores work", valid: false, detail: "\(stores.failures.count) failures; first: \(first)"))
+                SimulationReport.CheckResult(
+                    name: "stores work", valid: false, detail: "\(stores.failures.count) failures; first: \(first)"))
         }
         if let differing = differingReplicas { results.append(differing) }
         results += referee.idleFaults

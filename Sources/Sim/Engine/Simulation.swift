@@ -57,7 +57,6 @@ public final class Simulation {
     /// Nil unless somebody looks whether nodes do their duties.
     @exclusivity(unchecked) package var crossings: Crossings?
 
-
     /// In release builds the invariants of a node are checked at one of this many of its events.
     private static let invariantStride: UInt64 = 256
 

@@ -17,7 +17,9 @@ extension MutantInjector {
         let released = host.heldBack
         host.heldBack = []
         host.waitsFor = nil
-        if case .sendMessage(let address, _) = effect, let peer = SimulatedAddress.index(of: address, among: hosts.count), hosts[peer].pausedBy > 0 {
+        if case .sendMessage(let address, _) = effect, let peer = SimulatedAddress.index(of: address, among: hosts.count),
+            hosts[peer].pausedBy > 0
+        {
             host.waitsFor = peer
             host.heldBack = [effect]
             return released

@@ -123,7 +123,9 @@ extension SimulatedTransport {
     }
 
     /// Delivers bytes, one time in four in two or three pieces: a stream keeps the order of bytes, not the borders of writes.
-    private func receive(_ bytes: [UInt8], of id: SessionID, place: Int, serial: UInt64, receiver: Int, at host: Host, deliver: (Event, Host) -> Void) {
+    private func receive(
+        _ bytes: [UInt8], of id: SessionID, place: Int, serial: UInt64, receiver: Int, at host: Host, deliver: (Event, Host) -> Void
+    ) {
         referee.metrics.deliveredBytes += UInt64(bytes.count)
         timeline.trace.record(.sessionBytes, host: host.index, at: clock.now, bytes: bytes)
         guard bytes.count > 1, sessions[place].random.below(4) == 0 else {

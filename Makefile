@@ -5,6 +5,8 @@ SHELL := /bin/bash
 .DEFAULT_GOAL := help
 
 SWIFT ?= swift
+# `patina version` prints this. A source archive has no .git, and the commit of an enclosing repository would be wrong.
+export PATINA_COMMIT ?= $(shell [ -e .git ] && git describe --always --dirty --abbrev=8 --exclude='*' 2>/dev/null)
 DEBUG := .build/debug/patina
 RELEASE := .build/release/patina
 # What `swift test` runs. That would wait for a build that is under way.
@@ -126,6 +128,10 @@ e2e-debug: deps ## Run end-to-end tests against the debug executable, which buil
 budget: deps ## Compare what rows, events and requests cost with Tests/Budget/figures.json (OPTIONS=--write makes that the budget)
 	$(SWIFT) $(BUILD_BUDGET)
 	python3 scripts/budget/run.py $(OPTIONS)
+
+.PHONY: screenshots
+screenshots: deps release ## Regenerate the screenshots in docs/images
+	python3 scripts/screenshots/run.py --patina $(RELEASE)
 
 test-clients: deps release ## Check the client libraries, with agents that their tests start
 	@$(TEST_CLIENTS)

@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 import PatinaStore
 
 extension Subscriptions {
@@ -175,7 +175,7 @@ extension Subscriptions {
                 plan.add(subscription)
                 subscription.touched = .everything
             } catch {
-                end(subscription, .query(error.description))
+                end(subscription, .query(error.description, code: error.code))
             }
         }
     }

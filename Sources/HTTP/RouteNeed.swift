@@ -1,5 +1,4 @@
 import PatinaAccess
-import PatinaJSON
 import PatinaStore
 import PatinaWeb
 
@@ -31,30 +30,7 @@ enum RouteNeed: String {
     }
 }
 
-extension Response {
-    /// A refusal of the node speaks of "this token". Whoever finds it in the log of a program wants to know of which.
-    func naming(_ token: String) -> Response {
-        guard head.status == 403, case .object(let members)? = try? JSONValue(json: body) else { return self }
-        let named = members.map { member in
-            guard member.key == "error", let text = member.value.string, !text.hasPrefix("the token \(token) ") else { return member }
-            let words = text.contains("this token") ? text.replacing("this token", with: "the token \(token)") : "\(text) (token \(token))"
-            return JSONValue.Member("error", .string(words))
-        }
-        return Response(head, body: JSONValue.object(named).json() + (body.last == 0x0A ? [0x0A] : []))
-    }
-}
-
 extension APIHandler {
-    /// The node as far as the sender of a request may use it.
-    func node(for call: Route.Call) -> any AgentBackend {
-        guard let rights = call.bearer?.rights else { return backend }
-        guard let restricting else { preconditionFailure("a named token was let in although nothing holds it to its rights") }
-        return restricting.restricted(to: rights)
-    }
-
-    /// Nil when the bearer of a named token may ask a route.
-    func refusal(of bearer: TokenBearer, at route: Route) -> Response? {
-        guard restricting != nil else { return .error(403, "this node cannot hold the token \(bearer.rights.name) to its rights") }
-        return route.need.refusal(of: bearer.rights)
-    }
+    /// SQL access with the rights of the request's sender.
+    func sql(for call: Route.Call) -> any SQLAccess { call.bearer.map { backend.sql(for: .named($0)) } ?? unrestrictedSQL }
 }

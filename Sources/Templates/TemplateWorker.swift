@@ -1,6 +1,6 @@
 import PatinaClient
+import PatinaCore
 import PatinaIO
-import PatinaProtocol
 import PatinaRhai
 
 /// What happens to templates, for whoever looks after them.

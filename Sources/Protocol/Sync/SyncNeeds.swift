@@ -109,20 +109,6 @@ extension ActorNeeds {
 }
 
 extension ReadRequest.Want {
-    var actor: ActorID {
-        switch self {
-        case .versions(let actor, _), .sequences(let actor, _, _): actor
-        }
-    }
-
-    /// The versions that it is about.
-    var versions: ClosedRange<UInt64> {
-        switch self {
-        case .versions(_, let versions): versions
-        case .sequences(_, let version, _): version...version
-        }
-    }
-
     /// What of the want is not on disk.
     fileprivate func without(_ ledger: VersionLedger) -> [Self] {
         guard let entry = ledger[actor] else { return [self] }
@@ -188,5 +174,13 @@ extension [ReadRequest.Want] {
     func restricting(_ empties: EmptyVersions) -> [EmptyVersions] {
         filter { $0.actor == empties.actor && $0.versions.overlaps(empties.versions) }
             .map { EmptyVersions(actor: empties.actor, versions: $0.versions.clamped(to: empties.versions)) }
+    }
+}
+
+extension AbsentVersions {
+    /// Takes into account a peer's state, and `needs`: what the peer has and this node lacks.
+    mutating func compared(with peer: PeerState, needs: [ActorNeeds], _ ledger: VersionLedger) {
+        for need in needs { peerHas(need.versions, of: need.actor, ledger) }
+        for state in peer.actors where !state.gaps.isEmpty { peerLacks(state.gaps, below: state.head, of: state.actor, ledger) }
     }
 }

@@ -3,14 +3,14 @@ import PatinaIO
 import PatinaProtocol
 import PatinaStore
 
-extension NodeRuntime: HostSource {
+extension NodeRuntime {
     /// How long a look waits for members that were just asked for their lags, and how often it sees whether they have answered.
     private static let lagPatience = Duration.milliseconds(400)
     private static let lagLook = Duration.milliseconds(20)
 
     package func hosts(withLags: Bool) async -> [HostReport] {
         if withLags {
-            await ask { $0.send(on: .askForLags) }
+            await ask { $0.send(.requestLags) }
             while let asked = await ask({ $0.running?.node.awaitsLagsSince }) ?? nil, Instant.now - asked < Self.lagPatience {
                 guard (try? await Task.sleep(for: Self.lagLook)) != nil else { break }
             }

@@ -33,9 +33,13 @@ extension NodeRuntime {
 
     /// Releases the entry with this `QuarantineReport.id`, or all entries, and returns them. The work is retried by the next review, so
     /// that the caller can answer before it crashes again.
-    package func retryQuarantined(_ id: String?) async throws(StoreError) -> [QuarantineReport] {
-        try await writer.request(lane: .control, timeout: nil) { [quarantine] (_: Store) throws(StoreError) in quarantine?.retry(id) ?? [] }
+    package func releaseFromQuarantine(_ id: String?) async throws(StoreError) -> [QuarantinedItem] {
+        try await writer.request(lane: .control, timeout: nil) { [quarantine] (_: Store) throws(StoreError) in
+            (quarantine?.retry(id) ?? []).map { QuarantinedItem($0) }
+        }
     }
+
+    package var quarantinedItems: [QuarantinedItem] { quarantine?.reports.map { QuarantinedItem($0) } ?? [] }
 
     /// Keeps the store in step with the quarantine. Entries only come at a start, so this ends with the last one.
     func keepReviewingQuarantine() {
@@ -48,14 +52,22 @@ extension NodeRuntime {
                     store.review(quarantine)
                 }
                 let isFetchDue = count % Self.reviewsPerFetch == 0 && quarantine.reports.contains { $0.entry.work.kind == .version }
-                if hasReleased || isFetchDue { driver.loop.execute { driver.storeChanged([.schemaChanged]) } }
+                if hasReleased || isFetchDue { driver.loop.execute { driver.storeUpdated(StoreUpdate(mayAcceptRefused: true)) } }
                 if isLast { return }
             }
         }
     }
 }
 
-extension AgentStatus {
+extension QuarantinedItem {
+    fileprivate init(_ report: QuarantineReport) {
+        self.init(
+            id: report.id, work: report.entry.work, template: report.template, cause: report.cause, crashes: Int(report.entry.crashes),
+            since: report.since, problem: report.problem)
+    }
+}
+
+extension TelemetrySnapshot {
     /// Counts quarantined versions as gaps, also those that no peer has offered since the start and those that are buffered here.
     mutating func include(quarantined: [GuardedWork], beside ledger: VersionLedger) {
         self.quarantined = quarantined.count

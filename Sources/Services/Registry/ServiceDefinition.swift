@@ -1,5 +1,5 @@
+import PatinaCore
 import PatinaJSON
-import PatinaProtocol
 
 /// A service of this host, in the form in which Consul's clients register it.
 public struct ServiceDefinition: Hashable, Sendable {

@@ -1,5 +1,5 @@
+import PatinaCore
 import PatinaJSON
-import PatinaProtocol
 
 /// A row that is written or deleted.
 struct ServiceRowChange: Sendable {

@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// What this database cannot know of the rows of a table: it dropped a part of them, forgot that some were deleted, or caught
 /// up after its peers had forgotten that.
@@ -16,7 +16,7 @@ struct AuditEvidence {
         (connection, sites, self.table) = (clocks.connection, clocks.sites, table)
         hasThinVersions = try ThinVersions.areThere(connection)
         collected = try CollectedTombstones(of: table, connection)
-        if let retention = table.retention, let catchUpAt = try Bookkeeping.readMeta(connection, CatchUpRecord.catchUpKey) {
+        if let retention = table.retention, let catchUpAt = try Bookkeeping.readMeta(connection, Bookkeeping.catchUpKey) {
             unknownBefore = catchUpAt &- TombstoneWindow(retention: retention.duration, at: TombstoneWindow.Times(wall: 0)).reach
         } else {
             unknownBefore = nil

@@ -1,5 +1,5 @@
 import CSQLite
-import PatinaProtocol
+import PatinaCore
 
 /// What the store takes for granted about SQLite and SQLite does not promise: tried out once in each process, before a database is opened.
 struct SQLiteHabits: Hashable {
@@ -68,4 +68,9 @@ struct SQLiteHabits: Hashable {
         guard trial.ignoresChecks else { throw refuse("ignore_check_constraints does not act on the statements compiled under it alone") }
         guard trial.isThreadSafe else { throw refuse("it was built for a single thread") }
     }
+}
+
+extension HookNumbering {
+    /// Throws when this SQLite numbers columns in a way that is not known.
+    init(_ shape: TableShape) throws(StoreError) { self.init(shape, try SQLiteHabits.ofLibrary().hook) }
 }

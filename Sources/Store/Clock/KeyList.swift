@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// The rows that a version touched, as stored with the version, so that the version can be served again:
 ///
@@ -188,5 +188,13 @@ enum KeyList {
                 body(table, .deleted(Array(try reader.readBytes())))
             }
         }
+    }
+}
+
+extension Catalog {
+    /// Whether the rows that a version lists, or the tables where it has pages, include a lost one.
+    func listsLost(_ keys: [UInt8]) -> Bool {
+        guard !lost.isEmpty, let tables = try? KeyList.tables(keys, in: self) else { return false }
+        return tables.contains { lost.contains($0) }
     }
 }

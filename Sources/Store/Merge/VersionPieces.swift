@@ -1,39 +1,4 @@
-import PatinaProtocol
-
-/// Which buffered pieces fit the schema and have their rows in order, so that they can be merged one after the other. It is found out when
-/// a piece comes, because nobody can write while the last one has all of them merged.
-struct SeparatePieces {
-    /// Versions that are remembered; of others the pieces are looked at again.
-    private static let limit = 64
-
-    private struct Version: Hashable {
-        var site: Int
-        var version: UInt64
-    }
-
-    private var schemaVersion: Int64 = -1
-    /// The sequence numbers of the pieces.
-    private var known: [Version: Set<ClosedRange<UInt64>>] = [:]
-
-    /// - Parameter isSeparate: what has been found out about a piece that is about to be buffered.
-    mutating func note(_ id: ChunkID, site: Int, _ catalog: Catalog, isSeparate: Bool) {
-        if catalog.schemaVersion != schemaVersion { (schemaVersion, known) = (catalog.schemaVersion, [:]) }
-        let version = Version(site: site, version: id.version)
-        // One with the same numbers may have come before, and been taken back.
-        guard isSeparate else {
-            known[version]?.remove(id.sequences)
-            return
-        }
-        if known[version] == nil, known.count >= Self.limit { known = [:] }
-        known[version, default: []].insert(id.sequences)
-    }
-
-    func contains(_ id: ChunkID, site: Int, _ catalog: Catalog) -> Bool {
-        catalog.schemaVersion == schemaVersion && known[Version(site: site, version: id.version)]?.contains(id.sequences) == true
-    }
-
-    mutating func forget(_ version: UInt64, site: Int) { known[Version(site: site, version: version)] = nil }
-}
+import PatinaCore
 
 /// The pieces of a large version in the order of their sequence numbers. Their bodies are read one at a time, from the database where they
 /// are buffered: a version may be larger than what should be in memory at once.
@@ -51,15 +16,15 @@ struct VersionPieces {
     }
 
     let site: Int
-    private let store: Store
+    private let backlog: MergeBacklog
     private let pieces: [Piece]
 
     /// - Parameters:
     ///   - chunks: pieces that are not buffered.
     ///   - buffered: the ids of those that are.
-    init(_ chunks: ArraySlice<Chunk>, buffered: [ChunkID], site: Int, _ store: Store) {
+    init(_ chunks: ArraySlice<Chunk>, buffered: [ChunkID], site: Int, _ backlog: MergeBacklog) {
         self.site = site
-        self.store = store
+        self.backlog = backlog
         pieces = (chunks.map { .inMemory($0) } + buffered.map { .buffered($0) }).sorted {
             $0.id.sequences.lowerBound < $1.id.sequences.lowerBound
         }
@@ -69,14 +34,14 @@ struct VersionPieces {
     /// - Parameter catalog: leaves out the pieces that are known to fit this schema and have their rows in order.
     func read(unknownTo catalog: Catalog? = nil, _ body: (Chunk) throws(MergeFailure) -> Void) throws(MergeFailure) {
         for piece in pieces {
-            if let catalog, store.separatePieces.contains(piece.id, site: site, catalog) { continue }
+            if let catalog, backlog.replica.separatePieces.contains(piece.id, site: site, catalog) { continue }
             switch piece {
             case .inMemory(let chunk): try body(chunk)
             case .buffered(let id):
                 let chunk: Chunk?
                 do throws(StoreError) {
-                    chunk = try Bookkeeping.readChunk(store.connection, site: site, id)
-                    try store.courtesy.pass(chunk?.body.count ?? 0)
+                    chunk = try Bookkeeping.readChunk(backlog.replica.connection, site: site, id)
+                    try backlog.courtesy.pass(chunk?.body.count ?? 0)
                 } catch {
                     throw .store(error)
                 }

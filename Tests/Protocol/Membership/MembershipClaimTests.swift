@@ -1,5 +1,6 @@
 import Testing
 
+@testable import PatinaCore
 @testable import PatinaProtocol
 
 /// News about members, one transition a test: which claim wins, suspicion, refutation, joining, leaving, bounds.
@@ -120,23 +121,23 @@ import Testing
     func fewMembers() {
         let bench = MembershipBench()
         bench.meet(1)
-        #expect(bench.machine.suspicionTime(confirmations: 0) == .milliseconds(2_500))
+        #expect(bench.machine.suspicionTimeout.after(confirmations: 0) == .milliseconds(2_500))
         bench.meet(2)
-        #expect(bench.machine.suspicionTime(confirmations: 0) == .seconds(5))
-        #expect(bench.machine.suspicionTime(confirmations: 1) == .milliseconds(2_500))
+        #expect(bench.machine.suspicionTimeout.after(confirmations: 0) == .seconds(5))
+        #expect(bench.machine.suspicionTimeout.after(confirmations: 1) == .milliseconds(2_500))
         bench.meet(1_000)
-        #expect(bench.machine.suspicionTime(confirmations: 0) == .seconds(5) * 10 / 7)
-        #expect(bench.machine.suspicionTime(confirmations: 3) == .milliseconds(2_500) * 59 / 56)
+        #expect(bench.machine.suspicionTimeout.after(confirmations: 0) == .seconds(5) * 10 / 7)
+        #expect(bench.machine.suspicionTimeout.after(confirmations: 3) == .milliseconds(2_500) * 59 / 56)
         // An objection may have to wait behind other news.
         bench.receive(.gossip, from: 1, claims: (2...200).map { Bench.claim($0, .alive, incarnation: 1) })
-        #expect(bench.machine.suspicionTime(confirmations: 3) == .milliseconds(2_500) * 10 / 7)
+        #expect(bench.machine.suspicionTimeout.after(confirmations: 3) == .milliseconds(2_500) * 10 / 7)
     }
 
     @Test("suspicion: one that names nobody who suspects lasts as long as one without confirmations", arguments: [1, 2, 3, 7] as [UInt64])
     func nobodySuspects(members: UInt64) throws {
         let bench = MembershipBench()
         bench.meet(members)
-        let expected = bench.now + bench.machine.suspicionTime(confirmations: 0)
+        let expected = bench.now + bench.machine.suspicionTimeout.after(confirmations: 0)
         let outputs = bench.receive(.gossip, from: 1, claims: [Bench.claim(1, .suspect)])
         #expect(outputs.time(of: .suspicion(Bench.record(1).actor)) == expected)
         #expect(bench.state(of: 1) == .suspect)
@@ -161,7 +162,7 @@ import Testing
         let outputs = bench.receive(.gossip, from: 1, claims: [Bench.claim(0, state, by: state == .suspect ? [2] : [])])
         #expect(outputs.notices == [.refuted(incarnation: 1)])
         #expect(bench.machine.identity.incarnation == 1)
-        #expect(bench.machine.doubt == 1)
+        #expect(bench.machine.prober.localHealth == 1)
         let told = try #require(outputs.packets.first)
         #expect(told.reliably)
         #expect(told.address == Bench.record(1).address)

@@ -1,0 +1,211 @@
+import CSQLite
+import Glibc
+import PatinaCore
+import Synchronization
+
+/// A process-wide memory budget for client queries and transactions: sorts, aggregates and intermediate values. A statement that would
+/// exceed it fails and is rolled back.
+///
+/// SQLite's own heap limit also counts page caches, and takes a lock for each allocation. This allocator counts only the allocations of
+/// threads that run a client's statement. A header before each allocation records its size and account.
+public enum QueryMemory {
+    @usableFromInline enum Taker: Int {
+        case nobody = 0
+        case query, transaction
+        /// The refresh of a subscription.
+        case followed
+    }
+
+    private static let limit = Atomic<Int>(.max)
+    private static let changeLimit = Atomic<Int>(.max)
+    private static let used = Atomic<Int>(0)
+    /// The shares of transactions and of subscriptions in `used`.
+    private static let usedByTransactions = Atomic<Int>(0)
+    private static let usedByFollowed = Atomic<Int>(0)
+    /// Transactions and subscriptions each get this much even if queries have used the whole budget. The cached statements of transactions
+    /// may take half of it.
+    private static let kept = 8 << 20
+    private static let head = 16
+    @usableFromInline static let thread: pthread_key_t = {
+        var key = pthread_key_t()
+        pthread_key_create(&key, nil)
+        return key
+    }()
+
+    /// Sets the budget for the whole process. Nothing is counted until this is called.
+    ///
+    /// - Returns: false if SQLite was used before, in which case there is no limit.
+    @discardableResult
+    public static func bound(to bytes: Int) -> Bool { bound(to: bytes, largestChange: bytes > .max / 2 ? .max : 2 * bytes) }
+
+    /// Sets the budget and, separately, the size limit of a transaction.
+    ///
+    /// - Parameter largestChange: the bytes of keys and values that one transaction may change.
+    @discardableResult
+    package static func bound(to bytes: Int, largestChange: Int) -> Bool {
+        limit.store(bytes, ordering: .relaxed)
+        changeLimit.store(largestChange, ordering: .relaxed)
+        SQLiteLibrary.prepare()
+        return isInstalled
+    }
+
+    private static let isInstalled: Bool = {
+        var methods = sqlite3_mem_methods(
+            xMalloc: { QueryMemory.allocate(Int($0)) }, xFree: { QueryMemory.free($0) },
+            xRealloc: { QueryMemory.resize($0, Int($1)) }, xSize: { $0.map { Int32(clamping: QueryMemory.size($0)) } ?? 0 },
+            xRoundup: { ($0 + 7) & ~7 }, xInit: { _ in SQLITE_OK }, xShutdown: { _ in }, pAppData: nil)
+        return patina_sqlite3_config_malloc(&methods) == SQLITE_OK && PageCaches.install()
+    }()
+
+    /// The bytes that all statements currently use.
+    package static var usedBytes: Int { used.load(ordering: .relaxed) }
+
+    /// Charges SQLite's allocations within `body` to the budget.
+    @inlinable public static func counted<Result, Failure: Error>(_ body: () throws(Failure) -> Result) throws(Failure) -> Result {
+        try run(as: .query, body)
+    }
+
+    /// The same for a subscription's query, which has a reserve when the budget is exhausted.
+    @inlinable package static func countedForFollowing<Result, Failure: Error>(_ body: () throws(Failure) -> Result) throws(Failure)
+        -> Result
+    {
+        try run(as: .followed, body)
+    }
+
+    /// The same for a statement of a transaction.
+    @inlinable package static func countedForTransaction<Result, Failure: Error>(_ body: () throws(Failure) -> Result) throws(Failure)
+        -> Result
+    {
+        try run(as: .transaction, body)
+    }
+
+    /// Runs a part of a transaction's statement that must not fail because other statements have exhausted the budget.
+    @inlinable package static func uncounted<Result>(_ body: () -> Result) -> Result { isInTransaction ? run(as: .nobody, body) : body() }
+
+    @usableFromInline package static var isInTransaction: Bool { taker == .transaction }
+
+    /// Whether the current thread's allocations are charged.
+    static var isCounting: Bool { taker != .nobody }
+
+    /// Charges memory that SQLite does not allocate, such as temporary files on tmpfs. Returns false if the budget is exhausted.
+    static func takeBeside(_ count: Int) -> Bool { take(count, .query) }
+    static func giveBeside(_ count: Int) { give(count, .query) }
+
+    /// Counts what Swift allocates in an SQL function or a table-valued function, until the lease is destroyed.
+    package struct Lease: ~Copyable {
+        /// Bytes that are added up before they are counted and the statement's timeout is checked.
+        private static let batch = 4 << 10
+
+        private let taker = QueryMemory.taker
+        private var counted = 0
+        private var pending = 0
+
+        package init() {}
+
+        deinit { if counted > 0 { QueryMemory.give(counted, taker) } }
+
+        /// Call this before allocating. Throws if the budget is exhausted or the statement was interrupted.
+        package mutating func add(_ bytes: Int) throws(StoreError) {
+            pending += bytes
+            guard pending >= Self.batch else { return }
+            defer { pending = 0 }
+            if Interrupter.endsStatementOfThread { throw .interrupted }
+            guard QueryMemory.take(pending, taker) else { throw .sqlite(code: SQLITE_NOMEM, message: "out of memory", sql: nil) }
+            counted += pending
+        }
+
+        /// Copies an argument of a function, and counts the copy.
+        package mutating func copy(_ argument: OpaquePointer) throws(StoreError) -> Value {
+            let type = sqlite3_value_type(argument)
+            if type == SQLITE_TEXT || type == SQLITE_BLOB { try add(Int(sqlite3_value_bytes(argument))) }
+            return Value(argument: argument)
+        }
+    }
+
+    /// Runs `body` without charging it. This is for cached database pages, which have their own limit, and for other long-lived state.
+    @inlinable package static func forPages<Result>(_ body: () -> Result) -> Result { run(as: .nobody, body) }
+
+    /// The bytes of keys and values that a transaction may change. They are kept in memory until it commits.
+    package static var largestChange: Int { changeLimit.load(ordering: .relaxed) }
+
+    /// The bytes of one transaction's rows for the change history. Several copies exist while it is written.
+    package static var largestHistory: Int {
+        let (limit, most) = (limit.load(ordering: .relaxed), 256 << 20)
+        return limit >= most ? most : limit / 4
+    }
+
+    @inlinable static func run<Result, Failure: Error>(as taker: Taker, _ body: () throws(Failure) -> Result) throws(Failure)
+        -> Result
+    {
+        let former = pthread_getspecific(thread)
+        pthread_setspecific(thread, UnsafeRawPointer(bitPattern: taker.rawValue))
+        defer { pthread_setspecific(thread, former) }
+        return try body()
+    }
+
+    private static var taker: Taker { Taker(rawValue: Int(bitPattern: pthread_getspecific(thread))) ?? .nobody }
+
+    // MARK: What SQLite calls
+
+    private static func size(_ piece: UnsafeMutableRawPointer) -> Int { (piece - head).load(as: Int.self) }
+
+    private static func taker(of piece: UnsafeMutableRawPointer) -> Taker {
+        Taker(rawValue: (piece - head).load(fromByteOffset: 8, as: Int.self)) ?? .nobody
+    }
+
+    /// Returns false if the budget is exhausted.
+    private static func take(_ count: Int, _ taker: Taker) -> Bool {
+        if taker == .nobody { return true }
+        let all = used.add(count, ordering: .relaxed).newValue
+        let own =
+            switch taker {
+            case .nobody, .query: Int.max
+            case .transaction: usedByTransactions.add(count, ordering: .relaxed).newValue
+            case .followed: usedByFollowed.add(count, ordering: .relaxed).newValue
+            }
+        guard all > limit.load(ordering: .relaxed), own > kept else { return true }
+        give(count, taker)
+        return false
+    }
+
+    private static func give(_ count: Int, _ taker: Taker) {
+        if taker == .nobody { return }
+        used.subtract(count, ordering: .relaxed)
+        switch taker {
+        case .nobody, .query: break
+        case .transaction: usedByTransactions.subtract(count, ordering: .relaxed)
+        case .followed: usedByFollowed.subtract(count, ordering: .relaxed)
+        }
+    }
+
+    private static func allocate(_ count: Int) -> UnsafeMutableRawPointer? {
+        let taker = taker
+        guard taker == .nobody || Interrupter.admits(count), take(count, taker) else { return nil }
+        guard let memory = malloc(count + head) else {
+            give(count, taker)
+            return nil
+        }
+        memory.storeBytes(of: count, as: Int.self)
+        memory.storeBytes(of: taker.rawValue, toByteOffset: 8, as: Int.self)
+        return memory + head
+    }
+
+    private static func free(_ piece: UnsafeMutableRawPointer?) {
+        guard let piece else { return }
+        give(size(piece), taker(of: piece))
+        Glibc.free(piece - head)
+    }
+
+    private static func resize(_ piece: UnsafeMutableRawPointer?, _ count: Int) -> UnsafeMutableRawPointer? {
+        guard let piece else { return allocate(count) }
+        let (growth, taker) = (count - size(piece), taker(of: piece))
+        if growth > 0, !(taker == .nobody || Interrupter.admits(count)) || !take(growth, taker) { return nil }
+        guard let memory = realloc(piece - head, count + head) else {
+            if growth > 0 { give(growth, taker) }
+            return nil
+        }
+        if growth < 0 { give(-growth, taker) }
+        memory.storeBytes(of: count, as: Int.self)
+        return memory + head
+    }
+}

@@ -1,0 +1,114 @@
+import PatinaCore
+
+/// What SQLite has against a database, without what it only imagines: in WITHOUT ROWID tables some versions (3.40.1 is one) judge a value
+/// by the type of its column's DEFAULT, and find a "TEXT value" where there is a number.
+struct IntegrityCheck {
+    /// Findings that are told.
+    private static let limit = 10
+
+    private let connection: Connection
+    private let pragma: String
+    /// Complaints about values that were looked into, by their text, which names the column and not the row.
+    private var judged: [String: Bool] = [:]
+
+    /// The error that an index or a generated column raised for some row. It ends the check of the rows; the pages were checked before.
+    private(set) var expressionError: StoreError?
+
+    init(_ connection: Connection, comparesIndexes: Bool = true) {
+        (self.connection, pragma) = (connection, comparesIndexes ? "integrity_check" : "quick_check")
+    }
+
+    /// A sentence for each thing that is wrong, ten at most.
+    mutating func run() throws(StoreError) -> [String] {
+        let (found, isCut) = try run(limit: Self.limit)
+        // What is imagined may have taken the places of real damage. There is a sentence for each row, so the pages are sound.
+        return isCut ? try run(limit: Int(Int32.max)).found : found
+    }
+
+    /// Checks table by table, and skips those that need a function or a collation of another program.
+    private mutating func runForEachTable() throws(StoreError) -> [String] {
+        let names = try connection.prepareUncached("SELECT name FROM sqlite_schema WHERE type = 'table' AND rootpage > 0 ORDER BY name")
+        var found: [String] = []
+        while found.count < Self.limit, try names.step() {
+            guard let check = try connection.prepareIfPossible("PRAGMA \(pragma)(\(quotedText(names.text(0))))") else { continue }
+            found += try run(check, limit: Self.limit).found
+        }
+        return Array(found.prefix(Self.limit))
+    }
+
+    private mutating func run(limit: Int) throws(StoreError) -> (found: [String], isCut: Bool) {
+        guard let check = try connection.prepareIfPossible("PRAGMA \(pragma)(\(limit))") else { return (try runForEachTable(), false) }
+        return try run(check, limit: limit)
+    }
+
+    private mutating func run(_ check: PreparedStatement, limit: Int) throws(StoreError) -> (found: [String], isCut: Bool) {
+        var (found, count): ([String], Int) = ([], 0)
+        defer { check.reset() }
+        while found.count < Self.limit {
+            do throws(StoreError) { guard try check.step() else { break } } catch {
+                guard error.isRefusedValue else { throw error }
+                expressionError = error
+                break
+            }
+            let message = check.text(0)
+            if message == "ok" { continue }
+            count += 1
+            if try isTrue(message) { found.append(message) }
+        }
+        return (found, count == limit && found.count < count)
+    }
+
+    private mutating func isTrue(_ message: String) throws(StoreError) -> Bool {
+        if let known = judged[message] { return known }
+        guard let complaint = try ValueComplaint(message, connection) else { return true }
+        let isTrue = try complaint.isTrue(connection)
+        judged[message] = isTrue
+        return isTrue
+    }
+}
+
+/// `TEXT value in table.column` and its like: some value has a type that its column does not have.
+private struct ValueComplaint {
+    private let kind: String
+    private let table: TableShape
+    private let column: ColumnShape
+
+    /// Nil for what is about something else.
+    init?(_ message: String, _ connection: Connection) throws(StoreError) {
+        let separator = " value in "
+        guard let place = message.firstRange(of: separator) else { return nil }
+        kind = String(message[..<place.lowerBound])
+        let names = message[place.upperBound...]
+        // Either name may have points in it.
+        for point in names.indices where names[point] == "." {
+            guard let table = try connection.shape(of: String(names[..<point])),
+                let column = table.column(named: String(names[names.index(after: point)...]))
+            else { continue }
+            (self.table, self.column) = (table, column)
+            return
+        }
+        return nil
+    }
+
+    func isTrue(_ connection: Connection) throws(StoreError) -> Bool {
+        let types: String
+        switch kind {
+        case "NULL": types = "= 'null'"
+        case "NUMERIC": types = "IN ('integer', 'real')"
+        case "TEXT": types = "= 'text'"
+        default:
+            let own = ["INT": "integer", "INTEGER": "integer", "REAL": "real", "TEXT": "text", "BLOB": "blob"][column.type.uppercased()]
+            guard kind == "non-\(column.type)", let own else { return true }
+            types = "NOT IN ('\(own)', 'null')"
+        }
+        let name = quoted(column.name)
+        let values = try connection.prepareUncached("SELECT \(name) FROM \(quoted(table.name)) WHERE typeof(\(name)) \(types)")
+        defer { values.reset() }
+        let affinity = table.affinity(of: column)
+        while try values.step() {
+            // A text may stand in a column for numbers, unless it is one.
+            if kind != "TEXT" || !affinity.keepsUnchanged(values.value(0)) { return true }
+        }
+        return false
+    }
+}

@@ -1,6 +1,6 @@
 import PatinaCore
 
-/// All files of a disk as they are stored, and the names whose removal is not safe yet.
+/// The persistent state of a simulated disk: its files, and the deletions that are not yet durable.
 struct DiskContent {
     /// In the order of creation.
     private(set) var files: NamedFiles<StoredFile> = [:]
@@ -8,7 +8,7 @@ struct DiskContent {
 
     init() {}
 
-    /// Files whose content is safe, as after a power loss.
+    /// Creates a disk whose content is all durable, as after a power loss.
     init(_ contents: NamedFiles<[UInt8]>) { files = contents.mapValues { StoredFile(durable: $0) } }
 
     mutating func apply(_ operation: DiskOperation) {
@@ -18,14 +18,14 @@ struct DiskContent {
         case .truncate(let path, let size): files[path]?.truncate(to: size)
         case .sync(let path):
             files[path]?.sync()
-            // File systems with a journal, ext4 and XFS among them, write changes of directories in order: what is synced later takes
-            // them along. SQLite relies on it: it removes a rollback journal without a sync of the directory before it turns to a log.
+            // Journaling file systems such as ext4 and XFS write directory changes in order, so a later sync makes them durable. SQLite
+            // relies on this: it deletes the rollback journal without a directory sync before it switches to WAL mode.
             removed.removeAll()
         case .remove(let path, let durable):
             guard let file = files[path] else { return }
             files[path] = nil
             if durable {
-                // The directory is synced whole.
+                // A directory sync covers all pending deletions.
                 removed.removeAll()
             } else if file.isNamed {
                 removed[path] = file
@@ -35,7 +35,7 @@ struct DiskContent {
 
     mutating func flip(bit: Int, of byte: Int, in path: String) { files[path]?.flip(bit: bit, of: byte) }
 
-    /// What is there after a power loss. A removed file may be back.
+    /// The files after a power loss. A deleted file may reappear.
     func after(_ loss: StoredFile.Loss, using random: inout Random) -> NamedFiles<[UInt8]> {
         var left: NamedFiles<[UInt8]> = [:]
         for (path, file) in files {

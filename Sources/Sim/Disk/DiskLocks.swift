@@ -37,7 +37,7 @@ final class DiskLocks {
     }
 }
 
-/// The memory that connections to a database in WAL mode share, with its eight locks. In a real system it is the `-shm` file.
+/// The shared memory of a WAL-mode database, with its eight locks. It stands in for the `-shm` file.
 package final class DiskSharedMemory {
     private var regions: [UnsafeMutableRawPointer] = []
     private var readers = [Int](repeating: 0, count: Int(SQLITE_SHM_NLOCK))
@@ -54,7 +54,7 @@ package final class DiskSharedMemory {
         return index < regions.count ? regions[index] : nil
     }
 
-    /// Takes or gives back the locks of `slots` for a handle. A bit is set for each lock that the handle has.
+    /// Acquires or releases the locks in `slots`. The handle keeps a bit for each lock that it holds.
     func lock(_ slots: Range<Int>, _ flags: Int32, of handle: DiskHandle) -> Int32 {
         let isShared = flags & SQLITE_SHM_SHARED != 0
         if flags & SQLITE_SHM_UNLOCK != 0 {
@@ -93,7 +93,7 @@ package final class DiskSharedMemory {
     }
 }
 
-/// An open file: what one connection has of it.
+/// One SQLite connection's open file on a simulated disk, with the locks that it holds.
 final class DiskHandle {
     let disk: SimulatedDisk
     let file: DiskFile
@@ -116,6 +116,6 @@ final class DiskHandle {
         locks = file.locks
     }
 
-    /// False once its process has ended or the power is gone.
+    /// False once its process has ended or the power has failed.
     var isAlive: Bool { process == disk.process && !disk.isDead }
 }

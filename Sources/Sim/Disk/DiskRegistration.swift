@@ -2,12 +2,12 @@ import CSQLite
 import PatinaCore
 import PatinaStore
 
-/// The VFS through which SQLite sees one simulated disk. Registered as long as it lives.
+/// Registers a SQLite VFS for one simulated disk, and unregisters it when it is deallocated.
 final class DiskRegistration {
     private let vfs: UnsafeMutablePointer<sqlite3_vfs>
     private let name: UnsafeMutablePointer<CChar>
     private let methods: UnsafeMutablePointer<sqlite3_io_methods>
-    /// Does not keep the disk: it keeps us.
+    /// Unowned, because the disk owns the registration.
     fileprivate unowned let disk: SimulatedDisk
     fileprivate var methodsPointer: UnsafePointer<sqlite3_io_methods> { UnsafePointer(methods) }
     private static let pathMaximum: Int32 = 512
@@ -103,7 +103,7 @@ private func handle(_ file: UnsafeMutablePointer<sqlite3_file>?) -> DiskHandle {
     return Unmanaged<DiskHandle>.fromOpaque(data).takeUnretainedValue()
 }
 
-/// What SQLite does with an open file.
+/// The VFS's file methods.
 private func diskMethods() -> sqlite3_io_methods {
     var methods = sqlite3_io_methods()
     methods.iVersion = 2

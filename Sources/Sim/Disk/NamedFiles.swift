@@ -1,16 +1,16 @@
-/// Something for each file of a disk, in the order in which the files were created.
+/// A dictionary keyed by file path that preserves creation order, so that iteration is deterministic.
 ///
-/// A disk has a handful of files, so looking one up goes through their names.
+/// Lookup is linear, because a disk has only a handful of files.
 public struct NamedFiles<Content> {
     /// The content is nil only while `subscript` is being written to.
     private var entries: [(path: String, content: Content?)] = []
 
     public init() {}
 
-    /// What belongs to the file with this path; nil when there is none. Setting nil removes it, and what follows moves up.
+    /// The value for a path, if any. Setting nil removes the entry.
     public subscript(path: String) -> Content? {
         get { index(of: path).flatMap { entries[$0].content } }
-        // In place: a write to one page must not copy the file.
+        // Modify in place, so that writing one page does not copy the file.
         _modify {
             let index = index(of: path) ?? entries.count
             if index == entries.count { entries.append((path, nil)) }

@@ -2,29 +2,29 @@ import CSQLite
 import PatinaCore
 import PatinaStore
 
-/// A disk in memory with a SQLite VFS of its own: it knows what was synced, and can lose the rest.
+/// An in-memory disk with its own SQLite VFS. It tracks which data was synced, so that a power loss can discard the rest.
 ///
-/// A store opens its files through `vfsName`. The disk outlives the processes that use it: `endProcess` is what SIGKILL does,
-/// `losePower` what a pulled plug does. Both make everything that the old process still holds fail. One thread at a time.
+/// A store opens its files through `vfsName`. The disk outlives the processes that use it: `endProcess` simulates SIGKILL, and `losePower`
+/// a power failure. After either, all operations on previously opened files fail. It is not thread-safe.
 public final class SimulatedDisk {
-    /// The name under which SQLite knows it, unique in this process.
+    /// The name of the VFS, unique in this process.
     public let vfsName: String
-    /// What goes wrong at present.
+    /// The active faults.
     public var faults = Faults()
     /// Syncs since `takeSyncs` was last called.
     private var syncs = 0
     /// Every operation is appended here while it is not nil.
     package var recording: [DiskOperation]?
-    /// The power goes while this many more writes have been done; the last one is torn. Nil: it stays.
+    /// If set, the power fails after this many more writes, and the last of them is torn.
     public var writesUntilPowerLoss: Int?
 
-    /// What a running process can meet.
+    /// The errors that a running process can encounter.
     public struct Faults: Hashable, Sendable {
-        /// Shares of operations that fail with EIO, in parts per million.
+        /// The fractions of operations that fail with EIO, in parts per million.
         public var readErrors: UInt32 = 0
         public var writeErrors: UInt32 = 0
         public var syncErrors: UInt32 = 0
-        /// Bytes of all files together beyond which writes fail with ENOSPC; nil: there is always room.
+        /// The total size beyond which writes fail with ENOSPC; nil means unlimited.
         public var capacity: Int?
 
         public init() {}
@@ -32,9 +32,9 @@ public final class SimulatedDisk {
 
     package var files: NamedFiles<DiskFile> = [:]
     private(set) var content = DiskContent()
-    /// Counts the processes; what belongs to an earlier one fails.
+    /// Identifies the current process. Files opened by an earlier one fail.
     package private(set) var process = 0
-    /// The power is gone: nothing works until `losePower`.
+    /// True after the power has failed during a write. All operations fail until `losePower` is called.
     package private(set) var isDead = false
     private var random: Random
     /// Seeds SQLite's own random numbers.
@@ -52,21 +52,21 @@ public final class SimulatedDisk {
         registration = DiskRegistration(name: vfsName, disk: self)
     }
 
-    /// What fails, and what a power loss leaves, is drawn from another stream.
+    /// Switches I/O errors and power losses to a new random stream.
     package func reseed(_ random: Random) { self.random = random.fork("faults") }
 
-    /// Where a store finds a database on this disk.
+    /// The location of a database on this disk.
     public func location(_ path: String) -> StoreLocation { .virtual(vfs: vfsName, path: path) }
 
     // MARK: What happens to it
 
-    /// The process ends; what it wrote, synced or not, is still with the system.
+    /// Ends the process. Its writes, synced or not, remain in the operating system's cache.
     public func endProcess() {
         process += 1
         for (_, file) in files { file.forgetProcess() }
     }
 
-    /// The power goes and comes back. Of what was not synced, as much is left as `loss` says; nil draws one.
+    /// Simulates a power cycle. `loss` determines how much unsynced data is lost; nil chooses at random.
     public func losePower(_ loss: StoredLoss? = nil) {
         let drawn = loss?.loss ?? .draw(using: &random)
         replaceAll(with: content.after(drawn, using: &random))
@@ -74,7 +74,7 @@ public final class SimulatedDisk {
         writesUntilPowerLoss = nil
     }
 
-    /// How much of what was not synced a power loss takes.
+    /// How much of the unsynced data a power loss discards.
     public enum StoredLoss: Hashable, Sendable {
         case everything
         case nothing
@@ -87,22 +87,22 @@ public final class SimulatedDisk {
         }
     }
 
-    /// Everything is gone, as when the disk is replaced.
+    /// Deletes all files, as if the disk were replaced.
     public func wipe() { replaceAll(with: [:]) }
 
-    /// All files as a copy made at this moment has them.
+    /// The current contents of all files.
     public func copy() -> NamedFiles<[UInt8]> { files.mapValues(\.content) }
 
-    /// Puts files back, in place of all that are there under the given names, and leaves the others alone.
+    /// Overwrites the given files and leaves the others unchanged.
     ///
-    /// - Parameter contents: nil for a file that must not be there.
+    /// - Parameter contents: the new contents; nil deletes a file.
     public func replace(_ contents: NamedFiles<[UInt8]?>) {
         var all = copy()
         for (path, bytes) in contents { all[path] = bytes }
         replaceAll(with: all)
     }
 
-    /// Turns one random bit of a file over, on the medium and in every cache. False when the file is not there or empty.
+    /// Flips one random bit of a file, both on the medium and in the cache. Returns false if the file is missing or empty.
     public func flipBit(in path: String) -> Bool {
         guard let file = files[path], !file.content.isEmpty else { return false }
         let byte = random.below(file.content.count)
@@ -112,13 +112,13 @@ public final class SimulatedDisk {
         return true
     }
 
-    /// How often something was synced since the last call.
+    /// Returns the number of syncs since the last call.
     public func takeSyncs() -> Int {
         defer { syncs = 0 }
         return syncs
     }
 
-    /// Everything on the disk, all of it safe, in place of what is there.
+    /// Replaces all files with durable contents.
     func replaceAll(with contents: NamedFiles<[UInt8]>) {
         process += 1
         files = contents.mapValues { DiskFile($0) }
@@ -158,7 +158,7 @@ public final class SimulatedDisk {
         if let left = writesUntilPowerLoss {
             writesUntilPowerLoss = left - 1
             if left <= 1 {
-                // A whole number of sectors of the write gets to the disk.
+                // A whole number of the write's sectors reaches the disk.
                 isDead = true
                 let sectors = random.below(1 + written.count / StoredFile.sectorBytes)
                 written.removeSubrange(min(written.count, sectors * StoredFile.sectorBytes)...)
@@ -192,7 +192,7 @@ public final class SimulatedDisk {
     private var usedBytes: Int { files.reduce(0) { $0 + $1.content.content.count } }
 }
 
-/// A file as the processes see it: with everything that was written, synced or not.
+/// A file on a simulated disk as processes see it, including unsynced writes.
 package final class DiskFile {
     var content: [UInt8]
     private(set) var locks = DiskLocks()
@@ -200,7 +200,7 @@ package final class DiskFile {
 
     package init(_ content: [UInt8]) { self.content = content }
 
-    /// Locks and shared memory end with the process; what still refers to them is on its own.
+    /// Resets the locks and shared memory. Handles of the ended process keep the old ones.
     func forgetProcess() {
         locks = DiskLocks()
         memory = DiskSharedMemory()

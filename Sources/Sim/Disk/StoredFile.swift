@@ -1,12 +1,12 @@
 import PatinaCore
 
-/// What a disk holds of one file: what is safe, and what was written since and may be lost with the power.
+/// The persistent state of one simulated file: its durable content, and the later writes that a power loss may discard.
 package struct StoredFile {
     /// The content at the last sync.
     private(set) var durable: [UInt8] = []
     /// What changed since, in order.
     package private(set) var pending: [Change] = []
-    /// The name in the directory is safe. It becomes so with the first sync, as on ext4.
+    /// True if the directory entry is durable. As on ext4, the first sync makes it so.
     private(set) var isNamed = false
 
     package enum Change {
@@ -14,17 +14,17 @@ package struct StoredFile {
         case truncation(Int)
     }
 
-    /// What a power loss leaves of the changes since the last sync.
+    /// Which of the unsynced changes a power loss discards.
     package enum Loss: Hashable, Sendable {
-        /// None of them.
+        /// All are lost.
         case everything
-        /// All of them: the cache had been written out by itself.
+        /// None is lost, because the cache had already been flushed.
         case nothing
-        /// Each sector of each write stays with this chance, in parts per million, and truncations likewise: sectors are written in any
-        /// order, and a write that spans several is torn.
+        /// Each written sector and each truncation survives with this probability, in parts per million. This models reordered and torn
+        /// writes.
         case sectors(kept: UInt32)
 
-        /// One of them at random.
+        /// Chooses a kind of loss at random.
         package static func draw(using random: inout Random) -> Loss {
             switch random.below(6) {
             case 0: .everything
@@ -36,13 +36,13 @@ package struct StoredFile {
         }
     }
 
-    /// The unit that a disk writes whole or not at all. What lies beside a write in its sector is never harmed, as SQLite assumes by
-    /// default (`SQLITE_IOCAP_POWERSAFE_OVERWRITE`).
+    /// The unit of atomic writes. Neighbouring bytes in a sector are never damaged, as SQLite assumes by default
+    /// (`SQLITE_IOCAP_POWERSAFE_OVERWRITE`).
     static let sectorBytes = 512
 
     package init() {}
 
-    /// A file whose content is safe.
+    /// Creates a file whose content is durable.
     package init(durable: [UInt8]) {
         self.durable = durable
         isNamed = true
@@ -57,7 +57,7 @@ package struct StoredFile {
         pending.removeAll(keepingCapacity: true)
     }
 
-    /// Turns one bit over in what is safe.
+    /// Flips one bit of the durable content.
     mutating func flip(bit: Int, of byte: Int) {
         if byte < durable.count { durable[byte] ^= 1 << UInt8(bit) }
     }
@@ -102,12 +102,12 @@ package struct StoredFile {
     }
 }
 
-/// What happened on a disk, to be played again: see `DiskRecording`.
+/// One modification of a simulated disk. Crash tests record these and replay each prefix.
 package enum DiskOperation {
     case create(String)
     case write(String, [UInt8], at: Int)
     case truncate(String, Int)
     case sync(String)
-    /// `durable`: the directory was synced with it.
+    /// `durable` is true if the directory was synced as well.
     case remove(String, durable: Bool)
 }

@@ -3,7 +3,7 @@ import PatinaProtocol
 import PatinaSimScenario
 import PatinaStore
 
-/// Another program that writes a node's database, as nobody may: guards do not hold it up.
+/// Simulates another program that writes to a node's database directly, bypassing the guard triggers.
 extension ForeignWriteAction: SimulatedFault {
     package func begin(in simulation: Simulation, strike: Int) {
         guard let table = simulation.scenario.writtenTables.first else { return }
@@ -13,7 +13,7 @@ extension ForeignWriteAction: SimulatedFault {
             guard let connection = try? Connection.unguarded(.virtual(vfs: disk.vfsName, path: Host.databasePath)) else { continue }
             defer { connection.close() }
             let database = connection.handle
-            // Guards are triggers.
+            // Disabling triggers disables the guards.
             _ = patina_sqlite3_db_config_flag(database, SQLITE_DBCONFIG_ENABLE_TRIGGER, 0)
             for _ in 0..<rows { sqlite3_exec(database, statement(table, UInt64(host.diskRandom.below(1 << 30))), nil, nil, nil) }
             if sqlite3_total_changes(database) > 0 { simulation.strikes.mark(strike) }

@@ -1,11 +1,11 @@
 import PatinaProtocol
 import PatinaSimScenario
 
-/// What a fault does to a simulated cluster. Every `FaultAction` of a kind that names this engine has it.
+/// Applies a `FaultAction` to a simulated cluster. Every action of a fault kind that supports the simulator must conform.
 package protocol SimulatedFault: FaultAction {
-    /// It begins. `strike` tells it from every other strike of the run.
+    /// Starts the fault. `strike` is the index of this firing in the run's `FaultPlan`.
     func begin(in simulation: Simulation, strike: Int)
-    /// It is over: what it broke works again. Called at the same instant for faults that have no length.
+    /// Ends the fault. For an instantaneous fault it is called at the same time as `begin`.
     func end(in simulation: Simulation, strike: Int)
 }
 
@@ -14,9 +14,9 @@ extension SimulatedFault {
 }
 
 extension FaultAction {
-    /// The same as what the simulator does.
+    /// The simulator's implementation of this action.
     package var simulated: any SimulatedFault {
-        guard let simulated = self as? any SimulatedFault else { preconditionFailure("the simulator cannot bring about \(self)") }
+        guard let simulated = self as? any SimulatedFault else { preconditionFailure("the simulator does not implement \(self)") }
         return simulated
     }
 }

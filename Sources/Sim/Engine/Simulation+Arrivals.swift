@@ -1,6 +1,6 @@
 import PatinaProtocol
 
-/// Hands what the transport has carried to the receiving node.
+/// Delivers arriving datagrams, messages and connection losses to nodes.
 extension Simulation {
     func datagramArrives(from: Int, to: Int, bytes: [UInt8]) {
         let host = hosts[to]

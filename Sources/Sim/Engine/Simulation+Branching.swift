@@ -2,12 +2,11 @@ import PatinaProtocol
 import PatinaSimScenario
 import PatinaStore
 
-/// Another future for a run that is under way.
+/// Forks a run in progress, so that it continues differently.
 extension Simulation {
-    /// From now on everything is drawn from new streams, which are a function of the run's seed and of `number`. To be called between two
-    /// entries of the heap, as often as one likes.
+    /// Switches to new random streams derived from the run's seed and `number`. It may be called any number of times between two events.
     ///
-    /// What is on its way arrives when it would have, and a fault that has begun ends when it would have.
+    /// Messages in flight keep their arrival times, and active faults keep their end times.
     package func branch(_ number: UInt64) {
         let root = Random(seed: seed).fork("branch", number).fork("at", events)
         injector.random = root.fork("mutant")
@@ -23,7 +22,7 @@ extension Simulation {
         reschedule(root.fork("faults"))
     }
 
-    /// Draws the faults that have not begun anew, and puts them and the next transactions in the place of those that the heap has.
+    /// Redraws the faults that have not begun, and reschedules them and the next transactions.
     private func reschedule(_ random: Random) {
         var entries: [(time: Int64, payload: Happening)] = []
         while let entry = timeline.heap.pop() { entries.append(entry) }
@@ -32,7 +31,7 @@ extension Simulation {
         faults.redraw(after: begun, at: clock.now, random: random)
         referee.faults = faults
 
-        // Of what happens at one instant, these come first and in this order, as in `scheduleEverything`.
+        // Among simultaneous events these come first and in this order, as in `scheduleEverything`.
         var first: [(time: Int64, payload: Happening)] = []
         var rest: [(time: Int64, payload: Happening)] = []
         for entry in entries {

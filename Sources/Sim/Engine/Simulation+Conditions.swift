@@ -1,11 +1,11 @@
 import PatinaProtocol
 import PatinaSimScenario
 
-/// Nodes that tell how they are, where a scenario has `swim.conditions`.
+/// Node health reports, for scenarios with `swim.conditions`.
 extension Simulation {
-    /// As an agent's.
+    /// The same period as in an agent.
     private static let conditionPeriod = Duration.seconds(3)
-    /// Until the faults are over each node has another amount of room this often, so that there is always something to tell.
+    /// Until the faults end, each node's free disk space changes this often, so that there is always something to report.
     private static let roomPeriod = Duration.seconds(12)
 
     func scheduleCondition(at host: Host) {

@@ -3,17 +3,17 @@ import PatinaSimDisk
 import PatinaSimScenario
 import PatinaStore
 
-/// Disks that break. Only scenarios that ask for it have them; in all others the databases are in memory and lose nothing.
+/// Disk faults. Only scenarios that need them have simulated disks. In all others, databases are in memory and never lose data.
 extension Simulation {
-    /// How long a supervisor waits before it starts a process again that ended by itself.
+    /// How long a supervisor waits before it restarts a process that exited.
     static let restartDelay: Duration = .seconds(1)
 
-    /// Where the store of a machine lives. The disk is made with the first process.
+    /// The location of a host's database. The disk is created for the first process.
     func storeLocation(of host: Host) throws(StoreError) -> StoreLocation {
         guard scenario.hasDisks else {
             if host.anchor == nil {
                 let (name, template) = (host.storeName, try storeTemplate())
-                // How large a database is counts where copies are given.
+                // Snapshot transfers depend on the size of the database.
                 let isAlone = !sharesMemory(of: host) && !host.settings.machine.copies
                 host.anchor = try isAlone ? MemoryAnchor(name: name, sharing: template) : MemoryAnchor(name: name, template: template)
             }
@@ -26,10 +26,10 @@ extension Simulation {
         return disk.location(Host.databasePath)
     }
 
-    /// Others than its store open the machine's database in memory.
+    /// True if connections other than the store's open the host's in-memory database.
     func sharesMemory(of host: Host) -> Bool { mutant == .foreignHand || !host.clients.isEmpty || ownSQL != nil }
 
-    /// The empty database that those in memory begin as.
+    /// The empty database from which in-memory databases are copied.
     func storeTemplate() throws(StoreError) -> StoreTemplate {
         if let template { return template }
         if let probe = scenario.probe, probe.schema == scenario.schema { return probe.template }
@@ -38,7 +38,7 @@ extension Simulation {
         return made
     }
 
-    /// The files of the process end with it, before its store is closed: closing must not save what a kill would lose.
+    /// Invalidates the process's open files. Call it before closing the store, so that closing cannot save what a kill would lose.
     func endDisk(of host: Host) { host.disk?.endProcess() }
 
     // MARK: Faults
@@ -49,7 +49,7 @@ extension Simulation {
             guard let disk = host.disk else { continue }
             switch action.fault {
             case .powerLoss, .bitFlip, .wipe, .restoreBackup, .clone: hold(host, by: strike)
-            // They change something once the disk is used.
+            // These take effect only when the disk is used.
             case .tornWrite, .errors, .full, .slow: host.spoilers.append(strike)
             }
             if case .tornWrite = action.fault { host.holders.append(strike) }
@@ -98,7 +98,7 @@ extension Simulation {
             case .powerLoss, .bitFlip, .wipe, .restoreBackup, .clone: host.heldDownBy -= 1
             case .tornWrite:
                 host.heldDownBy -= 1
-                // It did not write meanwhile, or another fault ended its process before it could.
+                // The process may not have written, or another fault may have ended it first.
                 host.disk?.writesUntilPowerLoss = nil
             case .errors(let operation, _):
                 switch operation {
@@ -126,15 +126,15 @@ extension Simulation {
         }
     }
 
-    /// Whether other nodes that are up have every version that this one has, and keep them when their processes end.
+    /// True if other running nodes durably have every version that this one has.
     private func othersHaveAll(of host: Host) -> Bool {
         guard let ledger = host.process?.store?.ledger else { return false }
-        // A copy of it has the same numbers for other changes.
+        // A clone uses the same version numbers for different changes.
         guard !hosts.contains(where: { $0 !== host && $0.identity == host.identity }) else { return false }
         return ledger.actors.allSatisfy { actor in
             var rest = ledger[actor]?.complete ?? IntervalSet()
             for other in hosts where other !== host && !rest.isEmpty {
-                // Who has dropped a column has the versions without it.
+                // A node that dropped a column has these versions without that column's cells.
                 if let store = other.process?.store, losses.isCovered(host.index, by: other.index) {
                     rest.remove(store.lastingVersions(of: actor))
                 }
@@ -163,7 +163,7 @@ extension Simulation {
 
     private func restore(_ host: Host, _ disk: SimulatedDisk, from copy: DiskCopy?, _ reservation: DiskFault.Reservation) {
         guard let backup = copy?.files, backup[DiskFault.File.database.path] != nil else {
-            // The disk was empty then: whoever opens a database there is somebody new.
+            // The disk was empty at the time of the backup, so the new database gets a new actor ID.
             disk.wipe()
             return replaceIdentity(of: host)
         }
@@ -182,12 +182,12 @@ extension Simulation {
 
     // MARK: What comes of them
 
-    /// The store of a machine said no. Returns true when the scenario's disk is to blame.
+    /// Handles a store error. Returns true if an injected disk fault explains it.
     ///
-    /// A full disk refuses the one operation. Any other error of the storage ends the process, as the agent does; its supervisor starts
-    /// it again, but not when the database is damaged: that is for an operator.
+    /// A full disk fails only the one operation. Any other storage error ends the process, as it does in the agent. The supervisor then
+    /// restarts it, unless the database is corrupt, which needs an operator.
     ///
-    /// - Parameter failure: why the storage is of no more use, when it is.
+    /// - Parameter failure: the fatal error, if the store is no longer usable.
     package func storeFailed(at host: Host, _ reason: String, failure: StoreError? = nil) -> Bool {
         referee.occurred(.storeFailed, at: host, in: self, ": \(reason)")
         for strike in host.spoilers { strikes.mark(strike) }
@@ -203,7 +203,7 @@ extension Simulation {
         return true
     }
 
-    /// The database of a machine could not be opened. Returns true when the scenario's disk is to blame.
+    /// Handles a failure to open a host's database. Returns true if an injected disk fault explains it.
     func openingFailed(at host: Host, _ error: StoreError) -> Bool {
         referee.occurred(.storeFailed, at: host, in: self, ": \(error)")
         for strike in host.spoilers { strikes.mark(strike) }
@@ -217,7 +217,7 @@ extension Simulation {
 
     func restartLater(_ host: Host) { timeline.heap.push(.hostStarts(host.index), at: (clock.now + Self.restartDelay).nanoseconds) }
 
-    /// The disk is busy with the syncs of what was just done; the next write waits for them.
+    /// Delays the next write by the time that the latest syncs take on a slow disk.
     func chargeSyncs(to host: Host) {
         guard let disk = host.disk else { return }
         let count = disk.takeSyncs()
@@ -227,14 +227,14 @@ extension Simulation {
     }
 }
 
-/// A disk as it was at one moment.
+/// A backup of a simulated disk, for the fault `restore-backup`.
 struct DiskCopy {
     let files: NamedFiles<[UInt8]>
-    /// What its database had dropped by then.
+    /// The tables and columns of its database at that time.
     let schema: SchemaLosses.Database?
 }
 
 extension DiskFault.File {
-    /// Where it is on the disk of a simulated machine.
+    /// The file's path on a simulated disk.
     package var path: String { Host.databasePath + suffix }
 }

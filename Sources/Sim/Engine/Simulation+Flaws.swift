@@ -4,27 +4,27 @@ import PatinaSimMeasures
 import PatinaSimScenario
 import PatinaStore
 
-/// Looks between two entries of the heap at what the checks look at now and then, or at the end. Nothing here gives a verdict.
+/// Inspects a run between two events, for `sim why`. Nothing here changes the result of a check.
 extension Simulation {
-    /// The verdicts that nothing can change any more.
+    /// The check results that are already final.
     package var settledChecks: [SimulationReport.CheckResult] {
         let settled = referee.checks.settled + exceededCounts
         guard let ownSQL else { return settled }
         return settled + (ownSQL.rules.results(in: self, hasWrites: true) + ownSQL.tally.results).filter { !$0.valid }
     }
 
-    /// The checks of metrics that only grow, and are above their bounds already.
+    /// The metric checks whose counter already exceeds its upper bound.
     package var exceededCounts: [SimulationReport.CheckResult] {
         scenario.checks.compactMap { check in
             guard case .metric(let name, let atMost?, _) = check, let value = ReportMetrics.counts[name]?.value(referee.metrics) else {
                 return nil
             }
             let (valid, detail) = MetricBound.judge(value, atMost: atMost, atLeast: nil)
-            return valid ? nil : SimulationReport.CheckResult(name: check.name, valid: false, detail: "\(detail) by \(clock.now) already")
+            return valid ? nil : SimulationReport.CheckResult(name: check.name, valid: false, detail: "\(detail) as early as \(clock.now)")
         }
     }
 
-    /// What is wrong with what a node believes; nil when nothing is, or it is down.
+    /// Describes a problem in a node's queues or ledger. Returns nil if there is none or the node is down.
     package func flawOfNode(at host: Host) -> String? {
         guard let process = host.process else { return nil }
         let (believed, status) = (process.node.ledger, process.node.status)
@@ -36,9 +36,10 @@ extension Simulation {
         return LedgerCopy.difference(believed, stored)
     }
 
-    /// What is wrong with the rows of a node; nil when nothing is, or they cannot be read. Reads all of them.
+    /// Reads all rows of a node and describes a problem. Returns nil if there is none or they cannot be read.
     ///
-    /// For a moment a sound node may have such a flaw: sync leaves out what was overwritten, and what overwrote it may come later.
+    /// A correct node may show a problem briefly, because sync omits overwritten cells and the version that overwrote them may arrive
+    /// later.
     package func flawOfRows(at host: Host) -> String? {
         guard let store = host.process?.store else { return nil }
         if let problem = (try? store.verify())?.first { return problem }
@@ -49,7 +50,7 @@ extension Simulation {
             oracle.log.outcome { ledger[$0]?.complete ?? IntervalSet() }, store, of: host, losses: losses, &compared)
     }
 
-    /// What a rule would object to if it had to hold at this moment.
+    /// The violation that an SQL check would report if it were evaluated now.
     package func objection(of rule: OwnRule) -> String? {
         var alone = scenario
         alone.rules = [rule]

@@ -2,14 +2,14 @@ import PatinaProtocol
 import PatinaSimScenario
 import PatinaStore
 
-/// Processes: start and crash.
+/// Starts and crashes processes.
 extension Simulation {
     // MARK: Life and death
 
-    /// Starts a process on a machine, unless a crash holds it down. A restart finds what the last process committed.
+    /// Starts a process on a host, unless a fault keeps it down. It finds whatever the previous process committed.
     package func start(_ host: Host) { if open(host) { begin(host) } }
 
-    /// Makes the process, whose node knows of nothing yet. False when there is no new one.
+    /// Creates the process without starting its node. Returns false if no process was created.
     func open(_ host: Host) -> Bool {
         guard host.process == nil, clock.now >= host.startAt else { return false }
         guard host.heldDownBy == 0, host.pausedBy == 0 else {
@@ -66,7 +66,7 @@ extension Simulation {
         return true
     }
 
-    /// The node of a machine's next life.
+    /// Creates the node for a host's next process.
     private func makeNode(at host: Host, store: Store?, generation: UInt64, ledger: VersionLedger, members: [MemberRecord]) -> Node {
         host.life += 1
         var seeds = host.nodeRandom.fork("life", UInt64(host.life))
@@ -77,7 +77,7 @@ extension Simulation {
         configuration.cluster = 1
         configuration.attributes = MemberAttributes(region: host.settings.machine.knowsRegion ? referee.region(of: host.index) : nil)
         if let store, scenario.hasDisks { configuration.attributes = configuration.attributes.with(store.life, former: store.former) }
-        // A light node has nothing to copy, and an earlier build knows no copies.
+        // A light node has no database to snapshot, and the older release has no snapshot transfer.
         if store != nil, host.settings.machine.copies, host.nextWire != .earlier {
             configuration.attributes = configuration.attributes.with(features: .copies)
         }
@@ -91,14 +91,14 @@ extension Simulation {
         if host.wire == .laterMinor { configuration.limits.datagramBytes -= WireTranslator.laterFieldBytes }
         if let mutant { injector.mutate(&configuration, by: mutant) }
         var node = Node(configuration: configuration, ledger: ledger, members: members)
-        // A log has all that an agent's node wants.
+        // An event log must contain all effects that an agent's node would have.
         if !showsMembers || store == nil, nodeLogs == nil { node.hideMembers() }
         nodeLogs?.begin(
             host.index, wall: host.wall.nanoseconds, now: clock.now, configuration: configuration, ledger: ledger, members: members)
         return node
     }
 
-    /// Lets a process that was just made run.
+    /// Starts the node of a newly created process.
     func begin(_ host: Host) {
         timeline.trace.record(.started, host: host.index, at: clock.now)
         for strike in host.slowers { strikes.mark(strike) }
@@ -108,7 +108,7 @@ extension Simulation {
         if host.settings.machine.tellsCondition { scheduleCondition(at: host) }
     }
 
-    /// Ends a process at once, as SIGKILL does: what was not committed never happened.
+    /// Kills a process, as SIGKILL does. Uncommitted work is lost.
     package func crash(_ host: Host) {
         guard let process = host.process else { return }
         referee.ends(host, isStill: host.pausedBy > 0, at: clock.now)
@@ -131,7 +131,7 @@ extension Simulation {
 
     // MARK: Faults
 
-    /// A strike keeps a machine from running. It changes something when a process runs there, or would be started meanwhile.
+    /// Records that a firing keeps a host from running. It counts as effective if a process is running or would have started meanwhile.
     func hold(_ host: Host, by strike: Int) {
         if host.isUp, host.pausedBy == 0 { strikes.mark(strike) }
         host.holders.append(strike)
@@ -139,7 +139,7 @@ extension Simulation {
 
     func release(_ host: Host, from strike: Int) {
         host.holders.removeAll { $0 == strike }
-        // Those that are left go on with what this one did.
+        // The remaining faults now keep the process from running.
         if host.isUp { for other in host.holders { strikes.mark(other) } }
     }
 

@@ -1,6 +1,6 @@
 import PatinaProtocol
 
-/// Machines that stand still or are slow: what is meant for their processes waits in the inbox.
+/// Paused and slow hosts. Events for their processes wait in the host's inbox.
 extension Simulation {
     package func pause(_ host: Host) {
         hinder(host)
@@ -12,7 +12,7 @@ extension Simulation {
         host.pausedBy -= 1
         if host.pausedBy == 0 { referee.recorder?.changed(host.index, to: host.isUp ? .up : .down, at: clock.now) }
         host.lastHindered = clock.now
-        // A process that was to be started meanwhile is started now.
+        // Start a process whose start was due during the pause.
         start(host)
         schedule(host)
         relieve(host)
@@ -29,7 +29,7 @@ extension Simulation {
         relieve(host)
     }
 
-    /// Puts what a hindered process cannot take now into its inbox. True when it did.
+    /// Queues or drops an event that a stalled process cannot handle now. Returns true if it did.
     func mustWait(_ happening: Happening) -> Bool {
         guard let index = receiver(of: happening) else { return false }
         let host = hosts[index]
@@ -63,14 +63,14 @@ extension Simulation {
         hinderedHosts += 1
     }
 
-    /// A host stays hindered until it has caught up.
+    /// A host counts as stalled until its inbox is empty.
     private func relieve(_ host: Host) {
         guard host.isHindered, host.pausedBy == 0, host.eventCost == .zero, host.inbox.isEmpty else { return }
         host.isHindered = false
         hinderedHosts -= 1
     }
 
-    /// The machine whose process has to act; nil when it is not a process that does.
+    /// The host whose process handles an event, or nil if the simulator itself handles it.
     package func receiver(of happening: Happening) -> Int? {
         switch happening {
         case .timer(let host, _, _), .storeFinishes(let host, _, _, _), .storeUpkeep(let host, _), .transportEvent(let host, _, _),

@@ -2,10 +2,10 @@ import PatinaProtocol
 import PatinaSimScenario
 import PatinaStore
 
-/// What makes ten thousand nodes fit one process: light stores, rows that are there from the beginning, a cluster that is formed.
+/// The shortcuts that fit ten thousand nodes into one process: light stores, preloaded rows, and a cluster that is already formed.
 extension Simulation {
-    /// Gives all machines light stores but `topology.real_stores`. One of each equal stretch of the nodes keeps SQLite: those of a region
-    /// follow each other, so the few are spread over the world as all are.
+    /// Gives light stores to all but `topology.real_stores` hosts. The hosts are split into equal ranges and one host per range keeps
+    /// SQLite. A region's hosts are consecutive, so the real stores are distributed over the regions like all hosts.
     func dealOutStores(_ random: Random) {
         guard let shelf, let real = scenario.topology.realStores, real < hosts.count else { return }
         var random = random
@@ -16,7 +16,7 @@ extension Simulation {
         }
     }
 
-    /// Starts all processes, each of which knows all others.
+    /// Starts all processes with complete membership lists.
     func startFormed() {
         let opened = hosts.filter { open($0) }
         let members = opened.compactMap { $0.process?.node.asFormedMember }.sorted { $0.actor < $1.actor }
@@ -28,7 +28,7 @@ extension Simulation {
 
     // MARK: Preloaded rows
 
-    /// Each node has written its rows as its version 1 before the run.
+    /// Commits each node's preloaded rows as its version 1, before the run.
     func preload() {
         guard let shelf else { return }
         for transaction in workloads.preloaded {
@@ -42,7 +42,8 @@ extension Simulation {
         referee.preloadedVersions = UInt64(shelf.preloaded)
     }
 
-    /// Gives a new database the preloaded rows. Its own it writes itself: who is told of a version of its own takes itself for a copy.
+    /// Loads the preloaded rows into a new database. The store commits its own rows itself, because receiving its own version would look
+    /// like a clone.
     func preload(_ store: Store, of host: Host) throws(StoreError) {
         guard let shelf, shelf.preloaded > 0, host.life == 0 else { return }
         for transaction in workloads.preloaded where transaction.node == host.index { _ = try store.transact(transaction.statements) }
@@ -52,7 +53,7 @@ extension Simulation {
             _ = store.perform(.apply(chunks: Array(chunks[first...].prefix(batch)), empties: []))
         }
         if store.ledger.fingerprint != shelf.preloadedLedger.fingerprint {
-            stores.failures.append("node:\(host.index) does not take the preloaded rows")
+            stores.failures.append("node:\(host.index) failed to apply the preloaded rows")
         }
     }
 }

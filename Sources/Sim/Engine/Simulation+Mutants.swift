@@ -2,9 +2,9 @@ import PatinaProtocol
 import PatinaSimScenario
 import PatinaStore
 
-/// The parts of mutants that need the whole simulation, and the means to tell whether a mutant affected one event.
+/// The mutant behaviour that needs the whole simulation, and support for finding the first event that a mutant affected.
 extension Simulation {
-    /// What a node is given for an event, in a run with other wire versions or with a mutant. Nil: nothing.
+    /// Applies wire translation and the mutant to an event before a node handles it. Returns nil to drop the event.
     func crossing(_ event: Event, into host: Host) -> Event? {
         guard let mutant else { return wires.translated(event, for: host) }
         switch injector.reading(event, at: host, by: mutant) {
@@ -13,7 +13,7 @@ extension Simulation {
         }
     }
 
-    /// Writes something into the columns that a table has and no workload knows.
+    /// For the mutant `backfill-sent`: writes to every column that no workload knows.
     func backfill(_ host: Host) {
         guard let store = host.process?.store else { return }
         for table in workloads.tables {
@@ -34,14 +34,14 @@ extension Simulation {
         }
     }
 
-    /// From now on the cluster is without its mistake, unless that is built in.
+    /// Disables the mutant from now on, unless it is built into the node or store configuration.
     package func cure() {
         mutant = mutant?.bystander
         transport.retriesAtOnce = false
         for host in hosts { host.process?.followed?.subscriptions.mutant = nil }
     }
 
-    /// Equal for two runs that have come to the same point: what has happened, what will, and what nodes believe and stores hold.
+    /// A digest of the past events, the pending events, and the state of all nodes and stores. It is equal for two runs in the same state.
     package var stateDigest: Fingerprint {
         var hasher = Fingerprint.Hasher()
         func add(_ value: some Any) { hasher.combine(Array("\(value)".utf8)) }

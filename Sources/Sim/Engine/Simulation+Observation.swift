@@ -4,7 +4,7 @@ import PatinaSimMeasures
 import PatinaSimScenario
 import PatinaStore
 
-/// What the simulator shows the referee.
+/// The referee's view of the simulated cluster.
 extension Simulation: ClusterView {
     package var now: Instant { clock.now }
     package var observed: [Host] { hosts }
@@ -23,9 +23,9 @@ extension Simulation: ClusterView {
     }
 }
 
-/// The checks that only a simulator can make: it may ask every store at any moment. Nothing here changes what happens.
+/// The periodic and final checks, and the report. Nothing here affects the run.
 extension Simulation {
-    /// The regular look: one node at a time, each in its turn.
+    /// The periodic invariant check, of one node at a time in round-robin order.
     package func look() {
         let host = referee.look(at: self)
         if let ledger = host.ledger {
@@ -41,25 +41,25 @@ extension Simulation {
         timeline.heap.push(.look, at: (clock.now + Referee.lookInterval).nanoseconds)
     }
 
-    /// Adds up what the audits of a process that ends have found.
+    /// Adds the audit counters of a process that is ending to the metrics.
     func count(_ audit: AuditStatus) {
         referee.metrics.auditedRows += audit.rows
         referee.metrics.mendedRows += audit.repaired
-        // What was dropped, or deleted and forgotten, explains the others.
+        // Other causes, such as dropped columns and expired tombstones, are expected.
         referee.metrics.openRows += audit.refused + UInt64(audit.unresolved.count { $0.cause == .differs })
     }
 
-    /// Faults that change rows past the store, or take versions back that others have.
+    /// Faults that change rows behind the store's back, or roll back versions that other nodes have.
     private static let spoilers: Set<String> = ["foreign-write", "bit-flip", "restore-backup", "clone"]
 
-    /// No scenario asks for this one: where nobody wrote past a store, or dropped what others have kept, rows that an audit finds to differ
-    /// were merged wrongly.
+    /// An implicit check. Unless a fault corrupted a store or a schema change dropped data, any difference that an audit finds is a merge
+    /// bug.
     private var differingReplicas: SimulationReport.CheckResult? {
         let (mended, open) = (referee.metrics.mendedRows, referee.metrics.openRows)
         let isSpoilt = !losses.isEmpty || scenario.faults.contains { Self.spoilers.contains($0.kind) }
         guard mended + open > 0, mutant == nil, !isSpoilt else { return nil }
         return SimulationReport.CheckResult(
-            name: "replicas agree", valid: false, detail: "audits had to mend \(mended) rows, and left \(open) that differ")
+            name: "replicas agree", valid: false, detail: "audits repaired \(mended) rows and left \(open) that still differ")
     }
 
     package func finish() -> SimulationReport {
@@ -83,13 +83,13 @@ extension Simulation {
         oracle.check(losses: losses)
         stores.doubtWithoutStores(hasSubscribers: !subscribers.clients.isEmpty)
         let own = ownSQL?.finish(in: self) ?? []
-        // No message follows that would bring it to the recorder.
+        // The recorder normally learns of a violation with the next message, and there will be none.
         if let first = referee.checks.firstViolation { referee.recorder?.violated(at: first) }
         let metrics = referee.metrics
         let numbers = ReportMetrics.all.compactMap { SimulationReport.Metric($0, of: metrics) }
         var results = referee.checks.results(metrics: numbers) + own
         if let first = stores.failures.first {
-            // No scenario asks for this one: a store that fails by itself invalidates every run.
+            // An implicit check: a store error that no fault explains invalidates the run.
             results.append(
                 SimulationReport.CheckResult(
                     name: "stores work", valid: false, detail: "\(stores.failures.count) failures; first: \(first)"))

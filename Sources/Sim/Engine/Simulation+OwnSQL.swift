@@ -3,10 +3,10 @@ import PatinaSimMeasures
 import PatinaSimScenario
 import PatinaStore
 
-/// The transactions and the rules of a scenario's author.
+/// The clients of `sql` workloads.
 extension Simulation {
     func clientArrives(_ transaction: PlannedTransaction, _ client: OwnTransaction) {
-        // Through the inbox, because a machine that stands still answers no query.
+        // Go through the inbox, because a paused host does not answer queries.
         if client.workload.read == nil { clientWrites(transaction, after: nil) } else { process(.clientReads(transaction)) }
     }
 

@@ -21,7 +21,7 @@ extension TablePauseAction: SimulatedFault {
     }
 }
 
-/// A table that the operator has paused, and not resumed yet.
+/// A table that the simulated operator has paused and not yet resumed.
 struct OperatorPause {
     let table: String
     let version: ActorVersion
@@ -30,13 +30,13 @@ struct OperatorPause {
     var isOver = false
 }
 
-/// The operator who pauses tables.
+/// The simulated operator of the fault `table-pause`.
 extension Simulation {
-    /// How often a store that resumes a table is asked whether its time has come. An agent's writer looks once a second.
+    /// How often a store that is resuming a table is polled. An agent's writer polls once a second.
     static let resumptionLook = Duration.milliseconds(500)
 
-    /// Resumes the tables of which all pauses are over. That ends only those that the node has heard of, so the operator goes on with each
-    /// regular look until it was done at one that has.
+    /// Resumes each table whose pauses have all ended. A node can end only the pauses that it has received, so this is retried at each
+    /// periodic check until it succeeds on such a node.
     func resumeTables() {
         for pause in pausedTables where !pausedTables.contains(where: { $0.table == pause.table && !$0.isOver }) {
             referee.paused.end(pause.table)
@@ -52,7 +52,7 @@ extension Simulation {
         }
     }
 
-    /// Tries one node after the other, until it has made a version at one.
+    /// Tries the nodes in order until one of them commits a version.
     fileprivate func throwSwitch(
         at nodes: [Int], _ act: (Store, _ host: String) throws(StoreError) -> TransactionOutcome?
     ) -> ActorVersion? {

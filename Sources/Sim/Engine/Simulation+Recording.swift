@@ -1,7 +1,7 @@
 import PatinaProtocol
 import PatinaSimMeasures
 
-/// The places where a run is recorded. Nothing here changes what happens, and without a recorder each costs one comparison.
+/// Records a run for its report page. Recording does not affect the run.
 extension Simulation {
     /// Records everything from now on. Call it before the run begins.
     package func startRecording() {
@@ -10,7 +10,7 @@ extension Simulation {
         timeline.heap.push(.sample, at: recorder.interval)
     }
 
-    /// Asks the observers what they see and know.
+    /// Takes one sample for the time series and schedules the next.
     package func sample() {
         if let next = referee.sample(self) { timeline.heap.push(.sample, at: next.nanoseconds) }
     }

@@ -12,10 +12,10 @@ extension Simulation {
             _ = try store.applySchema(change.files, allowDestructive: change.allowDestructive)
             noteSchema(of: store, at: host)
         } catch {
-            // Whoever rolls the schema out is told, makes room, and does it again.
+            // The operator sees the error, frees disk space, and retries.
             host.lacksRoomForSchema = error.isOutOfSpace && host.disk?.faults.capacity != nil
             if host.lacksRoomForSchema { return }
-            // A process that ends with its disk gets the schema at its next start.
+            // If the disk fault ended the process, the schema is applied at its next start.
             if storeFailed(at: host, "\(error)", failure: error.isFatal ? error : nil) { return }
             stores.failures.append("node:\(host.index) at \(clock.now): the schema cannot be changed: \(error)")
         }
@@ -23,9 +23,9 @@ extension Simulation {
         scheduleTurn(at: host)
     }
 
-    /// Gives a store that was just opened the schema of its machine, and lets it finish what an earlier process left.
+    /// Applies the host's schema to a newly opened store, and finishes schema work left by the previous process.
     func applySchema(to store: Store, of host: Host) throws(StoreError) {
-        // A copy of the template has the first one. A backup may have a later one than the machine that it is put back to.
+        // The template already has the initial schema. A restored backup may have a newer schema than its host.
         if scenario.hasDisks, host.life == 0 || host.schemaChange == nil {
             _ = try store.applySchema(scenario.schema, allowDestructive: changesSchemas)
         }
@@ -41,7 +41,7 @@ extension Simulation {
             store.tableAndColumnNames, forgone: store.forgoneNames, at: host.index, isNew: store.ledger.actors.isEmpty)
     }
 
-    /// Lets the store do a step of what it does by itself, once it is its turn.
+    /// Schedules one step of the store's background schema work.
     func scheduleUpkeep(of host: Host) {
         guard let store = host.process?.store, store.needsUpkeep || store.isResuming, !host.isUpkeepScheduled else { return }
         host.isUpkeepScheduled = true
@@ -65,7 +65,7 @@ extension Simulation {
         scheduleUpkeep(of: host)
     }
 
-    /// True for a transaction that names a table or column which this node does not have, in a scenario where nodes differ.
+    /// True if SQLite reports a missing table or column in a scenario with schema changes.
     func isRefusedForSchema(_ error: StoreError) -> Bool {
         guard changesSchemas, case .sqlite(_, let message, _) = error else { return false }
         return message.hasPrefix("no such table") || message.hasPrefix("no such column") || message.contains("has no column named")

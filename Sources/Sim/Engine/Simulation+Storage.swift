@@ -1,11 +1,10 @@
 import PatinaProtocol
 import PatinaStore
 
-/// What a node asks of its storage, and what the storage does by itself. Machines with disks run all that agents run
-/// (`docs/guides/live-runs.md` names the rest): reads go through a connection of their own, another one moves the log, and maintenance
-/// takes its turns.
+/// Runs store operations and background work. Hosts with disks use the same machinery as agents: a separate read connection, a checkpoint
+/// connection and periodic maintenance. `docs/guides/live-runs.md` lists the differences.
 extension Simulation {
-    /// Storage work that a node asked for: writes wait for each other, reads do not.
+    /// Schedules a store operation. Writes are serialised, and reads run concurrently.
     func startStore(_ task: StoreTask, _ token: StoreToken, at host: Host) {
         let done: Instant
         switch task {
@@ -16,26 +15,26 @@ extension Simulation {
         timeline.heap.push(.storeFinishes(host: host.index, life: host.life, task, token), at: done.nanoseconds)
     }
 
-    /// Takes no time and leaves no trace but that of a disk that fails: nothing that a node does depends on it.
+    /// Updates the members table. No node behaviour depends on it, so it takes no time and affects the trace only if the disk fails.
     func showMembers(_ changes: MemberChanges, at host: Host) {
         guard let store = host.process?.store, store.failure == nil else { return }
         do throws(StoreError) {
             try store.show(changes)
         } catch {
-            // What the node wants besides comes first: the process ends after that.
+            // Let the node's other effects run first, and end the process afterwards.
             if store.failure != nil {
                 timeline.heap.push(.storeBreaks(host: host.index, life: host.life, reason: "\(error)"), at: clock.now.nanoseconds)
             }
         }
     }
 
-    /// Takes a place in the queue of the writer; the time when its turn is over.
+    /// Reserves the writer for one operation, and returns the time at which it finishes.
     package func write(at host: Host) -> Instant {
         host.diskFree = max(clock.now, host.diskFree) + host.diskRandom.duration(in: host.settings.machine.diskWrite)
         return host.diskFree
     }
 
-    /// The work takes effect when it finishes: a crash before that leaves no trace of it.
+    /// Performs an operation at its finish time, so that an earlier crash leaves no trace of it.
     package func storeFinishes(_ task: StoreTask, _ token: StoreToken, at host: Host, life: Int) {
         guard host.life == life, host.isUp else { return }
         let reply: StoreReply
@@ -61,7 +60,7 @@ extension Simulation {
             timeline.trace.record(number: .max)
             if !storeFailed(at: host, reason) { stores.failures.append("node:\(host.index) at \(clock.now): \(reason)") }
         }
-        // The process may have ended because of it.
+        // The failure may have ended the process.
         guard host.life == life, host.isUp else { return }
         deliver(input: .storeReplied(token, reply), to: host)
         scheduleUpkeep(of: host)
@@ -114,7 +113,7 @@ extension Simulation {
         scheduleMaintenance(at: host)
     }
 
-    /// Asks for a checkpoint, as the writer does.
+    /// Schedules a checkpoint if the WAL is long, as an agent's writer does.
     func checkpointIfLong(at host: Host) {
         guard let process = host.process, process.isLogLong() else { return }
         let turn = clock.now + host.diskRandom.duration(in: host.settings.machine.diskWrite)
@@ -131,7 +130,7 @@ extension Simulation {
         chargeSyncs(to: host)
     }
 
-    /// What failed is tried again, unless the storage is broken; that ends the process, as it does an agent.
+    /// Handles a failure of background work. The work is retried, unless the error is fatal, which ends the process as it would an agent.
     func noteFailure(of error: StoreError, at host: Host, _ what: String) {
         let reason = "\(what) failed: \(error)"
         if !storeFailed(at: host, reason, failure: error.isFatal ? error : nil) {
@@ -143,13 +142,13 @@ extension Simulation {
 extension Host {
     fileprivate func perform(_ task: StoreTask) -> StoreReply {
         if let light { return light.perform(task, wall: wall.nanoseconds) }
-        guard let process, let store = process.store else { preconditionFailure("a machine that is asked has a store of either kind") }
+        guard let process, let store = process.store else { preconditionFailure("a running host has a real or a light store") }
         return process.perform(task, on: store)
     }
 }
 
 extension Process {
-    /// Reads go beside the writer where there is a disk, on a connection that stays.
+    /// On a host with a disk, reads use a persistent connection separate from the writer's.
     fileprivate func perform(_ task: StoreTask, on store: Store) -> StoreReply {
         guard store.leavesCheckpoints, !task.needsWriter, task.kind != .snapshot else {
             return store.execute(task)
@@ -174,7 +173,7 @@ extension Process {
         _ = try store.finishCheckpoint()
     }
 
-    /// What was committed stays.
+    /// Closes all connections. Committed data remains.
     func closeStorage() {
         reader?.close()
         checkpointer?.close()

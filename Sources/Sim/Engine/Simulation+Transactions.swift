@@ -2,7 +2,7 @@ import PatinaProtocol
 import PatinaSimScenario
 import PatinaStore
 
-/// Local transactions: clients come, the store commits, checks and peers hear of it.
+/// Local transactions: queueing, group commit, and notifying the checks and the node.
 extension Simulation {
     /// How long clients wait for confirmations.
     private static let confirmationPatience: Duration = .seconds(10)
@@ -34,18 +34,18 @@ extension Simulation {
         referee.metrics.transactionsRefused += 1
     }
 
-    /// So many transactions share a commit at most, and so many wait for the writer, as in an agent.
+    /// The maximum size of a group commit and of the writer's queue, as in an agent.
     private static let group = 64
     private static let waitingMaximum = 1_024
 
-    /// Puts those that wait into the writer's queue, once for all of them.
+    /// Schedules one commit for all waiting transactions.
     private func callWriter(at host: Host) {
         guard !host.isAwaited, !host.waiting.isEmpty else { return }
         host.isAwaited = true
         timeline.heap.push(.transactionFinishes(host: host.index, life: host.life), at: write(at: host).nanoseconds)
     }
 
-    /// The turn of the transactions that wait has come: they share a commit.
+    /// Commits the waiting transactions as a group.
     package func transactionFinishes(at host: Host, life: Int) {
         guard host.life == life, let process = host.process, !host.waiting.isEmpty else { return }
         host.isAwaited = false
@@ -55,7 +55,7 @@ extension Simulation {
         host.waiting.removeFirst(count)
         if let mutant, injector.pretendsToCommit(group[0], at: host, by: mutant) { return }
         let results = commit(group, process, at: host)
-        // Before the process that a failure may end is gone, and with it the name under which it writes.
+        // Read this first, because a failure may end the process and change it.
         let writer = host.writer
         for (index, (transaction, result)) in zip(group, results).enumerated() {
             switch result {
@@ -64,7 +64,7 @@ extension Simulation {
             case .failure(let error): failed(transaction, error, writer, at: host)
             }
         }
-        // The store gave up the rest of the group.
+        // The store did not attempt the rest of the group.
         if results.count < count { host.waiting.insert(contentsOf: group[results.count...], at: 0) }
         guard host.life == life, host.isUp else { return }
         checkpointIfLong(at: host)
@@ -73,7 +73,7 @@ extension Simulation {
 
     private func commit(_ group: [PlannedTransaction], _ process: Process, at host: Host) -> [Result<TransactionOutcome, StoreError>] {
         guard let store = process.store else {
-            guard let light = host.light else { preconditionFailure("a process has a store of either kind") }
+            guard let light = host.light else { preconditionFailure("a process has a real or a light store") }
             let chunkBytes = host.settings.limits.chunkBytes
             return group.map { .success(light.transact($0, as: host.identity, wall: host.wall.nanoseconds, chunkBytes: chunkBytes)) }
         }
@@ -96,7 +96,7 @@ extension Simulation {
             referee.metrics.transactionsRefused += 1
             referee.acknowledged.recordUncertain(host: writer, rows: transaction.rows)
         }
-        // The first failure of a shared commit has ended the process, if any does.
+        // An earlier failure in the group may already have ended the process.
         if host.isUp, !storeFailed(at: host, "\(error)") {
             stores.failures.append("node:\(host.index) at \(clock.now): a transaction failed: \(error)")
         }

@@ -2,9 +2,9 @@ import PatinaProtocol
 import PatinaSimDisk
 import PatinaStore
 
-/// Copies of machines: two processes with one identity meet, and part as those of agents do.
+/// Cloned hosts. Two processes with one actor ID meet, and resolve the conflict as agents do.
 extension Simulation {
-    /// Gives a machine that is off the disk of another one, as it is at this moment.
+    /// Replaces the disk of a stopped host with a copy of another host's disk.
     func clone(_ source: Host, onto host: Host, _ disk: SimulatedDisk) {
         guard let files = source.disk?.copy() else { return }
         disk.wipe()
@@ -12,20 +12,20 @@ extension Simulation {
         host.writer += hosts.count
         host.hasLostData = true
         host.identity = source.identity
-        // They are files of that machine, too.
+        // The schema files are copied too.
         host.schemaChange = source.schemaChange
         sharedIdentities.insert(source.identity)
         losses.databases[host.index] = losses.databases[source.index]
     }
 
-    /// A machine whose disk was replaced is whoever its database says.
+    /// Adopts the actor ID of the host's database, which may have changed with the disk.
     func follow(_ actor: ActorID, at host: Host) {
         guard host.identity != actor else { return }
         host.identity = actor
         if hostOf[actor] == nil { hostOf[actor] = host.index }
     }
 
-    /// It waits for its turn at the writer.
+    /// Queues clone resolution for the writer.
     func schedule(_ parting: Parting, at host: Host) {
         guard mutant != .twinOverlooked, mutant != .twinUnheardOf || parting.address != nil else { return }
         timeline.heap.push(.parts(host: host.index, life: host.life, parting), at: write(at: host).nanoseconds)
@@ -54,7 +54,7 @@ extension Simulation {
                 deliver(.storeChanged(changes), to: host)
             }
         } catch {
-            noteFailure(of: error, at: host, "parting from a copy")
+            noteFailure(of: error, at: host, "clone resolution")
             timeline.heap.push(.parts(host: host.index, life: life, parting), at: (clock.now + Store.partingPause).nanoseconds)
         }
     }

@@ -4,11 +4,13 @@ import PatinaSimMeasures
 import PatinaSimScenario
 import PatinaStore
 
-/// One run of a scenario: a whole cluster in one thread and in virtual time. The same scenario and seed give the same run, event for
-/// event, in every process and build; `docs/internals/determinism.md` says what that rests on.
+/// One deterministic run of a scenario: a whole cluster on one thread, in virtual time.
 ///
-/// What every event touches is not checked for overlapping accesses while it runs: one thread has it, nothing calls back into it, and the
-/// checks took a twentieth of a run.
+/// The same scenario and seed produce the same events in every process and build. See `docs/internals/determinism.md`. This class is the
+/// event loop and drives nodes, stores and faults. The transport, the mutants and the checks are separate types.
+///
+/// Runtime exclusivity checks are disabled for the state that every event touches. They cost 5% of a run, and that state has one thread and
+/// no overlapping accesses.
 public final class Simulation {
     package let scenario: Scenario
     package let seed: UInt64
@@ -21,49 +23,49 @@ public final class Simulation {
     let oracle: OracleChecker
     let stores: StoreChecker
     package let hosts: [Host]
-    /// Numbers of hosts by identity.
+    /// The host number of each actor.
     @exclusivity(unchecked) package var hostOf: [ActorID: Int] = [:]
     package internal(set) var faults: FaultPlan
     package var workloads: WorkloadPlan
-    /// Judges the run.
+    /// Evaluates the checks and collects the metrics.
     package let referee: Referee
-    /// Nil unless the scenario has workloads or checks in SQL.
+    /// Nil unless the scenario has SQL workloads or SQL checks.
     let ownSQL: OwnSQLState?
     package var versions = VersionRegister()
     /// Nil unless there are light stores or preloaded rows.
     let shelf: VersionShelf?
     package var losses = SchemaLosses()
-    /// Some node gets other schema files.
+    /// True if the scenario has a `schema-change` fault.
     let changesSchemas: Bool
-    /// False: nobody asks the databases for the members, so that they need not know them: a million rows with a thousand nodes.
+    /// False if nothing reads the members table. It is then not maintained, which saves a million rows at a thousand nodes.
     let showsMembers: Bool
-    /// Identities that a machine and its copies have had.
+    /// Actor IDs that a host has shared with a clone.
     package var sharedIdentities: Set<ActorID> = []
-    /// What faults did to machines; what they did to the network it knows itself.
+    /// The effects of faults on hosts. `Network` tracks those of network faults.
     var strikes = StrikeMarks()
     var pausedTables: [OperatorPause] = []
-    /// Copies of disks for faults that put them back, by the mark of the fault and by node.
+    /// Disk backups for `restore-backup`, by the fault's mark and then by node.
     var backups: [UInt64: [Int: DiskCopy]] = [:]
-    /// Used again and again for what a node wants.
+    /// A reusable buffer for a node's effects.
     @exclusivity(unchecked) package var effects = Effects()
-    /// Events that nodes have handled.
+    /// The number of events that nodes have handled.
     @exclusivity(unchecked) package var events: UInt64 = 0
-    /// Machines that stand still, are slow, or have not caught up since.
+    /// The number of hosts that are paused, slow or still working off their inbox.
     @exclusivity(unchecked) var hinderedHosts = 0
-    /// Made with the first database in memory.
+    /// Created with the first in-memory database.
     package var template: StoreTemplate?
-    /// What every node handled and wanted; nil unless somebody wants to replay single nodes.
+    /// The event logs of all nodes; nil unless single nodes will be replayed.
     @exclusivity(unchecked) var nodeLogs: NodeLogs?
-    /// Nil unless somebody looks whether nodes do their duties.
+    /// Nil unless `sim why` is checking liveness obligations.
     @exclusivity(unchecked) package var crossings: Crossings?
 
-    /// In release builds the invariants of a node are checked at one of this many of its events.
+    /// Release builds check a node's invariants once in this many events.
     private static let invariantStride: UInt64 = 256
 
-    /// The mistake that the cluster has; nil outside of tests of checkers.
+    /// The injected bug, if any.
     @exclusivity(unchecked) package internal(set) var mutant: Mutant?
 
-    /// - Parameter mutant: a mistake that all nodes have, to see whether the checks find it.
+    /// - Parameter mutant: a bug to inject into all nodes, to verify that the checks detect it.
     public init(scenario: Scenario, seed: UInt64, mutant: Mutant? = nil) {
         self.scenario = scenario
         self.seed = seed
@@ -106,7 +108,7 @@ public final class Simulation {
     }
 
     private func scheduleEverything() {
-        // The first of a cluster that is formed starts all.
+        // In an already formed cluster, the first host's event starts all hosts.
         for host in hosts.prefix(scenario.topology.join.isFormed ? 1 : hosts.count) {
             timeline.heap.push(.hostStarts(host.index), at: host.startAt.nanoseconds)
         }
@@ -120,13 +122,13 @@ public final class Simulation {
         timeline.heap.push(.look, at: (Instant.zero + scenario.warmup).nanoseconds)
     }
 
-    /// Runs to the end and judges every check.
+    /// Runs to the end and evaluates every check.
     public func run() -> SimulationReport {
         advance(to: .zero + scenario.duration)
         return finish()
     }
 
-    /// Lets everything happen that happens until `end`, inclusive.
+    /// Processes all events up to and including `end`.
     package func advance(to end: Instant) {
         while let time = timeline.heap.firstTime, time <= end.nanoseconds {
             clock.now = Instant(nanoseconds: time)
@@ -141,7 +143,7 @@ public final class Simulation {
         handle(happening)
     }
 
-    /// Lets something happen now.
+    /// Processes an event immediately, bypassing the inbox.
     package func handle(_ happening: consuming Happening) {
         switch happening {
         case .hostStarts(let index): if scenario.topology.join.isFormed, events == 0 { startFormed() } else { start(hosts[index]) }
@@ -192,7 +194,7 @@ public final class Simulation {
         subscribers.scheduleTurn(at: host)
     }
 
-    /// Hands one event to a running node and does what it wants.
+    /// Passes one event to a running node and performs its effects.
     package func deliver(_ event: Event, to host: Host) {
         crossings?.events.append((host, event))
         guard wires.isActive || mutant != nil else { return hand(event, to: host) }
@@ -239,10 +241,10 @@ public final class Simulation {
         }
     }
 
-    /// Does what the node of `host` wants, in order. Whatever follows from it waits in the heap: nothing is handled in between.
+    /// Performs a node's effects in order. Their consequences are only scheduled, so no other event is handled in between.
     private func perform(for host: Host) {
         let now = clock.now
-        // Taken out for the duration, so that the buffer is not accessed twice at the same time; its memory comes back.
+        // Swap the buffer out to avoid overlapping access. It is swapped back to keep its capacity.
         var effects = Effects()
         swap(&effects, &self.effects)
         if let mutant {

@@ -1,30 +1,30 @@
 import PatinaProtocol
 
-/// For each crash, how long it takes until 99 in 100 of the nodes that have run since declare the crashed one down.
+/// Measures, for each crash, how long it takes until 99% of the continuously running nodes have declared the crashed node down.
 package struct CrashWitnesses {
     private struct Crash {
         let at: Instant
-        /// By node: it was up then, still is, and has not declared.
+        /// For each node, true if it has been up since the crash and has not yet declared it.
         var isAwaited: [Bool]
         var awaited: Int
         var declared = 0
     }
 
     package private(set) var times = Histogram()
-    /// Those that too few know of, by node.
+    /// The crashes that have not reached 99% yet, by node.
     private var open: [Int: Crash] = [:]
 
     package init() {}
 
     /// - Parameters:
-    ///   - counts: false for a process that had been out of reach: others began to miss it before.
-    ///   - others: by node, whether it is up.
+    ///   - counts: false if the process was already unreachable, so that peers suspected it before the crash.
+    ///   - others: whether each node is up.
     package mutating func crashed(_ node: Int, at now: Instant, counts: Bool, others: [Bool]) {
         for crashed in open.keys.sorted() { strike(node, from: crashed, at: now) }
         if counts { open[node] = Crash(at: now, isAwaited: others, awaited: others.count { $0 }) }
     }
 
-    /// Who is back in time is never declared down.
+    /// A node that restarts in time is never declared down, so its measurement is dropped.
     package mutating func started(_ node: Int) { open[node] = nil }
 
     package mutating func declared(_ node: Int, by observer: Int, at now: Instant) {

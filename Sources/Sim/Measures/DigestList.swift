@@ -1,9 +1,9 @@
-/// The running digest of a trace at regular places, so that two runs that end differently can be searched for the first difference.
+/// Samples of the running trace hash, for finding the first event at which two runs diverge.
 ///
-/// Every `stride`-th entry is kept. When the list is full, every second one goes and the stride doubles: a list of any run has a bounded
-/// size and covers all of it.
+/// It keeps every `stride`-th hash. When the list is full, it drops every second one and doubles the stride, so its size is bounded and it
+/// still covers the whole run.
 package struct DigestList: Hashable, Sendable {
-    /// Digests that are kept at most: 2 MiB.
+    /// The maximum number of digests, which take 2 MiB.
     package static let capacity = 262_144
 
     package private(set) var stride: UInt64 = 1
@@ -31,12 +31,12 @@ package struct DigestList: Hashable, Sendable {
         return digests[Int(number / stride) - 1]
     }
 
-    /// The entries between which two traces part: they agree up to and including `lowerBound` and differ at `upperBound` at the latest.
-    /// Nil when they agree wherever both can be compared.
+    /// The range in which two traces diverge: they agree up to and including `lowerBound`, and differ by `upperBound`. Nil if they agree
+    /// wherever they can be compared.
     package func divergence(from other: DigestList) -> ClosedRange<UInt64>? {
         let step = max(stride, other.stride)
         let places = min(UInt64(digests.count) * stride, UInt64(other.digests.count) * other.stride) / step
-        // Digests are of everything so far, so once they differ they stay different: the first difference is found by halving.
+        // The digests are cumulative and never agree again once they differ, so binary search finds the first difference.
         var equal: UInt64 = 0
         var different = places + 1
         while equal + 1 < different {
@@ -62,7 +62,7 @@ extension DigestList {
         return bytes
     }
 
-    /// Nil for bytes that are no digest list.
+    /// Returns nil if the bytes are not a valid digest list.
     package init?(bytes: [UInt8]) {
         guard bytes.count >= 24, bytes.count % 8 == 0, Array(bytes[..<8]) == Self.magic else { return nil }
         let words = Swift.stride(from: 8, to: bytes.count, by: 8).map { offset in

@@ -1,9 +1,9 @@
 import PatinaProtocol
 
-/// Durations of one kind, declared once: what is measured, and which numbers of it a report has.
+/// Declares a latency distribution of a report: its name, its meaning, and the statistics that are reported for it.
 package struct DistributionDefinition<Source>: Sendable {
     package let name: String
-    /// "from … until …".
+    /// The start and the end of the measurement, separated by " … ".
     package let meaning: String
     package let figures: [Histogram.Figure]
     package let histogram: @Sendable (Source) -> Histogram
@@ -27,7 +27,7 @@ package struct DistributionDefinition<Source>: Sendable {
 }
 
 extension Histogram {
-    /// A number that describes a distribution; the word is its name in a report.
+    /// A summary statistic of a distribution. The raw value is the suffix of its metric name.
     package enum Figure: String, Sendable {
         case count
         case p10 = "p10_ms"

@@ -22,7 +22,7 @@ package struct Histogram {
         maximum = max(maximum, duration)
     }
 
-    /// The duration that `thousandths` of a thousand stay at or below, in milliseconds; 0 when there is none.
+    /// The given percentile, in thousandths, as milliseconds. It is 0 for an empty histogram.
     package func milliseconds(percentile thousandths: UInt64) -> Double {
         guard count > 0 else { return 0 }
         let rank = max(1, (count * thousandths + 999) / 1_000)
@@ -34,7 +34,7 @@ package struct Histogram {
         return maximumMilliseconds
     }
 
-    /// The buckets that something fell into: the largest duration of each in microseconds, and how many.
+    /// The non-empty buckets: the upper bound in microseconds, and the count.
     package var filled: [(upTo: UInt64, count: UInt64)] {
         counts.enumerated().compactMap { bucket, number in number > 0 ? (Histogram.upperBound(of: bucket), number) : nil }
     }

@@ -1,13 +1,13 @@
 import PatinaJSON
 
-/// Why a JSON file could not be used, in a sentence.
+/// An error in a JSON file that the simulator reads, such as a report.
 public struct JSONFailure: Error, Hashable, Sendable, CustomStringConvertible {
     public let description: String
 
     public init(_ description: String) { self.description = description }
 }
 
-/// A value of a file that the simulator wrote itself, read with a complaint where it is another than it should be.
+/// A JSON value with typed accessors that throw descriptive errors, for reading the simulator's own output files.
 package struct JSONDocument: Hashable, Sendable {
     private let value: JSONValue
 
@@ -15,7 +15,7 @@ package struct JSONDocument: Hashable, Sendable {
         do throws(JSONError) {
             return JSONDocument(value: try JSONValue(json: Array(text.utf8)))
         } catch {
-            throw JSONFailure("no valid JSON: \(error)")
+            throw JSONFailure("invalid JSON: \(error)")
         }
     }
 
@@ -27,7 +27,7 @@ package struct JSONDocument: Hashable, Sendable {
     }
 
     package func string() throws(JSONFailure) -> String {
-        guard let text = value.string else { throw expected("a text") }
+        guard let text = value.string else { throw expected("a string") }
         return text
     }
 

@@ -1,9 +1,9 @@
 import PatinaJSON
 import PatinaProtocol
 
-/// What `metrics.json` holds: the numbers, distributions and series of one run, in one schema for every engine.
+/// The contents of `metrics.json`: the metrics, distributions and time series of one run.
 ///
-/// The values come from the measurements and notices of the protocol core, so a simulated run and a live one count the same things.
+/// The values come from the measurements and notices of the protocol core, so simulated and live runs count the same things.
 /// `docs/reference/simulation-metrics.md` describes each field.
 public struct MetricsDocument: Hashable, Sendable {
     public static let formatVersion = 1
@@ -40,7 +40,7 @@ public struct MetricsDocument: Hashable, Sendable {
     /// A distribution of durations, as a histogram whose buckets are at most 0.8% wide.
     public struct Distribution: Hashable, Sendable {
         public var name: String
-        /// Largest duration of each bucket in microseconds, ascending, and how many fell into it. Empty buckets are left out.
+        /// The non-empty buckets in ascending order, each with its upper bound in microseconds and its count.
         public var buckets: [Bucket]
 
         public init(name: String, buckets: [Bucket]) {
@@ -74,7 +74,7 @@ public struct MetricsDocument: Hashable, Sendable {
 
         public struct Column: Hashable, Sendable {
             public var name: String
-            /// Nil where there is nothing to say.
+            /// Nil for an interval without data.
             public var values: [Double?]
 
             public init(name: String, values: [Double?]) {
@@ -127,9 +127,9 @@ public struct MetricsDocument: Hashable, Sendable {
 }
 
 extension MetricsDocument {
-    /// Reads what `json` writes. Unknown fields are skipped.
+    /// Parses the output of `json`. Unknown fields are ignored.
     ///
-    /// - Throws: a sentence that says what is missing or wrong.
+    /// - Throws: an error that names the missing or invalid field.
     public init(json text: String) throws(JSONFailure) {
         let top = try JSONDocument.parse(text)
         let format = try top.required("format").whole()
@@ -137,7 +137,7 @@ extension MetricsDocument {
             throw JSONFailure("metrics of format \(format); this build reads format \(Self.formatVersion)")
         }
         let word = try top.required("engine").string()
-        guard let engine = Engine(rawValue: word) else { throw JSONFailure("\"\(word)\" is no engine") }
+        guard let engine = Engine(rawValue: word) else { throw JSONFailure("unknown engine \"\(word)\"") }
         self.engine = engine
         scenario = try top.required("scenario").string()
         scenarioHash = try top.required("scenario_hash").string()
@@ -160,7 +160,7 @@ extension MetricsDocument {
                 throw JSONFailure("the buckets of \(name) are not in ascending order")
             }
             guard buckets.reduce(0, { $0 + Double($1.count) }) <= Self.largest else {
-                throw JSONFailure("the buckets of \(name) count more than any run does")
+                throw JSONFailure("the bucket counts of \(name) are implausibly large")
             }
             distributions.append(Distribution(name: name, buckets: buckets))
         }
@@ -173,18 +173,18 @@ extension MetricsDocument {
         }
     }
 
-    /// Seconds, and what a distribution counts. Sums over many runs stay within 64 bits with it.
+    /// The limit for seconds and for counts. It keeps sums over many runs within 64 bits.
     private static let largest = 1e12
 
     private static func duration(_ name: String, of document: JSONDocument) throws(JSONFailure) -> Duration {
         let seconds = try document.required(name).number()
-        guard (0...largest).contains(seconds) else { throw JSONFailure("\"\(name)\" is \(seconds): no run is that long") }
+        guard (0...largest).contains(seconds) else { throw JSONFailure("\"\(name)\" is \(seconds), which is out of range") }
         return .microseconds(Int64((seconds * 1_000_000).rounded()))
     }
 }
 
 extension Histogram {
-    /// The buckets that something fell into.
+    /// The non-empty buckets.
     package var buckets: [MetricsDocument.Distribution.Bucket] {
         filled.map { MetricsDocument.Distribution.Bucket(upTo: $0.upTo, count: $0.count) }
     }

@@ -1,6 +1,6 @@
 import PatinaProtocol
 
-/// One message of a run, as the diagrams and the trace show it.
+/// One message of a run, recorded for the report's diagrams and `trace.json`.
 package struct RecordedMessage: Hashable {
     /// How it travelled.
     package enum Transport: UInt8, Hashable, CaseIterable {
@@ -12,7 +12,7 @@ package struct RecordedMessage: Hashable {
     package let from: Int
     package let to: Int
     package let sent: Int64
-    /// When it reached the other machine; nil when the network lost it.
+    /// The arrival time, or nil if the network lost it.
     package var arrival: Int64?
     package let traffic: TrafficClass
     package let transport: Transport
@@ -29,13 +29,13 @@ package struct RecordedMessage: Hashable {
     }
 }
 
-/// What a message is for, as `Measurement.MessageClass` has it, in the order of the charts.
+/// The protocol that a message belongs to. It mirrors `Measurement.MessageClass`, in the order used by the charts.
 package enum TrafficClass: Int, Hashable, CaseIterable {
     case membership, broadcast, sync, unknown
 
     package var word: String { "\(self)" }
 
-    /// What the bytes of a datagram or message are for.
+    /// Classifies a datagram or message by its envelope.
     package init(of bytes: [UInt8]) {
         var reader = ByteReader(bytes)
         switch (try? Envelope.read(from: &reader)).flatMap({ MessageKind(rawValue: $0.kind) }) {
@@ -47,17 +47,17 @@ package enum TrafficClass: Int, Hashable, CaseIterable {
     }
 }
 
-/// A ring of the last messages, and the window that is kept of it: the messages before and after a moment that matters.
+/// Keeps the messages shortly before and after a moment of interest, such as the first violation, using a ring buffer.
 package struct MessageWindow {
     private var ring: [RecordedMessage] = []
     private var next = 0
     private let capacity: Int
     private let after: Int
     private var outstanding = 0
-    /// The kept window, in the order of sending; empty when there was no such moment.
+    /// The captured messages in sending order. Empty until `keep(at:)` is called.
     package private(set) var kept: [RecordedMessage] = []
     package private(set) var moment: Int64?
-    /// What came last, in the order of sending.
+    /// The most recent messages, in sending order.
     package var latest: [RecordedMessage] { Array(ring[next...] + ring[..<next]) }
 
     package init(before: Int, after: Int) {
@@ -78,7 +78,7 @@ package struct MessageWindow {
         }
     }
 
-    /// Keeps what the ring holds, and what follows next. Only the first call counts.
+    /// Captures the buffered messages and those that follow. Only the first call has an effect.
     package mutating func keep(at time: Int64) {
         guard moment == nil else { return }
         moment = time

@@ -1,7 +1,6 @@
 import PatinaProtocol
 
-/// The numbers and distributions of a report, in the order in which it lists them. What nodes count by themselves is declared with
-/// `NodeCounters`.
+/// The definitions of all metrics and distributions of a report, in report order. `NodeCounters` defines those that nodes count themselves.
 package enum ReportMetrics {
     package static let all: [MetricDefinition<RunMetrics>] =
         latencies + (NodeCounters.broadcastMetrics + NodeCounters.trafficMetrics + NodeCounters.syncMetrics).map { $0.of(\.nodes) }
@@ -9,10 +8,10 @@ package enum ReportMetrics {
 
     package static let names = all.map(\.name)
 
-    /// Those that never fall while a run goes on, by name.
+    /// The metrics that never decrease during a run, by name.
     package static let counts = Dictionary(uniqueKeysWithValues: all.filter { [.number, .bytes].contains($0.unit) }.map { ($0.name, $0) })
 
-    /// What the simulator alone counts: connections and queues are the kernel's and QUIC's in a live run.
+    /// The metrics that only the simulator has. In a live run, connections and queues belong to QUIC and the kernel.
     package static let onlySimulated = Set((lightBound.metrics + subscription.metrics + copies).map(\.name)).union([
         "audit.rows", "audit.mended", "audit.open", "network.inbox_drops", "network.messages_lost", "network.connections_lost",
         "network.sessions", "transactions.waiting", "tables.merged_while_paused",
@@ -23,65 +22,65 @@ package enum ReportMetrics {
     ]
 
     private static let propagation = DistributionDefinition<RunMetrics>(
-        "propagation", "a write is acknowledged … it is visible at another node; once for each that was up then",
+        "propagation", "a write is acknowledged … it is visible on another node; one sample per node that was up at the time",
         [.count, .p50, .p99, .max]
     ) { $0.propagation }
     private static let undisturbed = DistributionDefinition<RunMetrics>(
-        "propagation.undisturbed", "the same, for writes after the end of the last fault and before the next", [.count, .p50, .p99, .max]
+        "propagation.undisturbed", "the same, for writes made while no fault is active and delivered before the next one", [.count, .p50, .p99, .max]
     ) { $0.undisturbed }
     private static let coverage = DistributionDefinition<RunMetrics>(
-        "coverage", "a write is acknowledged … it is visible at the last node that was up then", [.count, .p50, .p99]
+        "coverage", "a write is acknowledged … it is visible on every node that was up at the time", [.count, .p50, .p99]
     ) { $0.coverage }
     private static let lightBound = DistributionDefinition<RunMetrics>(
-        "light_bound", "a write is acknowledged … it could be at the farthest node, sent there at once over a link of typical latency",
+        "light_bound", "a write is acknowledged … it could reach the farthest node, if sent directly at the link's median latency",
         [.count, .p50, .p99]
     ) { $0.lightBound }
     private static let subscription = DistributionDefinition<RunMetrics>(
         "subscription",
-        "a write is acknowledged … a client that follows a query has the events up to it; once for each whose result has changed meanwhile",
+        "a write is acknowledged … a subscriber has received the events up to it; one sample per subscriber whose result changed",
         [.count, .p50, .p99, .max]
     ) { $0.subscription }
     private static let confirmation = DistributionDefinition<RunMetrics>(
-        "confirmation", "a write is acknowledged … its writer knows that as many others have it as its client asked for",
+        "confirmation", "a write is acknowledged … its writer has received the requested number of confirmations",
         [.count, .p50, .p99]
     ) { $0.confirmation }
     private static let catchUp = DistributionDefinition<RunMetrics>(
-        "catch_up", "a heal, a restart or a later start … every live node knows what any knew then", [.count, .p50, .max]
+        "catch_up", "a heal, a restart or a late start … every live node has all versions that any had at that time", [.count, .p50, .max]
     ) { $0.catchUp }
     private static let detection = DistributionDefinition<RunMetrics>(
         "membership.detection",
-        "a crash … another node declares the crashed one down; once for each that has run since, and heard it in the 10 s before",
+        "a crash … another node declares the crashed node down; one sample per node that stayed up and could reach it in the 10 s before",
         [.count, .p50, .p99]
     ) { $0.detection }
     private static let knownDown = DistributionDefinition<RunMetrics>(
-        "membership.known_down", "a crash … 99 in 100 of the nodes that have run since have declared it; once for each crash",
+        "membership.known_down", "a crash … 99% of the nodes that stayed up have declared it down; one sample per crash",
         [.count, .p50, .p99]
     ) { $0.witnesses.times }
 
     private static let latencies: [MetricDefinition<RunMetrics>] =
         [propagation, undisturbed, coverage, lightBound, subscription, confirmation, catchUp].flatMap(\.metrics) + [
-            MetricDefinition("catch_up.unfinished", "heals and restarts that the cluster had not recovered from at the end") {
+            MetricDefinition("catch_up.unfinished", "heals and restarts from which the cluster had not recovered at the end") {
                 Double($0.catchUpsUnfinished)
             }
         ] + [detection, knownDown].flatMap(\.metrics) + [
-            MetricDefinition("membership.down_declarations", "times that a node declared another one down, rightly or not") {
+            MetricDefinition("membership.down_declarations", "times that a node declared another node down, correctly or not") {
                 Double($0.downDeclarations)
             }
         ]
 
     private static let copies: [MetricDefinition<RunMetrics>] = [
-        MetricDefinition("copies.made", "copies of the database that a node began to make for others") { Double($0.copies.made) },
-        MetricDefinition("copies.installed", "copies that a node took in place of versions") { Double($0.copies.installed) },
-        MetricDefinition("copies.resumed", "times that a transfer went on where it had broken off") { Double($0.copies.resumed) },
-        MetricDefinition("copies.declined", "times that a node thought of a copy, and none was begun") { Double($0.copies.declined) },
-        MetricDefinition("copies.abandoned", "copies that were begun, and given up for versions") { Double($0.copies.abandoned) },
+        MetricDefinition("copies.made", "snapshots that nodes began to create for peers") { Double($0.copies.made) },
+        MetricDefinition("copies.installed", "snapshots that nodes installed") { Double($0.copies.installed) },
+        MetricDefinition("copies.resumed", "times that an interrupted snapshot transfer resumed") { Double($0.copies.resumed) },
+        MetricDefinition("copies.declined", "times that a node considered a snapshot transfer and none was started") { Double($0.copies.declined) },
+        MetricDefinition("copies.abandoned", "snapshot transfers that were abandoned in favour of sync") { Double($0.copies.abandoned) },
     ]
 
     private static let audit: [MetricDefinition<RunMetrics>] = [
-        MetricDefinition("audit.rows", "rows that a node compared with those of another one") { Double($0.auditedRows) },
-        MetricDefinition("audit.mended", "rows that were as at most other nodes only after an audit") { Double($0.mendedRows) },
-        MetricDefinition("audit.open", "rows that differ, and about which an audit could not decide") { Double($0.openRows) },
-        MetricDefinition("tables.merged_while_paused", "times that a node merged what another had written during a `table-pause`") {
+        MetricDefinition("audit.rows", "rows that audits compared between nodes") { Double($0.auditedRows) },
+        MetricDefinition("audit.mended", "rows that audits repaired to match the majority of nodes") { Double($0.mendedRows) },
+        MetricDefinition("audit.open", "rows that differ and that audits could not resolve") { Double($0.openRows) },
+        MetricDefinition("tables.merged_while_paused", "times that a node merged a remote write made during a `table-pause`") {
             Double($0.mergedWhilePaused)
         },
     ]
@@ -89,33 +88,33 @@ package enum ReportMetrics {
     private static let network: [MetricDefinition<RunMetrics>] = [
         MetricDefinition("network.datagrams_lost", "datagrams that a link lost") { Double($0.datagramsLost) },
         MetricDefinition("network.datagrams_doubled", "datagrams that arrived twice") { Double($0.datagramsDoubled) },
-        MetricDefinition("network.datagrams_queue_full", "datagrams that found the queue of a link full") { Double($0.datagramsQueueFull) },
-        MetricDefinition("network.datagrams_cut", "datagrams that a partition stopped") { Double($0.datagramsCut) },
-        MetricDefinition("network.datagrams_corrupted", "datagrams that were damaged on their way") { Double($0.datagramsCorrupted) },
-        MetricDefinition("network.inbox_drops", "datagrams that found the inbox of a slow machine full") { Double($0.inboxDrops) },
-        MetricDefinition("network.messages_lost", "messages that their sender gave up") { Double($0.messagesLost) },
-        MetricDefinition("network.connections_lost", "connections that broke") { Double($0.connectionsLost) },
-        MetricDefinition("network.handshakes_refused", "attempts to connect that a peer refused") { Double($0.handshakesRefused) },
+        MetricDefinition("network.datagrams_queue_full", "datagrams dropped because a link's queue was full") { Double($0.datagramsQueueFull) },
+        MetricDefinition("network.datagrams_cut", "datagrams dropped by a partition") { Double($0.datagramsCut) },
+        MetricDefinition("network.datagrams_corrupted", "datagrams corrupted in transit") { Double($0.datagramsCorrupted) },
+        MetricDefinition("network.inbox_drops", "datagrams dropped because the inbox of a paused or slow node was full") { Double($0.inboxDrops) },
+        MetricDefinition("network.messages_lost", "reliable messages lost with their connection or receiver") { Double($0.messagesLost) },
+        MetricDefinition("network.connections_lost", "connections that were lost") { Double($0.connectionsLost) },
+        MetricDefinition("network.handshakes_refused", "handshakes that a peer refused") { Double($0.handshakesRefused) },
         MetricDefinition("network.sessions", "sync sessions that were opened") { Double($0.sessions) },
-        MetricDefinition("network.unroutable", "what was sent to an address that no node has") { Double($0.unroutable) },
+        MetricDefinition("network.unroutable", "datagrams, messages and sessions addressed to no known node") { Double($0.unroutable) },
     ]
 
     private static let workload: [MetricDefinition<RunMetrics>] = [
-        MetricDefinition("transactions.acknowledged", "transactions that a client was told are committed") {
+        MetricDefinition("transactions.acknowledged", "transactions acknowledged to a client as committed") {
             Double($0.transactionsAcknowledged)
         },
-        MetricDefinition("transactions.refused", "transactions for which nobody was there, or that failed") {
+        MetricDefinition("transactions.refused", "transactions that failed or that no node accepted") {
             Double($0.transactionsRefused)
         },
-        MetricDefinition("transactions.waiting", "transactions that still waited for the writer at the end") {
+        MetricDefinition("transactions.waiting", "transactions still waiting for the writer at the end") {
             Double($0.transactionsWaiting)
         },
-        MetricDefinition("faults", "times that a fault struck") { Double($0.faults) },
+        MetricDefinition("faults", "times that a fault fired") { Double($0.faults) },
     ]
 }
 
 extension SimulationReport.Metric {
-    /// Nil when there is nothing to say.
+    /// Returns nil if the metric has no value.
     package init?<Source>(_ definition: MetricDefinition<Source>, of source: Source) {
         guard let value = definition.value(source) else { return nil }
         self.init(name: definition.name, value: value)

@@ -1,16 +1,16 @@
 import PatinaProtocol
 
-/// What the nodes answered to a rule in SQL at the moment at which it was broken. Values are text, as SQL would write them.
+/// The result of an SQL check's query on each node at the moment of a violation, for the report page. Values are formatted as SQL literals.
 package struct RuleAnswers: Hashable, Sendable {
-    /// Different answers, and rows of each, that are kept.
+    /// The maximum number of distinct results, and of rows in each.
     package static let groupsMaximum = 24
     package static let rowsMaximum = 12
 
     package struct Table: Hashable, Sendable {
         package var columns: [String]
-        /// The first ones.
+        /// The first rows.
         package var rows: [[String]]
-        /// How many there are; with `isCut`, more than so many.
+        /// The total number of rows. If `isCut` is true, there were more.
         package var count: Int
         package var isCut: Bool
 
@@ -25,7 +25,7 @@ package struct RuleAnswers: Hashable, Sendable {
         case silence
     }
 
-    /// Nodes that answered the same, in ascending order.
+    /// The nodes, in ascending order, that returned the same result.
     package struct Group: Hashable, Sendable {
         package var nodes: [Int]
         package var reply: Reply
@@ -34,11 +34,11 @@ package struct RuleAnswers: Hashable, Sendable {
     }
 
     package var moment: Instant
-    /// Those with rows or a failure first.
+    /// Groups with rows or an error come first.
     package var groups: [Group] = []
-    /// Nodes whose answer is in no group.
+    /// The number of nodes whose groups were omitted.
     package var nodesLeftOut = 0
-    /// Of a rule about the whole: what its query made of the answers.
+    /// For a cluster-wide check, the result of its query over the nodes' results.
     package var whole: Table?
 
     package init(moment: Instant) { self.moment = moment }

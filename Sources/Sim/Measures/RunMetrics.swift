@@ -1,6 +1,6 @@
 import PatinaProtocol
 
-/// Everything that is counted during a run. `ReportMetrics.swift` says what each number is called.
+/// The counters and histograms that are updated during a run. `ReportMetrics` gives them their names in the report.
 package struct RunMetrics {
     // Network.
     package var deliveredMessages: UInt64 = 0
@@ -10,11 +10,11 @@ package struct RunMetrics {
     package var datagramsQueueFull: UInt64 = 0
     package var datagramsCut: UInt64 = 0
     package var datagramsCorrupted: UInt64 = 0
-    /// Datagrams that found the inbox of a machine that stands still, or is slow, full.
+    /// Datagrams dropped because the inbox of a paused or slow host was full.
     package var inboxDrops: UInt64 = 0
     package var messagesLost: UInt64 = 0
     package var connectionsLost: UInt64 = 0
-    /// Attempts to connect that a peer answered with a refusal.
+    /// Handshakes that a peer refused.
     package var handshakesRefused: UInt64 = 0
     package var sessions: UInt64 = 0
     package var unroutable: UInt64 = 0
@@ -25,17 +25,17 @@ package struct RunMetrics {
     /// Versions whose commit was acknowledged.
     package private(set) var versionsAcknowledged: UInt64 = 0
     package var faults: UInt64 = 0
-    /// Rows that audits compared, that they mended, and that they left as they are although others have them otherwise.
+    /// Rows that audits compared, repaired, and left different.
     package var auditedRows: UInt64 = 0
     package var mendedRows: UInt64 = 0
     package var openRows: UInt64 = 0
-    /// Times that a node merged a version which had to wait for a pause.
+    /// Times that a node merged a version of a paused table.
     package var mergedWhilePaused: UInt64 = 0
-    /// Copies of the database.
+    /// Snapshot transfers.
     package var copies = (made: 0, installed: 0, resumed: 0, declined: 0, abandoned: 0)
-    /// What all nodes together have measured.
+    /// The sum of all nodes' measurements.
     package private(set) var nodes = NodeCounters()
-    /// How often chaos struck, by point.
+    /// How often each chaos point fired.
     private var chaos = [UInt64](repeating: 0, count: ChaosPoint.allCases.count)
     package var downDeclarations: UInt64 = 0
     // Latencies.
@@ -50,15 +50,15 @@ package struct RunMetrics {
     package var witnesses = CrashWitnesses()
     package private(set) var confirmation = Histogram()
 
-    /// For each node, by version, when it was acknowledged, and how many others have applied it. Looked up by key only: numbers may jump.
+    /// The acknowledged versions of each node. A dictionary, because version numbers may jump. Never iterated.
     private var acknowledgements: [[UInt64: Acknowledged]]
     private var crashedAt: [Instant?]
 
     private struct Acknowledged {
         let at: Instant
-        /// Other nodes that were up at that moment, and do not have it yet.
+        /// The number of other nodes that were up at that time and do not have the version yet.
         var awaited: Int
-        /// How many others its client wants to have it.
+        /// The number of confirmations that its client requested.
         var wanted = 1
     }
 
@@ -80,18 +80,18 @@ package struct RunMetrics {
     package mutating func struck(_ point: ChaosPoint) { chaos[Int(point.rawValue)] += 1 }
     package func strikes(of point: ChaosPoint) -> UInt64 { chaos[Int(point.rawValue)] }
 
-    /// - Parameter others: nodes that are up besides the writer.
+    /// - Parameter others: the number of running nodes besides the writer.
     package mutating func acknowledged(version: UInt64, by node: Int, at now: Instant, others: Int) {
         acknowledgements[node][version] = Acknowledged(at: now, awaited: others)
         versionsAcknowledged += 1
     }
 
-    /// A version of `origin` became visible at another node.
+    /// Records that a version of `origin` became visible on another node.
     ///
     /// - Parameters:
-    ///   - upSince: when the process of that node was started. What was written before is caught up with; that is no latency.
-    ///   - quietSince: since when no fault has been active; nil while one is.
-    /// - Returns: how long that took; nil for what does not count, also when nobody was told that the version is committed.
+    ///   - upSince: when that node's process started. Earlier writes count as catch-up, not as propagation.
+    ///   - quietSince: when the last fault ended; nil while one is active.
+    /// - Returns: the latency, or nil if the version does not count or was never acknowledged.
     package mutating func applied(
         version: UInt64, of origin: Int, at now: Instant, upSince: Instant, quietSince: Instant?
     ) -> Duration? {
@@ -109,25 +109,24 @@ package struct RunMetrics {
     /// When a version was acknowledged; nil when it never was.
     package func acknowledgement(of version: UInt64, by node: Int) -> Instant? { acknowledgements[node][version]?.at }
 
-    /// A client waits until so many others have a version.
+    /// Records how many confirmations a client requested for a version.
     package mutating func wants(_ holders: Int, of version: UInt64, by node: Int) { acknowledgements[node][version]?.wanted = holders }
 
-    /// The wait for others is over, and so many have told the writer that they have its version. Fewer than were asked for are no
-    /// confirmation.
+    /// Records the end of a wait for confirmations. It counts only if the requested number of nodes confirmed.
     package mutating func confirmed(version: UInt64, by node: Int, holders: Int, at now: Instant) {
         guard let known = acknowledgements[node][version], holders >= known.wanted else { return }
         confirmation.record(now - known.at)
     }
 
-    /// - Parameter now: nil for a process that had been out of reach: others began to miss it before.
+    /// - Parameter now: nil if the process was already unreachable, so that peers suspected it before the crash.
     package mutating func crashed(_ node: Int, at now: Instant?) { crashedAt[node] = now }
 
-    /// When a node crashed that is down; nil when that says nothing about how fast it is noticed.
+    /// When a node crashed, or nil if that crash does not count towards detection time.
     package func crash(of node: Int) -> Instant? { crashedAt[node] }
 
-    /// Some node declared a node down that is down indeed.
+    /// Records that a crashed node was declared down.
     ///
-    /// - Parameter watching: since when the observer has run without a pause. Whoever began after the crash did not have all that time.
+    /// - Parameter watching: since when the observer has run without a pause. Observers that started after the crash do not count.
     package mutating func detected(_ node: Int, at now: Instant, watching: Instant) {
         if let start = crashedAt[node], watching <= start { detection.record(now - start) }
     }

@@ -1,22 +1,23 @@
 import PatinaProtocol
 
-/// Collects what a report shows beyond its totals: what happened when. A run without `--out` has none, and pays one comparison a message.
+/// Records the time series, messages and events of a run for its report page and trace file. A run without `--out` has no recorder, and
+/// pays one comparison per message.
 ///
-/// A class, because the simulation and the report share it. Everything in it has a bound (`Bounds`), and what was left out is counted.
+/// It is a class because the simulation and the report share it. All collections are limited by `Bounds`, and omitted entries are counted.
 package final class RunRecorder {
     /// How much of a run is kept.
     package enum Bounds {
-        /// Intervals that the time of a run is cut into.
+        /// The number of intervals in a time series.
         static let intervals = 200
-        /// Messages for the trace: so many stretches, spread over the run, of so many that follow each other.
+        /// The trace keeps this many runs of consecutive messages, each of length `stretch`.
         static let stretches = 16
         static let stretch = 500
         /// Messages that are kept before and after the first violation, or the first fault.
         package static let before = 2_000
         package static let after = 400
-        /// Changes of the state of machines.
+        /// The maximum number of host state changes.
         package static let changes = 20_000
-        /// Nodes that are asked what they see and know; in a larger cluster these are spread evenly over it.
+        /// The maximum number of sampled nodes. In a larger cluster they are evenly spaced.
         package static let observers = 64
     }
 
@@ -29,7 +30,7 @@ package final class RunRecorder {
         package let state: State
     }
 
-    /// Something that a node said or did at one moment.
+    /// An event on a node, as text.
     package struct Note: Hashable {
         package let node: Int
         package let at: Int64
@@ -37,7 +38,7 @@ package final class RunRecorder {
         package let text: String
     }
 
-    /// One time that a fault struck.
+    /// The period during which a fault was active.
     package struct Band: Hashable {
         package let id: String
         package let start: Int64
@@ -45,12 +46,12 @@ package final class RunRecorder {
         package var end: Int64?
     }
 
-    /// What the observers saw and knew at one moment.
+    /// The state of the sampled nodes at one moment.
     package struct Sample: Hashable {
         package let at: Int64
-        /// Millionths; nil when nobody is up.
+        /// Membership agreement in millionths; nil if no sampled node is up.
         package let agreement: Int?
-        /// Acknowledged versions that the worst live observer lacks, and the mean over them in thousandths.
+        /// The number of acknowledged versions that the worst live sampled node lacks, and the mean in thousandths.
         package let missingWorst: UInt64
         package let missingMean: UInt64
         package let liveNodes: Int
@@ -78,7 +79,7 @@ package final class RunRecorder {
     package private(set) var changes: [Change] = []
     package private(set) var bands: [Band] = []
     private var bandOf: [Int: Int] = [:]
-    /// What nodes said of each other, and commits.
+    /// Membership changes, commits and other node events.
     package private(set) var notes = SpreadList<Note>(stretches: Bounds.stretches, of: Bounds.stretch)
     package private(set) var messages = SpreadList<RecordedMessage>(stretches: Bounds.stretches, of: Bounds.stretch)
     package private(set) var violation = MessageWindow(before: Bounds.before, after: Bounds.after)
@@ -97,7 +98,7 @@ package final class RunRecorder {
         sentBytes = sentMessages
     }
 
-    /// The machines that are asked.
+    /// The sampled nodes.
     package var observers: [Int] {
         guard nodes > Bounds.observers else { return Array(0..<nodes) }
         return (0..<Bounds.observers).map { $0 * nodes / Bounds.observers }
@@ -115,7 +116,7 @@ package final class RunRecorder {
             sentBytes[Int(kind.rawValue)][place] += UInt64(bytes)
         case .synced(_, let chunks, let bytes):
             note(node, .sync, "sync session: \(chunks) chunks, \(bytes) bytes", at: now)
-        case .dropped(let bound): note(node, .broadcast, "bound reached: \(bound)", at: now)
+        case .dropped(let bound): note(node, .broadcast, "limit reached: \(bound)", at: now)
         case .repaired: note(node, .broadcast, "repaired by a graft", at: now)
         case .chaos(let number):
             if let point = ChaosPoint(rawValue: number) { note(node, .unknown, "chaos: \(point.name)", at: now) }
@@ -155,11 +156,11 @@ package final class RunRecorder {
         firstFault.append(message)
     }
 
-    /// The messages of a run of which it is known only afterwards what arrived, in the order of sending. Call it once, at the end.
+    /// Records all messages of a live run, in sending order, once their arrivals are known. Call it once, at the end.
     ///
     /// - Parameters:
-    ///   - violation: when something was seen first that must not be; nil: nothing was.
-    ///   - leftOut: messages that are not among them.
+    ///   - violation: the time of the first violation, if any.
+    ///   - leftOut: the number of messages that are not included.
     package func sent(all messages: [RecordedMessage], violation moment: Int64?, leftOut: UInt64) {
         violation = MessageWindow(before: Bounds.before, after: Bounds.after)
         firstFault = MessageWindow(before: Bounds.after, after: Bounds.before)
@@ -174,7 +175,7 @@ package final class RunRecorder {
         messagesSeen += leftOut
     }
 
-    /// Something that must not be was seen for the first time.
+    /// Records the time of the first violation.
     package func violated(at now: Instant) { violation.keep(at: now.nanoseconds) }
 
     package func changed(_ node: Int, to state: Change.State, at now: Instant) {
@@ -198,6 +199,6 @@ package final class RunRecorder {
 
     package func sampled(_ sample: Sample) { samples.append(sample) }
 
-    /// One more entry of the running trace, and its digest after it.
+    /// Records the trace hash after one more event.
     package func traced(_ digest: Fingerprint) { digests.append(digest.low) }
 }

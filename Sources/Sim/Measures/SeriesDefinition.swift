@@ -1,8 +1,8 @@
-/// Values over the time of a run, declared once.
+/// Declares a time series of a report: its name, its meaning, and how it is computed from the recording.
 package struct SeriesDefinition: Sendable {
     package let name: String
     package let meaning: String
-    /// One value for each interval; nil where there is nothing to say.
+    /// One value per interval; nil for an interval without data.
     package let values: @Sendable (RunRecorder) -> [Double?]
 
     private init(_ name: String, _ meaning: String, _ values: @escaping @Sendable (RunRecorder) -> [Double?]) {
@@ -15,7 +15,7 @@ package struct SeriesDefinition: Sendable {
     package static let all: [SeriesDefinition] = latencies + traffic + samples
 
     private static let latencies = [Histogram.Figure.p50, .p99, .max].map { figure in
-        SeriesDefinition("propagation.\(figure.rawValue)", "of the writes that were acknowledged in the interval") { recorder in
+        SeriesDefinition("propagation.\(figure.rawValue)", "the latency of writes acknowledged in the interval") { recorder in
             recorder.latency.map { $0.count == 0 ? nil : $0.value(of: figure) }
         }
     }
@@ -34,19 +34,19 @@ package struct SeriesDefinition: Sendable {
     private static let samples = [
         SeriesDefinition(
             "membership.agreement",
-            "share of right views at the end of the interval: a view is a live node's opinion whether another is present; alive and "
-                + "suspected count as present"
+            "the fraction of correct membership views at the end of the interval; a view is whether one live node lists "
+                + "another as alive or suspected"
         ) { $0.samples.map { $0.agreement.map { Double($0) / 1_000_000 } } },
-        SeriesDefinition("versions.missing_worst", "acknowledged versions that the worst live node lacks") {
+        SeriesDefinition("versions.missing_worst", "acknowledged versions missing on the live node that is furthest behind") {
             $0.samples.map { Double($0.missingWorst) }
         },
-        SeriesDefinition("versions.missing_mean", "the mean of that over the live nodes") {
+        SeriesDefinition("versions.missing_mean", "acknowledged versions missing per live node, on average") {
             $0.samples.map { Double($0.missingMean) / 1_000 }
         },
-        SeriesDefinition("nodes.live", "how many nodes are up") { $0.samples.map { Double($0.liveNodes) } },
+        SeriesDefinition("nodes.live", "the number of nodes that are up") { $0.samples.map { Double($0.liveNodes) } },
     ]
 
-    /// Three decimals.
+    /// Rounded to three decimals.
     private static func perSecond(_ number: UInt64, _ recorder: RunRecorder) -> Double {
         (Double(number) / (Double(recorder.interval) / 1e9) * 1_000).rounded() / 1_000
     }

@@ -1,21 +1,20 @@
 import PatinaJSON
 import PatinaProtocol
 
-/// What a run showed.
+/// The result of a simulated or live run: the outcome of each check, the metrics, and what the faults did.
 public struct SimulationReport: Hashable, Sendable {
     /// The scenario's name.
     public var scenario: String
     /// SHA-256 of the scenario's canonical form.
     public var scenarioHash: String
     public var seed: UInt64
-    /// The name of the mistake that the nodes were given; nil, and left out of the JSON, when they had none.
+    /// The name of the injected bug. It is omitted from the JSON if nil.
     package var mutant: String?
-    /// Digest of everything that happened; equal for equal scenario, seed and build of the protocol. Empty for a live run,
-    /// which never happens twice.
+    /// A hash of everything that happened. It is equal for the same scenario, seed and protocol code, and empty for a live run.
     public var traceHash: String
     /// Virtual time that passed.
     public var simulatedTime: Duration
-    /// Time that the run took; nil when nobody measured it.
+    /// The real time that the run took, if it was measured.
     public var wallTime: Duration?
     /// Events that nodes handled.
     public var events: UInt64
@@ -24,9 +23,9 @@ public struct SimulationReport: Hashable, Sendable {
     public var bytesDelivered: UInt64
     public var checks: [CheckResult]
     public var metrics: [Metric]
-    /// The chaos points that were on, and how often each struck.
+    /// The enabled chaos points, and how often each fired.
     public var chaos: [Strikes] = []
-    /// What each fault of the scenario came to, in the order of the file.
+    /// What each fault did, in scenario order.
     public var faults: [FaultOutcome] = []
 
     package init(
@@ -47,22 +46,22 @@ public struct SimulationReport: Hashable, Sendable {
         self.chaos = chaos
     }
 
-    /// The name of the check, which no scenario asks for, that each fault did something.
+    /// The name of the implicit check that every fault had an effect.
     package static let idleFaultsCheck = "faults strike"
 
     public struct CheckResult: Hashable, Sendable {
         public var name: String
-        /// For `sometimes`: true even when it did not occur, because one seed alone cannot tell; see `SimulationReport.uncovered`.
+        /// Always true for `sometimes`, which one seed cannot refute. See `SimulationReport.uncovered`.
         public var valid: Bool
-        /// Why, in a sentence: for a failed check what was seen where and when.
+        /// An explanation. For a failed check it says what was observed, where and when.
         public var detail: String
         /// For `sometimes` and `never`: how often it occurred. Nil for the others.
         public var occurrences: UInt64?
         /// True for `sometimes`: it must occur in one of the scenario's seeds.
         public var mustOccur = false
-        /// False when the engine could not find out; `valid` then says nothing.
+        /// False if the check was inconclusive, in which case `valid` is meaningless.
         public var isJudged = true
-        /// Of a rule in SQL that is broken: what the nodes answered.
+        /// For a failed SQL check, the results of the nodes.
         package var answers: RuleAnswers?
 
         package init(name: String, valid: Bool, detail: String, occurrences: UInt64? = nil, mustOccur: Bool = false, isJudged: Bool = true)
@@ -79,17 +78,17 @@ public struct SimulationReport: Hashable, Sendable {
     public struct FaultOutcome: Hashable, Sendable {
         public var id: String
         public var kind: String
-        /// How often it struck.
+        /// How often it fired.
         public var strikes: Int
-        /// The nodes that it struck; nil for a kind that does not choose nodes.
+        /// The affected nodes, or nil if the kind does not select nodes.
         public var nodes: [Int]?
-        /// How long it lasted, all strikes together.
+        /// The total duration of all firings.
         public var lasted: Duration
-        /// What is less than the scenario says; nil when nothing is.
+        /// How the fault fell short of what the scenario specifies, if it did.
         public var shortfall: String?
-        /// Of a partition: for each strike, of which the first 16 are here, the nodes of each side; of a ring all nodes in its order.
+        /// For a partition, the nodes of each side in each of the first 16 firings. For a ring, all nodes in ring order.
         public var cuts: [[[Int]]] = []
-        /// Datagrams to running processes that it stopped, changed or held up; nil where nobody counts them.
+        /// The number of datagrams to running processes that it dropped, changed or delayed, if they were counted.
         public var datagrams: UInt64?
 
         package init(id: String, kind: String, strikes: Int, nodes: [Int]?, lasted: Duration, shortfall: String?) {
@@ -101,7 +100,7 @@ public struct SimulationReport: Hashable, Sendable {
             self.shortfall = shortfall
         }
 
-        /// Where it struck, for people: nodes, or the sides of the first partition with a bar between them. Empty where that says nothing.
+        /// The affected nodes, or the sides of the first partition separated by bars, for display. Empty if neither applies.
         public var place: String {
             if let nodes { return Self.ranges(nodes) }
             guard let first = cuts.first else { return "" }
@@ -109,7 +108,7 @@ public struct SimulationReport: Hashable, Sendable {
             return first.map(Self.ranges).joined(separator: " | ") + others
         }
 
-        /// Neighbours share a range: `0-3 7`.
+        /// Formats consecutive nodes as ranges: `0-3 7`.
         private static func ranges(_ nodes: [Int]) -> String {
             var parts: [(first: Int, last: Int)] = []
             for node in nodes {
@@ -147,7 +146,7 @@ public struct SimulationReport: Hashable, Sendable {
     /// The metric with this name; nil when there is none.
     public func metric(_ name: String) -> Double? { metrics.first { $0.name == name }?.value }
 
-    /// Names of `sometimes` checks that occurred in none of the runs: the scenario does not show what it says it shows.
+    /// The names of `sometimes` checks that occurred in none of the runs. The scenario does not test what these claim.
     public static func uncovered(in reports: [SimulationReport]) -> [String] {
         guard let first = reports.first else { return [] }
         return first.checks.filter(\.mustOccur).map(\.name).filter { name in
@@ -155,7 +154,7 @@ public struct SimulationReport: Hashable, Sendable {
         }
     }
 
-    /// One JSON object, with the fields of the command-line contract.
+    /// The report as one JSON object, as printed by `--json`.
     public var json: String {
         var writer = IndentedJSONWriter()
         writer.object {

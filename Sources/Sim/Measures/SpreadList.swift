@@ -1,26 +1,26 @@
-/// Stretches of a long sequence, spread evenly over all of it. Of a sequence that fits, everything.
+/// A bounded sample of a long sequence, made of evenly spaced runs of consecutive elements. A short sequence is kept in full.
 ///
-/// The sequence is cut into stretches of equal length, and every `stride`-th of them is kept. When the list is full, every second one goes
-/// and the stride doubles: a list of any run has a bounded size and covers all of it.
+/// The sequence is divided into stretches of equal length, and every `stride`-th stretch is kept. When the list is full, it drops every
+/// second stretch and doubles the stride.
 package struct SpreadList<Element> {
     private let length: Int
     private let capacity: Int
     private var stride = 1
-    /// Elements so far, those that are not kept included.
+    /// The number of elements appended, including those that were dropped.
     package private(set) var count = 0
-    /// In the order in which they came.
+    /// The kept elements, in order.
     package private(set) var elements: [Element] = []
 
     /// - Parameters:
-    ///   - length: elements of a stretch.
-    ///   - stretches: that are kept at most; an even number.
+    ///   - length: the number of elements in a stretch.
+    ///   - stretches: the maximum number of stretches to keep. Must be even.
     package init(stretches: Int, of length: Int) {
-        precondition(stretches > 0 && stretches % 2 == 0 && length > 0, "every second stretch can go")
+        precondition(stretches > 0 && stretches % 2 == 0 && length > 0, "the number of stretches must be positive and even")
         self.length = length
         capacity = stretches * length
     }
 
-    /// Makes the element only if it is kept.
+    /// Evaluates the element only if it is kept.
     package mutating func append(_ element: @autoclosure () -> Element) {
         defer { count += 1 }
         guard count / length % stride == 0 else { return }
@@ -34,7 +34,7 @@ package struct SpreadList<Element> {
 
     package var leftOut: Int { count - elements.count }
 
-    /// The parts between which something was left out.
+    /// The kept elements, split wherever elements were dropped.
     package var stretches: [ArraySlice<Element>] {
         guard stride > 1 else { return elements.isEmpty ? [] : [elements[...]] }
         return Swift.stride(from: 0, to: elements.count, by: length).map { elements[$0..<min(elements.count, $0 + length)] }

@@ -1,9 +1,8 @@
-/// What will happen, ordered by time and, at the same time, by the order in which it was added.
+/// The simulator's priority queue of pending events, ordered by time and then by insertion order.
 ///
-/// A calendar in front of a heap (Brown, "Calendar Queues", 1988): what happens within the next four seconds lies in a ring of ticks of
-/// about a millisecond, unsorted, and is sorted when its tick comes; what is later waits in a heap with four children a node. So nearly
-/// every entry is added and taken in constant time. Payloads stay where they are and their places are used again: a queue that has found
-/// its size does not allocate.
+/// It is a calendar queue in front of a heap (Brown, "Calendar Queues", 1988). Events within the next four seconds go unsorted into a ring
+/// of ticks of about a millisecond, and are sorted when their tick arrives. Later events wait in a 4-ary heap. Nearly every push and pop
+/// therefore takes constant time. Payloads never move and their slots are reused, so a queue at its steady size does not allocate.
 package struct EventHeap<Payload> {
     private struct Key {
         var time: Int64
@@ -15,27 +14,27 @@ package struct EventHeap<Payload> {
         }
     }
 
-    /// A tick is so many bits of nanoseconds long: 1.05 ms.
+    /// A tick is 2^20 nanoseconds, about 1.05 ms.
     private static var tickBits: Int64 { 20 }
-    /// Ticks of the ring, a power of two.
+    /// The number of ticks in the ring. Must be a power of two.
     private static var ringTicks: Int { 4_096 }
-    /// From so many entries on `near` is long.
+    /// The length of `near` at which new entries go to `late` instead.
     private static var longTick: Int { 64 }
 
-    /// The entries up to the end of the present tick, the first one at the end. Empty only when there are no entries at all.
+    /// The entries up to the end of the current tick, earliest last. Empty only if the whole queue is empty.
     private var near: [Key] = []
-    /// A heap of what was added to the present tick while `near` was long: thousands of nodes have tens of thousands of entries in a tick,
-    /// and each insertion would move half of them.
+    /// A heap of entries added to the current tick while `near` was long. With thousands of nodes a tick has tens of thousands of entries,
+    /// and each sorted insertion would move half of them.
     private var late: [Key] = []
-    /// The present tick.
+    /// The current tick.
     private var tick: Int64 = 0
-    /// For each tick of the ring the slot of the entry that was added last; -1: none. Holds the ticks behind the present one.
+    /// For each future tick in the ring, the slot of the entry that was added last, or -1.
     private var ring: [Int32] = Array(repeating: -1, count: Self.ringTicks)
     /// A bit for each tick of the ring that has entries.
     private var occupied: [UInt64] = Array(repeating: 0, count: Self.ringTicks / 64)
-    /// A heap of the entries behind the ring.
+    /// A heap of the entries beyond the ring.
     private var far: [Key] = []
-    /// The slots' own keys. Of those in the ring, `links` leads to the entry before it in the same tick.
+    /// The key of each slot. For entries in the ring, `links` points to the previous entry of the same tick.
     private var keys: [Key] = []
     private var links: [Int32] = []
     private var payloads: [Payload?] = []
@@ -48,7 +47,7 @@ package struct EventHeap<Payload> {
     package var isEmpty: Bool { near.isEmpty }
     /// The time of the first entry, in nanoseconds.
     package var firstTime: Int64? { isLateFirst ? late[0].time : near.last?.time }
-    /// How many entries were ever added, and how many before the first one.
+    /// The total number of entries ever added, and the number that were added before the first pending one.
     package var added: UInt64 { sequence }
     package var addedBeforeFirst: UInt64? { isLateFirst ? late[0].sequence : near.last?.sequence }
     private var isLateFirst: Bool { !late.isEmpty && late[0].precedes(near[near.count - 1]) }
@@ -70,12 +69,12 @@ package struct EventHeap<Payload> {
         place(key)
     }
 
-    /// Takes the first entry out; nil when there is none.
+    /// Removes and returns the first entry, if any.
     package mutating func pop() -> (time: Int64, payload: Payload)? {
         firstTime.map { ($0, removeFirst()) }
     }
 
-    /// Takes the first entry out, which must be there.
+    /// Removes and returns the first entry. The queue must not be empty.
     package mutating func removeFirst() -> Payload {
         let first = isLateFirst ? Self.sink(&late) : near.removeLast()
         guard let payload = payloads[Int(first.slot)].take() else { preconditionFailure("an entry of the queue without a payload") }
@@ -105,7 +104,7 @@ package struct EventHeap<Payload> {
         }
     }
 
-    /// Goes on to the next tick that has entries, once those of the present one are gone.
+    /// Advances to the next tick that has entries, once the current one is empty.
     private mutating func turn() {
         guard late.isEmpty else {
             swap(&near, &late)
@@ -125,7 +124,7 @@ package struct EventHeap<Payload> {
         } else if let first = far.first {
             tick = first.time >> Self.tickBits
         }
-        // What comes within reach of the ring now.
+        // Move entries that are now within range into the ring.
         while let first = far.first, first.time >> Self.tickBits - tick < Int64(Self.ringTicks) { place(Self.sink(&far)) }
     }
 
@@ -134,7 +133,7 @@ package struct EventHeap<Payload> {
         let start = Int(truncatingIfNeeded: tick + 1) & (Self.ringTicks - 1)
         var word = start / 64
         var bits = occupied[word] & (.max << UInt64(start % 64))
-        // Once around, and the first word a second time for the ticks before the start.
+        // Scan the ring once, and the first word again for the ticks before the start.
         for _ in 0...occupied.count {
             if bits != 0 {
                 let position = word * 64 + bits.trailingZeroBitCount
@@ -162,7 +161,7 @@ package struct EventHeap<Payload> {
         }
     }
 
-    /// Takes out the first one, which must be there.
+    /// Removes the first key. The heap must not be empty.
     private static func sink(_ heap: inout [Key]) -> Key {
         let first = heap[0]
         let last = heap.removeLast()

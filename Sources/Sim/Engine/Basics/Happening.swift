@@ -1,61 +1,61 @@
 import PatinaProtocol
 import PatinaSimScenario
 
-/// An entry of the event heap: what happens next, and to whom.
+/// An entry in the simulator's event queue.
 ///
-/// Entries that concern a process carry its `life`: what was meant for a process that has ended is dropped.
-/// All are as large as the largest, and many wait at a time: what is rare and large has memory of its own.
+/// An event for a process carries the process ID, and is dropped if that process has ended. Every entry is as large as the largest case and
+/// many are pending at once, so rare large cases are indirect.
 package enum Happening {
-    /// A machine starts its process for the first time.
+    /// A host starts its process.
     case hostStarts(Int)
     case timer(host: Int, life: Int, Timer)
     case datagram(from: Int, to: Int, bytes: [UInt8])
     case message(Message)
-    /// A message that could not leave is tried again.
+    /// Retries a message that could not be sent.
     case messageRetry(Message)
     case sessionItem(SessionArrival)
-    /// What could not leave on a session is tried again.
+    /// Retries the unsent items of a session.
     case sessionRetry(session: Int, serial: UInt64, direction: Int, attempt: Int)
-    /// The transport tells a process that something ended: `sessionLost` or `peerLost`.
+    /// The transport reports `sessionLost` or `peerLost` to a process.
     case transportEvent(host: Int, life: Int, Event)
-    /// A connection whose other end is gone has been silent for too long.
+    /// The idle timeout of a connection whose peer has crashed.
     case connectionExpires(connection: Int, epoch: UInt64)
     case storeFinishes(host: Int, life: Int, StoreTask, StoreToken)
-    /// The storage failed for good while something was written that nobody waits for.
+    /// A fatal storage error in a write that no caller waits for.
     case storeBreaks(host: Int, life: Int, reason: String)
-    /// A step of what the store does by itself.
+    /// A step of background schema work.
     case storeUpkeep(host: Int, life: Int)
-    /// A step of what the store does now and then.
+    /// A step of periodic store maintenance.
     case storeMaintains(host: Int, life: Int)
-    /// A process does what has to be done because another one runs on a copy of its database.
+    /// A step of clone resolution.
     indirect case parts(host: Int, life: Int, Parting)
-    /// The log is moved into the database.
+    /// A WAL checkpoint.
     case logMoves(host: Int, life: Int)
     case transactionArrives(source: Int)
-    /// The turn of a transaction that waits for the writer.
+    /// The writer commits the waiting transactions.
     case transactionFinishes(host: Int, life: Int)
-    /// A client of a workload of kind `sql` asks its query, and sends what it has made of the answer.
+    /// A client of a `sql` workload runs its query, and later sends the transaction built from the result.
     indirect case clientReads(PlannedTransaction)
     indirect case clientWrites(PlannedTransaction, QueryAnswer)
-    /// The window of a check in SQL opens or closes.
+    /// The window of an SQL check opens or closes.
     case rulesAsked
     case faultStarts(occurrence: Int)
     case faultEnds(occurrence: Int)
-    /// A check begins, or a pending check is looked at again.
+    /// An `eventually` check begins, or the pending ones are evaluated again.
     case checkBegins(Int)
     case poll
-    /// The regular look at what must always hold.
+    /// The periodic check of the `always` invariants.
     case look
-    /// A machine that stood still, or was busy, takes the next thing out of its inbox.
+    /// A host that was paused or busy handles the next event in its inbox.
     case hostResumes(Int)
-    /// Followed queries are brought up to date.
+    /// A host updates its subscriptions.
     case subscriptionTurn(host: Int, life: Int)
-    /// A node is told how it is.
+    /// A node receives its periodic health report.
     case tellsCondition(host: Int, life: Int)
-    /// The recorder asks the nodes what they see.
+    /// The recorder takes a sample for the time series.
     case sample
 
-    /// A reliable message on its way.
+    /// A reliable message in flight.
     package struct Message {
         package let from: Int
         let fromLife: Int
@@ -64,11 +64,11 @@ package enum Happening {
         let epoch: UInt64
         package let bytes: [UInt8]
         package var attempt = 0
-        /// The receiving process; 0 until the message leaves.
+        /// The receiver's process ID; 0 until the message is sent.
         var toLife = 0
     }
 
-    /// Something that arrives on a session, in order.
+    /// An item that arrives on a session.
     package struct SessionArrival {
         package let session: Int
         package let serial: UInt64
@@ -78,14 +78,14 @@ package enum Happening {
     }
 }
 
-/// What travels on a session.
+/// One unit of a simulated stream: its opening, data, its end or a reset.
 package enum SessionItem {
     case open
     case bytes([UInt8])
     case finish
     case reset
 
-    /// Bytes that it takes on the wire, with a frame's overhead.
+    /// The size on the wire, including frame overhead.
     var wireBytes: Int {
         switch self {
         case .open, .finish, .reset: 40

@@ -1,14 +1,14 @@
 import PatinaProtocol
 import PatinaSimDisk
 
-/// What waits for a process that stands still or is busy, in order.
+/// The events that wait, in order, for a paused or busy process.
 package struct Inbox {
-    /// Datagrams that wait, at most: those of a socket buffer of a few megabytes. The others are dropped.
+    /// Datagrams beyond this backlog are dropped. It corresponds to a socket buffer of a few megabytes.
     static let datagramsMaximum = 4_096
 
     private var waiting: [Happening] = []
     private var first = 0
-    /// A `hostResumes` is in the heap.
+    /// True if a `hostResumes` event is pending.
     var isScheduled = false
 
     package var count: Int { waiting.count - first }

@@ -2,7 +2,7 @@ import PatinaProtocol
 
 /// Converts between the number of a simulated host and its network address.
 package enum SimulatedAddress {
-    /// Addresses are numbers of hosts, so that finding the host of an address takes no table.
+    /// The address encodes the host number, so no lookup table is needed.
     package static func address(of index: Int) -> Address { Address(ipv4: 0x0A00_0000 | UInt32(index + 1), port: 4_001) }
 
     /// The number of the host with this address; nil when there is none.

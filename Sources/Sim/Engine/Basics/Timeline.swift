@@ -1,10 +1,10 @@
 import PatinaProtocol
 
-/// The time of a run. A class, because the stores' wall clocks read it.
+/// The current virtual time of a run. It is a class because the hosts' wall clocks share it.
 ///
-/// Not checked for races: a simulation and its stores belong to one thread.
+/// Concurrency checks are off because a simulation and its stores run on one thread.
 package final class VirtualClock: @unchecked Sendable {
-    /// Where the wall clocks of all runs begin: 2026-01-01T00:00:00Z.
+    /// The wall-clock time at which every run begins: 2026-01-01T00:00:00Z.
     static let epochNanoseconds: Int64 = 1_767_225_600_000_000_000
 
     @exclusivity(unchecked) package var now = Instant.zero

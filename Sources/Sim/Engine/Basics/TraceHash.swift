@@ -1,9 +1,9 @@
 import PatinaProtocol
 
-/// The running digest of everything that happened in a run: two runs with equal digests did the same things in the same order.
+/// A running hash of everything that happened in a run. Two runs with equal hashes did the same things in the same order.
 ///
-/// Times, machines, kinds and all bytes that were delivered go in. What only observes (checks, looks) does not, so a check that is
-/// added to a scenario leaves the digest as it was. Timers contribute when and where, not what they were for: what they cause does.
+/// It covers times, hosts, event kinds and all delivered bytes. Checks are not included, so adding one to a scenario does not change the
+/// hash. A timer contributes its time and host but not its purpose, which shows in its effects.
 package struct TraceHash {
     package enum Kind: UInt64 {
         case started = 1

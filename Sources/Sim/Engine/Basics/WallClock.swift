@@ -1,12 +1,12 @@
 import PatinaProtocol
 
-/// The wall clock of a machine: the time of the run, and how far it is off.
+/// The wall clock of a simulated host: virtual time plus the host's skew and drift.
 ///
-/// Not checked for races: it belongs to the thread of its simulation, as its `VirtualClock` does.
+/// Concurrency checks are off because a simulation runs on one thread.
 package final class WallClock: @unchecked Sendable {
     private let clock: VirtualClock
     private var offset: Int64
-    /// Nanoseconds that it gains in a second of the run, and since when; in the order in which they began.
+    /// The active drifts, in the order in which they began.
     private var drifts: [(strike: Int, partsPerMillion: Int, since: Instant)] = []
 
     package init(clock: VirtualClock, skew: Duration) {
@@ -25,7 +25,7 @@ package final class WallClock: @unchecked Sendable {
 
     func drift(by partsPerMillion: Int, strike: Int) { drifts.append((strike, partsPerMillion, clock.now)) }
 
-    /// The clock is set right: what it gained is taken back at once.
+    /// Ends a drift and immediately removes the error that it has accumulated.
     func endDrift(strike: Int) { drifts.removeAll { $0.strike == strike } }
 
     private func gained(_ partsPerMillion: Int, since: Instant) -> Int64 {

@@ -1,26 +1,24 @@
 import PatinaProtocol
 import PatinaSimScenario
 
-/// The simulator's own record of what was acknowledged, kept outside of the stores: what `no-acked-write-lost` compares them with.
+/// An independent record of acknowledged writes, against which the check `no-acked-write-lost` compares the stores.
 ///
-/// Verified for every node that is up at the end:
-/// - every acknowledged version, also one of a node that is down for ever, is complete in its ledger;
-/// - every cell holds a value that an acknowledged write put there, or the column's default;
-/// - that write is the last one by its own node to that cell: a node's later write or deletion always wins over its earlier ones;
-/// - a row that was written and is absent was deleted by a node that has not written it again since;
-/// - a counter is at least what any one node added to it, and at most what all added together. More cannot be said: the merge
-///   keeps one of two concurrent writes to a cell, so concurrent increments are lost by design.
+/// For every node that is up at the end of a run, the check verifies that:
+/// - its ledger contains every acknowledged version, including those of permanently crashed nodes;
+/// - every cell holds the column's default or a value from an acknowledged write;
+/// - that write is its node's last write to the cell, because a node's later write or delete always beats its earlier ones;
+/// - a written row is absent only if some node deleted it and did not write it again;
+/// - a counter is at least what any one node added and at most what all nodes added. Nothing stronger holds, because the merge keeps only
+///   one of two concurrent writes to a cell.
 ///
-/// A transaction that the storage refused at its commit may be there after a restart or may not: nobody was told either way. What it
-/// wrote is accepted, and not asked for.
+/// A transaction whose commit failed may or may not exist after a restart. Its writes are allowed but not required.
 ///
-/// Not verified, because no record outside of the merge can know it: which of several concurrent writes by different nodes has to win.
-/// That all nodes agree on the winner is what `converged` says; that it is the right one is tested against recorded vectors.
-/// Rows of tables that no workload writes, or that one of kind `sql` does, are not looked at.
+/// The check cannot know which of several concurrent writes should win. `converged` verifies that all nodes agree on the winner, and
+/// recorded test vectors verify that it is the right one. Tables that no workload writes, or that a `sql` workload writes, are skipped.
 package struct AcknowledgedWrites {
     package struct Entry {
         package let host: Int
-        /// Nil: nobody knows whether it was committed.
+        /// Nil if it is unknown whether the write committed.
         package let version: UInt64?
         package let write: RowWrite
 
@@ -33,18 +31,17 @@ package struct AcknowledgedWrites {
         let key: UInt64
     }
 
-    /// A table may have several shapes in one scenario, before and after its schema changes; what was written with one is read with
-    /// another.
+    /// One layout of a table. Schema changes give a table several, and a row written with one may be read with another.
     private struct Shape {
-        /// The first shape of that table, which stands for it.
+        /// The index of the table's first shape, which identifies the table.
         var table: Int
-        /// The place of each value column among all that the table has in any shape.
+        /// The position of each value column among the columns of all shapes of the table.
         var columns: [Int]
     }
 
     private let shapes: [Shape]
 
-    /// - Parameter tables: what `RowWrite.table` counts. A table that is not among them has one shape.
+    /// - Parameter tables: the tables that `RowWrite.table` indexes. Any other table is assumed to have one shape.
     package init(tables: [WorkloadTable] = []) {
         var names: [[String]] = []
         var shapes: [Shape] = []
@@ -61,10 +58,10 @@ package struct AcknowledgedWrites {
         self.shapes = shapes
     }
 
-    /// Not lazily: that would hold a copy of all rows while one of them is changed, and so copy them for every write.
+    /// Must not be lazy: a lazy map would keep a reference to all rows during each mutation, and so copy them on every write.
     private func unified(_ writes: [RowWrite]) -> [RowWrite] { writes.map { unified($0) } }
 
-    /// The write as one of the table's first shape.
+    /// Translates a write to the table's first shape.
     private func unified(_ write: RowWrite) -> RowWrite {
         guard write.table < shapes.count else { return write }
         let shape = shapes[write.table]
@@ -83,10 +80,10 @@ package struct AcknowledgedWrites {
     /// Acknowledged versions by host.
     package private(set) var versions: [Int: (actor: ActorID, versions: IntervalSet)] = [:]
     private var rows: [RowKey: [Entry]] = [:]
-    /// Rows that nothing is said of.
+    /// Rows that the check skips.
     private var exempted: Set<RowKey> = []
 
-    /// Notes a transaction. Versions of one host come in ascending order.
+    /// Records a transaction. Each host's versions must be recorded in ascending order.
     package mutating func record(host: Int, actor: ActorID, version: UInt64, rows written: [RowWrite]) {
         versions[host, default: (actor, IntervalSet())].versions.insert(version)
         for write in unified(written) {
@@ -94,24 +91,24 @@ package struct AcknowledgedWrites {
         }
     }
 
-    /// What a writer wrote above `floor` has other numbers from now on: nobody is asked for these. Its rows must be there all the same.
+    /// Stops requiring a writer's versions above `floor`, because they were renumbered. Their rows are still required.
     package mutating func renumbered(host: Int, above floor: UInt64) {
         if floor < .max { versions[host]?.versions.remove((floor + 1)...(.max)) }
     }
 
-    /// Takes rows out of the judgement: nobody knows whether these writes happened.
+    /// Excludes rows from the check because it is unknown whether these writes happened.
     package mutating func exempt(_ writes: [RowWrite]) {
         for write in unified(writes) { exempted.insert(RowKey(table: write.table, key: write.key)) }
     }
 
-    /// Notes a transaction of which nobody knows whether it was committed.
+    /// Records a transaction that may or may not have committed.
     mutating func recordUncertain(host: Int, rows written: [RowWrite]) {
         for write in unified(written) {
             rows[RowKey(table: write.table, key: write.key), default: []].append(Entry(host: host, version: nil, write: write))
         }
     }
 
-    /// The first acknowledged version that a ledger does not have in full; nil when it has all.
+    /// Describes the first acknowledged versions that a ledger lacks, or returns nil if it has all of them.
     package func missing(from ledger: VersionLedger, onlyHost: Int? = nil) -> String? {
         for host in versions.keys.sorted() where onlyHost == nil || host == onlyHost {
             guard let (actor, versions) = versions[host] else { continue }
@@ -121,9 +118,9 @@ package struct AcknowledgedWrites {
         return nil
     }
 
-    /// Looks at the rows of one table as one node has them: the key number, and the mark of each value column.
+    /// Checks one node's rows of a table. Each row is given as its key number and the write number in each value column.
     ///
-    /// - Returns: what is wrong with the first wrong row; nil when all are right.
+    /// - Returns: a description of the first wrong row, or nil.
     package func wrong(table: Int, rows present: [(key: UInt64, marks: [UInt64])]) -> String? {
         let places = table < shapes.count ? shapes[table].columns : nil
         let table = table < shapes.count ? shapes[table].table : table
@@ -133,7 +130,7 @@ package struct AcknowledgedWrites {
             guard !exempted.contains(RowKey(table: table, key: key)) else { continue }
             let entries = rows[RowKey(table: table, key: key)] ?? []
             if case .count(let column)? = entries.first?.write.kind {
-                // Nothing else writes such a table.
+                // No other workload writes a counter table.
                 let place = places.map { $0.firstIndex(of: column) } ?? column
                 if let place, let problem = wrongCount(marks[place], entries: entries) { return "key \(key): \(problem)" }
                 continue
@@ -153,8 +150,8 @@ package struct AcknowledgedWrites {
                     && !entries[(index + 1)...].contains { $0.host == entries[index].host && $0.isCertain && !$0.isDeletion }
             }
             if !isExplained, let last = entries.last(where: { $0.isCertain && !$0.isDeletion }) {
-                return "key \(key) is gone, though nobody deleted it after write \(last.write.number), "
-                    + "version \(last.version ?? 0) of node:\(last.host)"
+                return "key \(key) is missing, but no node deleted it after write \(last.write.number), version \(last.version ?? 0) "
+                    + "of node:\(last.host)"
             }
         }
         return nil
@@ -162,23 +159,23 @@ package struct AcknowledgedWrites {
 
     private func wrong(mark: UInt64, column: Int, entries: [Entry]) -> String? {
         guard let index = entries.firstIndex(where: { $0.write.number == mark }), writes(entries[index], column) else {
-            return "holds write \(mark), which nobody was told had succeeded"
+            return "holds write \(mark), which was never acknowledged"
         }
         let origin = entries[index]
         let later = entries[(index + 1)...].first { $0.host == origin.host && $0.isCertain && ($0.isDeletion || writes($0, column)) }
         guard let later else { return nil }
-        let version = origin.version.map { "version \($0)" } ?? "of unknown fate"
+        let version = origin.version.map { "version \($0)" } ?? "an uncertain commit"
         return "holds write \(mark), \(version) of node:\(origin.host), though the same node wrote \(later.write.number) "
             + "in version \(later.version ?? 0) after it"
     }
 
-    /// What is wrong with a counter.
+    /// Describes a counter value that is out of bounds, or returns nil.
     private func wrongCount(_ count: UInt64, entries: [Entry]) -> String? {
-        guard count <= UInt64(entries.count) else { return "counts \(count), though all nodes together added \(entries.count) only" }
+        guard count <= UInt64(entries.count) else { return "counts \(count), but all nodes together added only \(entries.count)" }
         var additions: [Int: UInt64] = [:]
         for entry in entries where entry.isCertain {
             additions[entry.host, default: 0] += 1
-            if let own = additions[entry.host], own > count { return "counts \(count), though node:\(entry.host) alone added more" }
+            if let own = additions[entry.host], own > count { return "counts \(count), but node:\(entry.host) alone added more" }
         }
         return nil
     }

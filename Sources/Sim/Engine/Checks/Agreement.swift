@@ -1,11 +1,11 @@
 import PatinaProtocol
 
-/// Whether all nodes say the same.
+/// The goal `converged`: all live nodes have the same versions and the same rows.
 package enum Agreement {
-    /// In what live nodes differ; nil when they are equal. Rows are compared only once the ledgers are equal.
+    /// Describes how the live nodes differ, or returns nil. Rows are compared only once the ledgers are equal.
     package static func difference(in cluster: some ClusterView) -> String? { difference(between: cluster.observed, in: cluster) }
 
-    /// The same of some of them.
+    /// Describes how the given nodes differ, or returns nil.
     static func difference<Cluster: ClusterView>(between nodes: [Cluster.Observed], in cluster: Cluster) -> String? {
         let ledgers = nodes.compactMap { node in node.ledger.map { (node: node.index, digest: $0.fingerprint) } }
         if let difference = difference(in: "the ledgers", among: ledgers) { return difference }
@@ -20,7 +20,7 @@ package enum Agreement {
         return difference(in: "the rows", among: contents)
     }
 
-    /// Nil when all digests are equal; else a sentence that names two nodes that differ, and how many groups there are.
+    /// Names two nodes whose digests differ and counts the distinct digests. Returns nil if all are equal.
     static func difference(in what: String, among nodes: [(node: Int, digest: Fingerprint)]) -> String? {
         guard let first = nodes.first, let other = nodes.first(where: { $0.digest != first.digest }) else { return nil }
         let groups = Set(nodes.map(\.digest)).count

@@ -1,15 +1,14 @@
 import PatinaProtocol
 
-/// The checker `no-duplicate-apply`.
+/// The check `no-duplicate-apply`: a process never reports the same version as applied twice.
 ///
-/// Verified: a process says of no version twice that it became complete. Not verified: that the store merged its rows once only; merging
-/// twice changes nothing, and nothing would show it.
+/// It does not verify that the store merged the rows only once. Merging is idempotent, so that would not be observable.
 package struct AppliedOnce {
     private var seen: [Int: (life: Int, versions: [ActorID: IntervalSet])] = [:]
 
     package init() {}
 
-    /// Notes that a version became complete. True when it had become so before, in the same process.
+    /// Records that a version was applied. Returns true if the same process had already applied it.
     package mutating func record(_ actor: ActorID, _ version: UInt64, at host: Int, life: Int) -> Bool {
         if seen[host]?.life != life { seen[host] = (life, [:]) }
         if seen[host]?.versions[actor]?.contains(version...version) == true { return true }

@@ -2,25 +2,25 @@ import PatinaProtocol
 import PatinaSimMeasures
 import PatinaSimScenario
 
-/// The checks of a run and how they stand.
+/// Tracks the state of each built-in check of a scenario during a run, and produces the results for the report.
 package struct CheckBoard {
     private struct Entry {
         let check: Check
-        /// What the report calls it.
+        /// The name in the report.
         let name: String
-        /// Nil: it is about everything.
+        /// The check's `where` clause, if it has one.
         let condition: Condition?
-        /// The latencies that it is about; for a metric with a condition.
+        /// For a metric with a condition, the latencies that match it.
         var latencies = Histogram()
-        /// For `eventually`: when it begins and when it must have come true; nil when its fault does not strike in this run.
+        /// For `eventually`, the period in which the goal must be reached. Nil if the fault it refers to does not fire in this run.
         var window: ClosedRange<Instant>?
         var goal: GoalTracker?
-        /// Set once it can change no more.
+        /// Set once the result is final.
         var verdict: Verdict?
-        /// Why nothing can be said of it.
+        /// Why the check is inconclusive.
         var doubt: String?
-        /// The last reason why it does not hold yet.
-        var reason = "it was never looked at"
+        /// The latest reason why the goal is not reached yet.
+        var reason = "it was never evaluated"
         var isWatched = true
     }
 
@@ -30,17 +30,17 @@ package struct CheckBoard {
     }
 
     private var entries: [Entry] = []
-    /// How often each occasion occurred, and what the first one was.
+    /// The number of occurrences of each occasion, and a description of the first.
     private var counts = [UInt64](repeating: 0, count: Check.Occasion.allCases.count)
     private var firsts = [String?](repeating: nil, count: Check.Occasion.allCases.count)
-    /// Each `never declared-down` has its own grace, and each condition speaks of other occurrences, so these are counted by check.
+    /// Occurrences by check, for checks that have their own grace period or condition.
     private var declarations: [Int: (count: UInt64, first: String)] = [:]
     /// The occasions that some check forbids.
     private let forbidden: [Check.Occasion]
-    /// The checks with a condition, by what they are about.
+    /// The checks that have a condition, with the occasion they apply to.
     private var conditional: [(check: Int, occasion: Check.Occasion)] = []
     private var conditionalLatencies: [Int] = []
-    /// When something was first seen that must not be; nil while all is well.
+    /// The time of the first violation, if any.
     package private(set) var firstViolation: Instant?
 
     package init(checks: [Check], faults: FaultPlan, end: Instant) {
@@ -59,23 +59,23 @@ package struct CheckBoard {
             if case .eventually(_, let after, let within) = check {
                 if let begin = faults.time(of: after).map({ max(.zero, $0) }) {
                     if begin <= end { entry.window = begin...min(end, begin + within) }
-                    if begin > end { entry.doubt = "it comes after the end of the run" }
+                    if begin > end { entry.doubt = "this time is after the end of the run" }
                 } else if faults.neverEnds(after) {
-                    entry.verdict = Verdict(valid: false, detail: "\(after.text) never comes: the fault strikes and does not end")
+                    entry.verdict = Verdict(valid: false, detail: "\(after.text) is never reached: the fault fires and does not end")
                 }
             }
             entries.append(entry)
         }
     }
 
-    /// When the checks that have a beginning begin.
+    /// The start time of each `eventually` check.
     package var beginnings: [(check: Int, at: Instant)] {
         entries.enumerated().compactMap { index, entry in entry.window.map { (index, $0.lowerBound) } }
     }
 
     // MARK: Occasions
 
-    /// The checks whose condition decides whether an occasion concerns them.
+    /// The conditional checks on an occasion.
     package func conditions(on occasion: Check.Occasion) -> [(check: Int, condition: Condition)] {
         conditional.compactMap { each in
             guard each.occasion == occasion, let condition = entries[each.check].condition else { return nil }
@@ -83,17 +83,17 @@ package struct CheckBoard {
         }
     }
 
-    /// True when some check with a condition is about an occasion.
+    /// True if any occasion or metric check has a condition.
     var hasConditions: Bool { !conditional.isEmpty || !conditionalLatencies.isEmpty }
 
-    /// An occasion of which the condition of a check is true.
+    /// Records an occurrence that matches a check's condition.
     package mutating func occurred(inCheck check: Int, at now: Instant, _ detail: String) {
         if case .never = entries[check].check { violation(at: now) }
         let known = declarations[check]
         declarations[check] = ((known?.count ?? 0) + 1, known?.first ?? "\(now) \(detail)")
     }
 
-    /// The checks that measure some versions only.
+    /// The metric checks that measure only the versions matching a condition.
     var latencyConditions: [(check: Int, condition: Condition)] {
         conditionalLatencies.compactMap { index in entries[index].condition.map { (index, $0) } }
     }
@@ -109,7 +109,7 @@ package struct CheckBoard {
         }
     }
 
-    /// The graces of the checks that no live node is declared down, by index of the check.
+    /// The grace period of each `never declared-down` check.
     package var declaredDownGraces: [(check: Int, grace: Duration)] {
         entries.enumerated().compactMap { index, entry in
             if case .never(.declaredDown, let grace) = entry.check { (index, grace) } else { nil }
@@ -127,12 +127,12 @@ package struct CheckBoard {
 
     private mutating func violation(at now: Instant) { firstViolation = firstViolation ?? now }
 
-    /// A check that is judged elsewhere failed then.
+    /// Records the time of a violation of a check that is evaluated elsewhere.
     package mutating func violatedElsewhere(at time: Instant) { firstViolation = min(firstViolation ?? time, time) }
 
     // MARK: Always
 
-    /// An invariant does not hold. The first violation is kept.
+    /// Records that an invariant was violated. Only the first violation is kept.
     package mutating func violated(_ invariant: Check.Invariant, at now: Instant, _ detail: String) {
         for index in entries.indices where entries[index].verdict == nil {
             if case .always(invariant) = entries[index].check {
@@ -142,14 +142,14 @@ package struct CheckBoard {
         }
     }
 
-    /// It cannot be said whether an invariant holds, unless it turns out that it does not.
+    /// Marks an invariant as inconclusive. A violation takes precedence.
     mutating func doubted(_ invariant: Check.Invariant, _ detail: String) {
         for index in entries.indices {
             if case .always(invariant) = entries[index].check { entries[index].doubt = entries[index].doubt ?? detail }
         }
     }
 
-    /// Whether some check asks for the invariant and still stands.
+    /// True if the scenario checks this invariant and it has not failed yet.
     package func watches(_ invariant: Check.Invariant) -> Bool {
         entries.contains { entry in
             if case .always(invariant) = entry.check { return entry.verdict == nil && entry.isWatched }
@@ -157,7 +157,7 @@ package struct CheckBoard {
         }
     }
 
-    /// Saves the looks for all invariants but the one of this name. What is said of the others afterwards means nothing.
+    /// Skips all invariants except the named one, to save time. The results of the others are meaningless afterwards.
     package mutating func watchOnly(_ name: String) {
         for index in entries.indices { entries[index].isWatched = entries[index].name == name }
     }
@@ -166,15 +166,15 @@ package struct CheckBoard {
 
     package mutating func begin(_ index: Int, goal: GoalTracker) {
         entries[index].goal = goal
-        entries[index].reason = "no look has found it true"
+        entries[index].reason = "the goal was not reached"
     }
 
-    /// Takes versions out of all goals.
+    /// Removes versions from all goals.
     mutating func withdraw(_ versions: IntervalSet, of actor: ActorID) {
         for index in entries.indices { entries[index].goal?.withdraw(versions, of: actor) }
     }
 
-    /// The checks whose goal is not reached yet, with what they wait for.
+    /// The `eventually` checks that have begun and are not decided yet.
     package func pending(at now: Instant) -> [(check: Int, goal: Check.Goal)] {
         entries.enumerated().compactMap { index, entry in
             guard case .eventually(let goal, _, _) = entry.check, entry.goal != nil, entry.verdict == nil else { return nil }
@@ -182,7 +182,7 @@ package struct CheckBoard {
         }
     }
 
-    /// Looks at a goal: `judge` says what still stands in its way, nil when nothing does.
+    /// Evaluates a goal. `judge` returns why it is not reached yet, or nil if it is.
     package mutating func look(_ index: Int, at now: Instant, judge: (inout GoalTracker) -> String?) {
         guard var goal = entries[index].goal, let window = entries[index].window, entries[index].verdict == nil else { return }
         let obstacle = judge(&goal)
@@ -200,14 +200,14 @@ package struct CheckBoard {
         }
     }
 
-    /// When a pending check must be looked at for the last time; nil when none is pending.
+    /// The earliest deadline of a pending check, if any.
     package func nextDeadline(at now: Instant) -> Instant? {
         pending(at: now).compactMap { entries[$0.check].window?.upperBound }.min()
     }
 
     // MARK: The end
 
-    /// The verdicts, in the order of the scenario.
+    /// The results, in scenario order.
     package func results(metrics: [SimulationReport.Metric]) -> [SimulationReport.CheckResult] {
         entries.enumerated().map { index, entry in
             var result = SimulationReport.CheckResult(name: entry.name, valid: true, detail: "", occurrences: nil)
@@ -216,20 +216,20 @@ package struct CheckBoard {
             case .always:
                 result.valid = entry.verdict?.valid ?? true
                 result.isJudged = entry.verdict != nil || entry.doubt == nil
-                result.detail = entry.verdict?.detail ?? entry.doubt.map { "not judged: \($0)" } ?? "held at every look"
+                result.detail = entry.verdict?.detail ?? entry.doubt.map { "not judged: \($0)" } ?? "passed at every check"
             case .eventually(_, let after, _):
                 result.valid = entry.verdict?.valid ?? (entry.window == nil)
                 result.isJudged = entry.doubt == nil
                 result.detail =
                     entry.verdict?.detail ?? entry.doubt.map { "not judged: \(after.text): \($0)" }
-                    ?? (entry.window == nil ? "\(after.text) does not come in this run" : entry.reason)
+                    ?? (entry.window == nil ? "\(after.text) is not reached in this run" : entry.reason)
             case .never(.declaredDown, let grace):
                 let found = declarations[index]
                 result.valid = found == nil
                 result.occurrences = found?.count ?? 0
                 result.detail =
                     found.map { "\($0.count) times; first at \($0.first)" }
-                    ?? "no live node was declared down that had been in reach for \(Quantity.print(grace))"
+                    ?? "no live node was declared down after being reachable for \(Quantity.print(grace))"
             case .never where entry.condition != nil:
                 result.valid = declarations[index] == nil
                 result.occurrences = declarations[index]?.count ?? 0
@@ -237,7 +237,7 @@ package struct CheckBoard {
             case .sometimes where entry.condition != nil:
                 let count = declarations[index]?.count ?? 0
                 result.occurrences = count
-                result.detail = count == 0 ? "did not occur in this run; it must in one of the scenario's seeds" : "\(count) times"
+                result.detail = count == 0 ? "did not occur in this run; it must occur with at least one of the scenario's seeds" : "\(count) times"
             case .never(let occasion, _):
                 let count = counts[occasion.ordinal]
                 result.valid = count == 0
@@ -246,7 +246,7 @@ package struct CheckBoard {
             case .sometimes(let occasion):
                 let count = counts[occasion.ordinal]
                 result.occurrences = count
-                result.detail = count == 0 ? "did not occur in this run; it must in one of the scenario's seeds" : "\(count) times"
+                result.detail = count == 0 ? "did not occur in this run; it must occur with at least one of the scenario's seeds" : "\(count) times"
             case .metric(let name, let atMost, let atLeast):
                 let value = entry.condition == nil ? metrics.first { $0.name == name }?.value ?? 0 : Self.value(of: name, entry.latencies)
                 (result.valid, result.detail) = MetricBound.judge(value, atMost: atMost, atLeast: atLeast)
@@ -254,13 +254,13 @@ package struct CheckBoard {
                     result.isJudged = !result.valid
                     result.detail = result.valid ? "not judged: nothing was measured" : "nothing was measured: \(result.detail)"
                 }
-            case .only: preconditionFailure("a condition was taken off at the beginning")
+            case .only: preconditionFailure("conditions are unwrapped in the initializer")
             }
             return result
         }
     }
 
-    /// The verdicts that nothing can change any more, while the run goes on.
+    /// The results that are already final in the middle of a run.
     var settled: [SimulationReport.CheckResult] {
         zip(entries, results(metrics: [])).compactMap { entry, result in
             if case .never = entry.check { return result.valid ? nil : result }
@@ -268,7 +268,7 @@ package struct CheckBoard {
         }
     }
 
-    /// True for a percentile or a maximum of nothing.
+    /// True if the metric is a percentile or maximum of an empty distribution.
     private static func hasNoSample(_ metric: String, _ metrics: [SimulationReport.Metric], _ latencies: Histogram) -> Bool {
         let words = metric.split(separator: ".")
         guard let last = words.last, last.hasSuffix("_ms") else { return false }
@@ -286,12 +286,12 @@ package struct CheckBoard {
     }
 }
 
-/// Whether a number is within bounds.
+/// Compares a metric with the `at_most` and `at_least` bounds of a check.
 package enum MetricBound {
-    /// What an objection says of a number that is too large.
+    /// The words that mark a value as too large in a check's detail.
     package static let excess = " is more than "
 
-    /// Bounds in thousandths.
+    /// The bounds are in thousandths.
     static func judge(_ value: Double, atMost: Int?, atLeast: Int?) -> (valid: Bool, detail: String) {
         let scaled = (value * 1_000).rounded()
         if let atMost, scaled > Double(atMost) { return (false, "\(value)\(excess)\(Double(atMost) / 1_000)") }
@@ -301,7 +301,7 @@ package enum MetricBound {
 }
 
 extension Check.Occasion {
-    /// Its place in tables.
+    /// The index of the occasion in per-occasion arrays.
     var ordinal: Int {
         switch self {
         case .declaredDown: 0

@@ -1,72 +1,72 @@
 import PatinaProtocol
 
-/// A cluster as the referee sees it. The simulator and the live engine show theirs in this way, and are judged by the same rules.
+/// Read access to a cluster for the `Referee`. The simulator and live runs both implement it, so the same checks apply to both.
 package protocol ClusterView: AnyObject {
     associatedtype Observed: ObservedNode
 
-    /// Since the scenario began; negative before.
+    /// The time since the scenario began. It is negative before that.
     var now: Instant { get }
-    /// All nodes, in the order of their numbers.
+    /// All nodes, ordered by number.
     var observed: [Observed] { get }
-    /// The number of the node that writes, or once wrote, under this name; nil for a stranger.
+    /// The number of the node that uses or once used this actor ID, or nil if the actor is unknown.
     func node(of actor: ActorID) -> Int?
-    /// Whether several machines have, or had, this identity, because one is a copy of another.
+    /// True if several hosts have or had this actor ID because one is a clone of another.
     func isShared(_ actor: ActorID) -> Bool
-    /// True when the two have heard each other all the time since `start`.
+    /// True if the two nodes have been able to reach each other continuously since `start`.
     func wasWhole(between left: Int, and right: Int, since start: Instant) -> Bool
 
-    /// A digest of all rows at a node; nil when there is none to ask.
+    /// A digest of all rows of a node, or nil if it has no open database.
     func contentDigest(at node: Observed) throws(UnreadableContent) -> Fingerprint?
-    /// Shows the rows of one of the scenario's tables: the key columns, then the others, with NULL where nothing can be said of a value.
-    /// Returns false when nothing can be said of the table, because schema files have taken it away somewhere.
+    /// Visits the rows of a scenario table: key columns first, then value columns, with NULL for a value that cannot be checked. Returns
+    /// false if the table cannot be checked because a schema change dropped it on some node.
     func visitRows(ofTable table: Int, at node: Observed, _ visit: ([Value]) -> Void) throws(UnreadableContent) -> Bool
 
     /// Calls `Referee.poll` at the given time.
     func schedulePoll(at time: Instant)
 }
 
-/// Why a node's rows cannot be looked at.
+/// An error that prevents the checks from reading a node's rows.
 package struct UnreadableContent: Error {
     package let reason: String
 
     package init(_ reason: String) { self.reason = reason }
 }
 
-/// A node as the referee sees it.
+/// Read access to one simulated or live node for the `Referee`.
 package protocol ObservedNode: AnyObject {
     var index: Int { get }
     var isUp: Bool { get }
-    /// What kept it down is over, and its process is on its way. Nobody waits for that in a simulation.
+    /// True while the node's process is starting after a fault. Simulated processes start instantly.
     var isStarting: Bool { get }
-    /// Counts the processes of this machine; those of one that has ended are stale.
+    /// Identifies the host's current process. It increases with each start.
     var life: Int { get }
-    /// Who writes here at present: somebody else once the disk was wiped.
+    /// The current actor ID. It changes when the disk is wiped.
     var identity: ActorID { get }
-    /// When the present process was started.
+    /// When the current process started.
     var upSince: Instant { get }
-    /// It stands still, is slow, or has not caught up since; and when that last ended.
+    /// Whether the node is paused, slow or still working off its backlog, and when that last ended.
     var isHindered: Bool { get }
     var lastHindered: Instant { get }
-    /// Its disk may have lost what was acknowledged.
+    /// True if the disk may have lost acknowledged writes.
     var hasLostData: Bool { get }
 
-    // Of the present process; nil or empty while there is none.
+    // The remaining properties describe the current process. They are nil or empty while the node is down.
 
-    /// How its store counts it.
+    /// The generation that the store assigned to this process.
     var generation: UInt64? { get }
-    /// The versions that its store has.
+    /// The versions in the store.
     var ledger: VersionLedger? { get }
-    /// The versions that the node believes to have. The store may be ahead of it.
+    /// The versions that the protocol state machine believes it has. The store may be ahead.
     var believedLedger: VersionLedger? { get }
     var status: NodeStatus? { get }
     var limits: Limits { get }
-    /// Whom the node remembers, itself included, in ascending order.
+    /// All members that the node knows, including itself, in ascending order.
     var members: [Member] { get }
-    /// Those of them that take part.
+    /// The members that are alive or suspected.
     var aliveMembers: [MemberRecord] { get }
-    /// What it says of itself; nil for a build that knows no attributes.
+    /// The attributes that the node advertises, or nil for a release without member attributes.
     var ownAttributes: MemberAttributes? { get }
-    /// Whether it tells how it is, as far as the engine can look; and what it has heard, or told, of a member.
+    /// Whether the node sends health reports that this engine can observe.
     var tellsCondition: Bool { get }
     func condition(of actor: ActorID) -> MemberCondition?
 }

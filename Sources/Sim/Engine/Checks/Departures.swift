@@ -1,11 +1,12 @@
 import PatinaProtocol
 
-/// The checker `no-resurrection`.
+/// The check `no-resurrection`: an observer does not revive a member that left or was declared down.
 ///
-/// Verified, for each observer while its process lives: a member that left, or was declared down, does not come up again with the same or
-/// an older generation, unless its process still runs, or has objected before it ended: one that stood still, or was cut off, and was
-/// declared down meanwhile comes back as it was, and others may read its objection late. Not verified: what an observer forgot after a
-/// restart, or after `forget_down_after`; generations under which several machines have spoken, or one whose disk had lost the last ones.
+/// A member may come up again with the same generation only if its process is still running, or refuted the declaration before it ended. A
+/// paused or partitioned process returns unchanged, and its refutation may arrive late.
+///
+/// The check ignores what an observer forgot through a restart or `forget_down_after`. It also ignores generations that several hosts have
+/// used, or that a host reused after losing data.
 package struct Departures {
     private struct Key: Hashable {
         let observer: Int
@@ -15,14 +16,14 @@ package struct Departures {
 
     private struct Gone {
         let generation: UInt64
-        /// With which it was declared down; nil when that is not known, or when it left.
+        /// The incarnation that was declared down. Nil if it is unknown or the member left.
         let incarnation: UInt64?
         let isFarewell: Bool
-        /// Counts the processes of the member's machine.
+        /// The process ID of the member at that time.
         let process: Int?
     }
 
-    /// What a process says of itself.
+    /// The identity under which a process takes part in membership.
     private struct Name: Hashable {
         let actor: ActorID
         let generation: UInt64
@@ -31,9 +32,9 @@ package struct Departures {
     private struct Speaker {
         let machine: Int
         var process: Int
-        /// The highest with which it has objected.
+        /// The highest incarnation with which it has refuted a suspicion.
         var incarnation: UInt64 = 0
-        /// Nobody can tell who speaks.
+        /// True if several processes may have used this identity.
         var isAmbiguous = false
     }
 
@@ -42,9 +43,9 @@ package struct Departures {
 
     package init() {}
 
-    /// A process begins to speak under a generation, or objects under it.
+    /// Records that a process uses a generation, or refuted a suspicion under it.
     ///
-    /// - Parameter hasLostData: its machine may have forgotten that the generation was used.
+    /// - Parameter hasLostData: the host may have forgotten that it used this generation before.
     package mutating func speaks(
         _ actor: ActorID, generation: UInt64, incarnation: UInt64 = 0, machine: Int, process: Int, hasLostData: Bool = false
     ) {
@@ -56,7 +57,7 @@ package struct Departures {
         speakers[name] = speaker
     }
 
-    /// - Parameter incarnation: with which the member was declared down; nil when the observer has heard more since.
+    /// - Parameter incarnation: the incarnation that was declared down, or nil if the observer has newer information.
     package mutating func declaredDown(_ record: MemberRecord, incarnation: UInt64?, at observer: Int, life: Int) {
         depart(record, incarnation: incarnation, isFarewell: false, at: observer, life: life)
     }
@@ -73,11 +74,11 @@ package struct Departures {
             generation: record.generation, incarnation: incarnation, isFarewell: isFarewell, process: speaker?.process)
     }
 
-    /// Whether a member that comes up was gone for good.
+    /// True if a member that comes up should have stayed down.
     ///
     /// - Parameters:
-    ///   - incarnation: with which it comes up; asked for only when it matters, as `running` is.
-    ///   - running: the process that runs on its machine; nil when none does.
+    ///   - incarnation: the incarnation with which it comes up.
+    ///   - running: the process that runs on its host, if any. Both are evaluated only when needed.
     package func isResurrection(
         _ record: MemberRecord, incarnation: @autoclosure () -> UInt64?, running: @autoclosure () -> Int?, at observer: Int, life: Int
     ) -> Bool {

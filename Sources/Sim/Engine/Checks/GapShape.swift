@@ -1,12 +1,12 @@
 import PatinaProtocol
 
-/// The checker `gaps-well-formed`.
+/// The check `gaps-well-formed`: the structure of a node's version ledger is valid.
 ///
-/// Verified for every actor that a node knows: complete ranges ascend, do not touch and start at 1 or later; a partial version is
-/// not complete, and what has come of it lies within it and is not all of it, unless the store has all of it, too: then it waits for a
-/// schema. Not verified: that it is true; that is `bookkeeping-matches-rows`.
+/// For each actor, the complete ranges ascend, do not touch, and start at 1 or later. A partial version is not also complete, and its
+/// received changes are a proper subset of the version, unless the store has all of them and has deferred the version. Whether the ledger
+/// is true is checked by `bookkeeping-matches-rows`.
 package enum GapShape {
-    /// - Parameter stored: what the node's store has; nil where it cannot be asked.
+    /// - Parameter stored: the ledger of the node's store, if it is available.
     package static func problem(_ ledger: VersionLedger, stored: VersionLedger? = nil) -> String? {
         for actor in ledger.actors {
             guard let entry = ledger[actor] else { return "\(actor) is listed and has no entry" }
@@ -23,7 +23,7 @@ package enum GapShape {
         return nil
     }
 
-    /// What a store has in full and has not merged waits for a table or column; it may have been merged a moment ago.
+    /// True if the store has the whole version, either deferred for a missing table or column, or just merged.
     private static func hasAll(of version: UInt64, _ lastSequence: UInt64, _ entry: VersionLedger.Entry?) -> Bool {
         guard let entry else { return false }
         return entry.isComplete(version) || entry.partials[version]?.received.ranges == [0...lastSequence]

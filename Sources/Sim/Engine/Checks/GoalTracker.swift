@@ -1,20 +1,19 @@
 import PatinaProtocol
 
-/// Follows whether all live nodes get to know everything that any of them knew at one moment.
+/// Tracks whether every live node has received all versions that any live node had at a given moment.
 package struct GoalTracker {
     package let begun: Instant
-    /// The union of what the live nodes knew, by actor in ascending order.
+    /// The union of the live nodes' versions, sorted by actor.
     private var target: [(actor: ActorID, versions: IntervalSet)]
-    /// For each node how many entries of the target it is known to cover. What is known stays known, so a look goes on where the
-    /// last one ended.
+    /// For each node, the number of target entries that it has. Nodes never lose versions, so each evaluation resumes from here.
     private var covered: [Int]
 
-    /// - Parameter ledgers: those of the live nodes.
+    /// - Parameter ledgers: the ledgers of the live nodes.
     package init(begun: Instant, nodes: Int, ledgers: [VersionLedger]) {
         self.begun = begun
         covered = Array(repeating: 0, count: nodes)
         var union: [ActorID: IntervalSet] = [:]
-        // Nearly all that a ledger has are the versions from 1 on; as sets they would cost memory of their own, n² times.
+        // Most entries are one range from version 1. Building a set for each would allocate n² times.
         var contiguous: [ActorID: UInt64] = [:]
         var seen: Set<Fingerprint> = []
         for ledger in ledgers where seen.insert(ledger.fingerprint).inserted {
@@ -28,14 +27,14 @@ package struct GoalTracker {
         target = union.keys.sorted().map { ($0, union[$0] ?? IntervalSet()) }
     }
 
-    /// Nobody is asked for these versions any more.
+    /// Stops requiring these versions.
     mutating func withdraw(_ versions: IntervalSet, of actor: ActorID) {
         for index in target.indices where target[index].actor == actor { target[index].versions.remove(versions) }
     }
 
-    /// What the node still lacks; nil when it has everything.
+    /// Describes versions that the node still lacks, or returns nil if it has all of them.
     ///
-    /// - Parameter name: what people call a writer.
+    /// - Parameter name: formats an actor for the message.
     package mutating func missing(at node: Int, _ ledger: VersionLedger, name: (ActorID) -> String = { "\($0)" }) -> String? {
         while covered[node] < target.count {
             let (actor, versions) = target[covered[node]]

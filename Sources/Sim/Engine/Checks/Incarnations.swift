@@ -1,9 +1,8 @@
 import PatinaProtocol
 
-/// The checker `incarnation-ascends`.
+/// The check `incarnation-ascends`: within one generation, each refutation by a process uses a higher incarnation than the last.
 ///
-/// Verified: a process objects with a higher incarnation each time, as long as its generation is the same, and never with incarnation 0
-/// of its first generation. Not verified: what others make of it; that is `declared-down`.
+/// How other nodes react to a refutation is covered by `declared-down`.
 package struct Incarnations {
     private struct Last {
         let life: Int
@@ -15,11 +14,11 @@ package struct Incarnations {
 
     package init() {}
 
-    /// What is wrong with an objection; nil when nothing is.
+    /// Records a refutation. Returns a description if its incarnation did not increase.
     package mutating func refuted(_ incarnation: UInt64, at host: Int, life: Int, generation: UInt64) -> String? {
         defer { last[host] = Last(life: life, generation: generation, incarnation: incarnation) }
         guard let before = last[host], before.life == life, before.generation == generation else { return nil }
         guard incarnation <= before.incarnation else { return nil }
-        return "objected with incarnation \(incarnation) after \(before.incarnation)"
+        return "refuted with incarnation \(incarnation) after \(before.incarnation)"
     }
 }

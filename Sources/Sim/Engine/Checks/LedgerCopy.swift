@@ -1,10 +1,9 @@
 import PatinaProtocol
 import PatinaStore
 
-/// The checker `ledger-matches-store`.
+/// The check `ledger-matches-store`: at the end of a run, a node's in-memory ledger equals that of its store.
 ///
-/// Verified at the end of a run: what a node believes to have is what its store has, unless an operation is under way. Not
-/// verified: the same in between, when answers of the store are on their way.
+/// A node with a store operation in progress is skipped, because the two may legitimately differ until the reply arrives.
 enum LedgerCopy {
     static func difference(_ node: borrowing Node, _ store: Store) -> String? {
         node.status.storeOperations == 0 ? difference(node.ledger, store.ledger) : nil
@@ -14,8 +13,8 @@ enum LedgerCopy {
         guard copy.fingerprint != original.fingerprint else { return nil }
         for actor in copy.actors {
             let (believed, stored) = (copy[actor]?.complete ?? IntervalSet(), original[actor]?.complete ?? IntervalSet())
-            if believed != stored { return "it believes in versions \(believed) of \(actor), its store has \(stored)" }
+            if believed != stored { return "its ledger lists versions \(believed) of \(actor), but its store has \(stored)" }
         }
-        return "its store knows what it does not"
+        return "its store has versions that its ledger lacks"
     }
 }

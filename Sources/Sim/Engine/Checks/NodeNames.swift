@@ -1,27 +1,26 @@
 import PatinaProtocol
 import PatinaSimMeasures
 
-/// Puts `node:4` where a sentence has the identity or the address of a node: those are what nodes, stores and checkers know, and
-/// nothing in a scenario or a report says whose they are.
+/// Replaces actor IDs and addresses in report text with names such as `node:4`, which is how scenarios refer to nodes.
 ///
-/// It works on finished sentences, so it costs a run nothing, and no checker can forget it.
+/// It rewrites finished messages, so it costs nothing during a run and no check can omit it.
 package struct NodeNames {
     private let writer: (ActorID) -> Int?
     private let listener: (Address) -> Int?
 
-    /// Both give nil for a stranger, who keeps the name that it has.
+    /// Both closures return nil for an unknown node, whose ID or address is then left unchanged.
     package init(writer: @escaping (ActorID) -> Int?, listener: @escaping (Address) -> Int?) {
         (self.writer, self.listener) = (writer, listener)
     }
 
-    /// The rows that break a rule are somebody's data, and stay as they are.
+    /// Skips the results of SQL checks, because they quote user data.
     package func rename(in report: inout SimulationReport) {
         for index in report.checks.indices where report.checks[index].answers == nil {
             report.checks[index].detail = named(report.checks[index].detail)
         }
     }
 
-    /// What stands in single quotes is a value of a row, and is left alone.
+    /// Text in single quotes is a value from a row and is left unchanged.
     package func named(_ text: String) -> String {
         var (result, rest) = ("", text[...])
         while let first = rest.first {
@@ -31,7 +30,7 @@ package struct NodeNames {
             } else if let name = identity(&rest) ?? address(&rest) {
                 result += name
             } else {
-                // A whole word at a time: the end of one is no name.
+                // Skip a whole word, so that its suffix is not mistaken for a name.
                 let length = max(1, rest.prefix { $0.isLetter || $0.isNumber }.count)
                 result += rest.prefix(length)
                 rest = rest.dropFirst(length)
@@ -40,7 +39,7 @@ package struct NodeNames {
         return result
     }
 
-    /// Takes an identity off the front, with the version and the part of it that may follow: `…/134[0-2 of 2]`.
+    /// Consumes an actor ID, and the version and sequence range that may follow it: `…/134[0-2 of 2]`.
     private func identity(_ rest: inout Substring) -> String? {
         let word = rest.prefix(36)
         guard rest.dropFirst(8).first == "-", let node = ActorID(String(word)).flatMap(writer) else { return nil }

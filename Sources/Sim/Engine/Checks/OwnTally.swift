@@ -2,15 +2,15 @@ import PatinaProtocol
 import PatinaSimMeasures
 import PatinaSimScenario
 
-/// What became of the clients of the workloads of kind `sql`. Behind the check `own SQL runs`, which no scenario has to ask for: a rule
-/// that holds because the statements failed shows nothing.
+/// Counts the outcomes of the transactions of `sql` workloads, for the implicit check `own SQL runs`. An SQL check proves nothing if it
+/// passes only because the workload's statements failed.
 package struct OwnTally: Sendable {
     private struct Counts {
         var (changed, unchanged, constrained) = (0, 0, 0)
         var firstConstraint: String?
     }
 
-    /// By workload; nil for one of another kind.
+    /// Indexed by workload; nil for other kinds of workload.
     private var counts: [Counts?]
     private let changesSchemas: Bool
     private var failures = 0
@@ -21,12 +21,12 @@ package struct OwnTally: Sendable {
         changesSchemas = scenario.faults.contains { !$0.schemaFiles.isEmpty }
     }
 
-    /// - Parameter changed: false also for a client that read no row.
+    /// - Parameter changed: whether the transaction changed data. It is false if the client's query returned no row.
     package mutating func done(_ client: OwnTransaction, changed: Bool) {
         if changed { counts[client.index]?.changed += 1 } else { counts[client.index]?.unchanged += 1 }
     }
 
-    /// A node would not run a statement. That a constraint says no is a part of an application's life, and so is a schema on its way.
+    /// Records a failed statement. Constraint violations and errors caused by a schema rollout are expected, and do not fail the check.
     package mutating func refused(_ client: OwnTransaction, by node: Int, at now: Instant, _ reason: String) {
         if reason.contains("constraint failed") {
             counts[client.index]?.constrained += 1
@@ -37,25 +37,25 @@ package struct OwnTally: Sendable {
         }
     }
 
-    /// The node lacks a table or column, in a scenario in which nodes have different ones.
+    /// True if SQLite reports a missing table or column in a scenario with schema changes.
     package func isOfOtherSchema(_ reason: String) -> Bool {
         changesSchemas && ["no such table", "no such column", "has no column named"].contains { reason.contains($0) }
     }
 
-    /// Empty where there is no such workload.
+    /// Empty if the scenario has no `sql` workload.
     package var results: [SimulationReport.CheckResult] {
         let parts = counts.enumerated().compactMap { index, counts in
             counts.map { counts in
-                "workload.\(index): \(counts.changed) changed rows, \(counts.unchanged) did not"
-                    + (counts.constrained > 0 ? ", \(counts.constrained) met a constraint" : "")
+                "workload.\(index): \(counts.changed) transactions changed data, \(counts.unchanged) changed nothing"
+                    + (counts.constrained > 0 ? ", \(counts.constrained) violated a constraint" : "")
             }
         }
         guard !parts.isEmpty else { return [] }
         let failure = firstFailure.map { "\(failures) times; first at \($0.at) \($0.detail)" }
         let (name, tally) = ("own SQL runs", parts.joined(separator: "; "))
         if failure == nil, let idle = counts.firstIndex(where: { $0.map { $0.changed + $0.unchanged } == 0 }) {
-            let reason = counts[idle]?.firstConstraint ?? "none came, or its node was down or had another schema, or the run ended first"
-            let detail = "not judged: no client of workload.\(idle) came through: \(reason); \(tally)"
+            let reason = counts[idle]?.firstConstraint ?? "none was started, or its node was down or had a different schema, or the run ended first"
+            let detail = "not judged: no transaction of workload.\(idle) completed: \(reason); \(tally)"
             return [SimulationReport.CheckResult(name: name, valid: true, detail: detail, isJudged: false)]
         }
         return [SimulationReport.CheckResult(name: name, valid: failure == nil, detail: failure ?? tally)]

@@ -1,8 +1,9 @@
 import PatinaProtocol
 
-/// Which versions no other node may merge at present, by what the operator and the clients did: no store is asked.
+/// The versions that other nodes must not merge because their table is paused. It is derived from operator and client actions alone,
+/// without querying a store.
 ///
-/// Not looked at: what was written before the pause had had its time to spread, and what comes of the versions after it.
+/// It does not cover writes made before the pause had time to spread, or what happens after the table resumes.
 struct PausedWrites {
     private struct Pause {
         let table: String
@@ -14,7 +15,7 @@ struct PausedWrites {
 
     var isEmpty: Bool { pauses.isEmpty }
 
-    /// - Parameter from: what is written from then on must wait.
+    /// - Parameter from: the time from which writes must be deferred.
     mutating func begin(_ table: String, from: Instant) { pauses.append(Pause(table: table, from: from)) }
 
     mutating func end(_ table: String) { pauses.removeAll { $0.table == table } }

@@ -1,9 +1,8 @@
 import PatinaProtocol
 
-/// The checker `queues-bounded`.
+/// The check `queues-bounded`: the queue lengths that a node reports are within the scenario's limits, whichever limits the node uses.
 ///
-/// Verified at every look: what a node says of its queues is within the scenario's limits, whatever limits it uses itself. Not verified:
-/// that the node counts right; `Node.checkInvariants` recounts.
+/// `Node.checkInvariants` verifies that the reported lengths are correct.
 package enum QueueBounds {
     package static func problem(_ status: NodeStatus, _ limits: Limits) -> String? {
         let bounds: [(String, Int, Int)] = [
@@ -16,7 +15,8 @@ package enum QueueBounds {
     }
 }
 
-/// The checker `bytes-bounded`: the same for bytes. One chunk larger than the bound is allowed, or it could never be handled.
+/// The check `bytes-bounded`: the queue sizes in bytes are within the scenario's limits. A single oversized chunk is allowed, because it
+/// could never be processed otherwise.
 package enum ByteBounds {
     package static func problem(_ status: NodeStatus, _ limits: Limits) -> String? {
         if status.pendingBytes > limits.pendingBytes, status.pendingChunks > 1 {

@@ -1,22 +1,22 @@
 import PatinaProtocol
 import PatinaSimScenario
 
-/// What a condition is asked about: something that happened, or a version on its way.
+/// What a check's `where` clause is evaluated against: an event at a node, or the propagation of a version.
 struct Happened {
     let observer: Int
     var target: Int?
-    /// When it began and when it was over; equal for what happens at once.
+    /// The start and end. They are equal for an instantaneous event.
     let from: Instant
     let to: Instant
 }
 
 extension Referee {
-    /// Something happened at a node that checks may be about. `detail` goes on behind the node's name.
+    /// Records an event that `never` and `sometimes` checks may refer to. `detail` is appended to the node's name.
     package func occurred<Cluster: ClusterView>(
         _ occasion: Check.Occasion, at node: Cluster.Observed, about target: Int? = nil, in cluster: Cluster,
         _ detail: @autoclosure () -> String
     ) {
-        // What happens before the scenario begins is no part of it.
+        // Ignore events from before the scenario begins.
         let now = cluster.now
         guard now >= .zero else { return }
         checks.occurred(occasion, at: now, "node:\(node.index)\(detail())")
@@ -45,7 +45,7 @@ extension Referee {
             case .all: true
             case .nodes(let range): range.contains(node)
             case .region(let name): region(of: node) == name
-            case .random, .share, .rest: preconditionFailure("a condition selects the same nodes in every run: read so")
+            case .random, .share, .rest: preconditionFailure("the scenario reader allows only fixed selectors in conditions")
             }
         case .up(let role): return node(role).map { cluster.observed[$0].isUp } ?? false
         case .partitioned:

@@ -3,7 +3,7 @@ import PatinaSimMeasures
 import PatinaSimScenario
 
 extension Referee {
-    /// Looks at everything for the last time. The engine adds what it alone can know, and asks `checks` for the results.
+    /// Runs the final checks. The engine then adds its own, and reads the results from `checks`.
     package func finish(_ cluster: some ClusterView) {
         poll(cluster)
         metrics.catchUpsUnfinished = UInt64(catchUps.count)
@@ -25,11 +25,11 @@ extension Referee {
         }
     }
 
-    /// No scenario asks for this one: what holds while a fault did nothing shows nothing about the fault.
+    /// An implicit check that fails if a fault had no effect, because the run then proves nothing about that fault.
     package var idleFaults: [SimulationReport.CheckResult] {
         let idle = accounts.filter(\.isIdle)
         guard !idle.isEmpty else { return [] }
-        let detail = idle.map { "\($0.id) did nothing: \($0.shortfall ?? "")" }.joined(separator: "; ")
+        let detail = idle.map { "\($0.id) had no effect: \($0.shortfall ?? "")" }.joined(separator: "; ")
         return [SimulationReport.CheckResult(name: SimulationReport.idleFaultsCheck, valid: false, detail: detail)]
     }
 
@@ -39,25 +39,25 @@ extension Referee {
             return checks.doubted(.noAcknowledgedWriteLost, "no write was acknowledged, so none could be lost")
         }
         guard cluster.observed.contains(where: \.isUp) else {
-            return checks.doubted(.noAcknowledgedWriteLost, "no node is live at the end, so nobody could be asked")
+            return checks.doubted(.noAcknowledgedWriteLost, "no node is live at the end, so no rows could be checked")
         }
         func lost(_ node: Int, _ what: String) { checks.violated(.noAcknowledgedWriteLost, at: cluster.now, "node:\(node)\(what)") }
         var verified: Set<Fingerprint> = []
         var whole: Set<Fingerprint> = []
         for node in cluster.observed {
-            // Equal ledgers need one look only.
+            // Check each distinct ledger only once.
             if let ledger = node.ledger, !whole.contains(ledger.fingerprint), let missing = acknowledged.missing(from: ledger) {
-                guard lostEverywhere(cluster) == nil else { return lost(node.index, " lacks what no live node has: \(missing)") }
-                guard isBusy(node) else { return lost(node.index, " lacks what others have: \(missing)") }
+                guard lostEverywhere(cluster) == nil else { return lost(node.index, " lacks versions that no live node has: \(missing)") }
+                guard isBusy(node) else { return lost(node.index, " lacks versions that other nodes have: \(missing)") }
                 checks.doubted(
                     .noAcknowledgedWriteLost,
-                    "node:\(node.index) was still busy with what it had received, and lacks \(missing), which others have; "
-                        + "with a longer run.drain the run shows whether it gets them")
+                    "node:\(node.index) was still applying changes and lacks \(missing), which other nodes have; increase "
+                        + "run.drain to see whether it receives them")
                 continue
             }
             if let ledger = node.ledger { whole.insert(ledger.fingerprint) }
             do throws(UnreadableContent) {
-                // Nodes with equal rows need one look only.
+                // Check each distinct set of rows only once.
                 guard let digest = try cluster.contentDigest(at: node), verified.insert(digest).inserted else { continue }
                 if let wrong = try wrongRow(at: node, in: cluster) { return lost(node.index, ", \(wrong)") }
             } catch {
@@ -66,10 +66,10 @@ extension Referee {
         }
     }
 
-    /// It has changes that its store has not taken yet: what it lacks may be late, and not lost.
+    /// True if the node has changes queued for its store, so that missing versions may be late rather than lost.
     private func isBusy(_ node: some ObservedNode) -> Bool { (node.status?.pendingChunks ?? 0) > 0 }
 
-    /// What was acknowledged and no live node has; nil when there is nothing like that.
+    /// Describes acknowledged versions that no live node has, or returns nil.
     private func lostEverywhere(_ cluster: some ClusterView) -> String? {
         var all = VersionLedger()
         for ledger in cluster.observed.compactMap(\.ledger) {
@@ -82,7 +82,7 @@ extension Referee {
 
     private func wrongRow<Cluster: ClusterView>(at node: Cluster.Observed, in cluster: Cluster) throws(UnreadableContent) -> String? {
         for (index, table) in scenario.tables.enumerated() {
-            // What SQL of one's own writes carries no marks.
+            // Values written by `sql` workloads do not encode write numbers.
             guard let key = table.keys.first, !scenario.ownTables.contains(where: { $0.name == table.name }) else { continue }
             var rows: [(key: UInt64, marks: [UInt64])] = []
             var hasStranger = false
@@ -94,7 +94,7 @@ extension Referee {
                 rows.append((number, row.dropFirst(table.keys.count).map(WriteMark.number)))
             }
             guard isJudged else { continue }
-            if hasStranger { return "table \(table.name) has a row whose key no workload makes" }
+            if hasStranger { return "table \(table.name) has a row whose key no workload generates" }
             if let wrong = acknowledged.wrong(table: index, rows: rows) { return "table \(table.name), \(wrong)" }
         }
         return nil
@@ -102,13 +102,14 @@ extension Referee {
 
     // MARK: What the nodes know over time
 
-    /// Asks the observers what they see and know, for the series of the report. Returns when to ask again; nil at the end of the run.
+    /// Samples membership agreement and missing versions for the report's time series. Returns the time of the next sample, or nil at the
+    /// end of the run.
     package func sample(_ cluster: some ClusterView) -> Instant? {
         guard let recorder else { return nil }
         let up = cluster.observed.count(where: \.isUp)
-        // Counted; which ones are missing is for the checkers.
+        // Only the number matters here. The checks find out which versions are missing.
         let wanted = preloadedVersions + metrics.versionsAcknowledged
-        // Of each machine, who writes there while it is up: not whoever did before the disk was wiped.
+        // The current actor of each running host. Actors from before a wipe do not count.
         let running = cluster.observed.map { $0.isUp ? $0.identity : nil }
         var (right, all, live) = (0, 0, 0)
         var (worst, total) = (UInt64(0), UInt64(0))

@@ -2,21 +2,22 @@ import PatinaProtocol
 import PatinaSimMeasures
 import PatinaSimScenario
 
-/// What has to come true: the checks `eventually`, and how long the cluster takes to recover.
+/// The `eventually` checks, and the measurement of recovery time.
 extension Referee {
     package func checkBegins(_ check: Int, in cluster: some ClusterView) {
         checks.begin(check, goal: tracker(of: nodes(of: check, in: cluster), in: cluster))
         poll(cluster)
     }
 
-    /// A cut has healed or a process has been started again: how long until everybody is up to date?
+    /// Starts measuring how long all nodes take to catch up after a partition heals or a process restarts.
     package func catchUpBegins(in cluster: some ClusterView) {
         guard cluster.now >= .zero else { return }
         catchUps.append(tracker(of: cluster.observed, in: cluster))
         schedulePoll(in: cluster)
     }
 
-    /// A process has ended to give up its identity. What it alone had of the numbers that it shared with its twin comes under other ones.
+    /// Called when a clone gives up its actor ID. Versions above `floor` that no remaining node has will reappear under the new ID, so
+    /// goals stop requiring them.
     func renumbered(_ actor: ActorID, above floor: UInt64, in cluster: some ClusterView) {
         guard floor < .max else { return }
         var gone = IntervalSet((floor + 1)...(.max))
@@ -29,14 +30,14 @@ extension Referee {
         GoalTracker(begun: cluster.now, nodes: cluster.observed.count, ledgers: nodes.compactMap(\.ledger))
     }
 
-    /// Those that a check is about: all, unless its `where` names a core.
+    /// The nodes that a check applies to: all, unless its `where` clause selects some.
     private func nodes<Cluster: ClusterView>(of check: Int, in cluster: Cluster) -> [Cluster.Observed] {
         guard let condition = checks.condition(of: check) else { return cluster.observed }
         let now = cluster.now
         return cluster.observed.filter { holds(condition, for: Happened(observer: $0.index, from: now, to: now), in: cluster) }
     }
 
-    /// How often goals are looked at while one is pending: their times are exact to this.
+    /// How often pending goals are evaluated. This is also the precision of the reported times.
     private func pollInterval(_ nodes: Int) -> Duration {
         switch nodes {
         case ...32: .milliseconds(20)
@@ -48,14 +49,14 @@ extension Referee {
     private func schedulePoll(in cluster: some ClusterView) {
         guard !pollIsScheduled else { return }
         pollIsScheduled = true
-        // Not later than the next deadline: what comes true in time must be seen in time.
+        // Poll no later than the next deadline, so that a goal reached in time is seen in time.
         let now = cluster.now
         var next = now + pollInterval(cluster.observed.count)
         if let deadline = checks.nextDeadline(at: now), deadline > now { next = min(next, deadline) }
         cluster.schedulePoll(at: next)
     }
 
-    /// The time has come that `ClusterView.schedulePoll` was told.
+    /// Called at the time that was passed to `ClusterView.schedulePoll`.
     package func pollIsDue(in cluster: some ClusterView) {
         pollIsScheduled = false
         poll(cluster)
@@ -70,9 +71,9 @@ extension Referee {
         for (check, goal) in checks.pending(at: now) {
             let nodes = nodes(of: check, in: cluster)
             checks.look(check, at: now) { tracker in
-                // Nobody contradicts, and nobody agrees.
+                // Without a live node the goal would hold vacuously.
                 guard nodes.contains(where: \.isUp) else {
-                    return cluster.observed.contains(where: \.isUp) ? "no live node is among those that where names" : "no node is live"
+                    return cluster.observed.contains(where: \.isUp) ? "no live node matches the where clause" : "no node is live"
                 }
                 return switch goal {
                 case .caughtUp: missing(&tracker, at: nodes, in: cluster)
@@ -84,7 +85,7 @@ extension Referee {
         if !catchUps.isEmpty || !checks.pending(at: now).isEmpty { schedulePoll(in: cluster) }
     }
 
-    /// What some live node still lacks of a goal.
+    /// Describes versions of a goal that some live node still lacks, or returns nil.
     private func missing<Cluster: ClusterView>(_ goal: inout GoalTracker, at nodes: [Cluster.Observed], in cluster: Cluster) -> String? {
         func name(_ actor: ActorID) -> String { cluster.node(of: actor).map { "node:\($0)" } ?? "\(actor)" }
         for node in nodes {

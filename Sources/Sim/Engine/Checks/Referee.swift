@@ -2,8 +2,10 @@ import PatinaProtocol
 import PatinaSimMeasures
 import PatinaSimScenario
 
-/// Judges a run: hears what the nodes of a cluster notice and measure, looks at them in between, and keeps the metrics and the checks.
-/// It changes nothing of what happens, and knows no engine, only a `ClusterView`.
+/// Evaluates the checks and collects the metrics of a run.
+///
+/// It receives the notices and measurements of all nodes, and inspects them periodically through a `ClusterView`. It never affects the run,
+/// and works the same for simulated and live clusters.
 package final class Referee {
     let scenario: Scenario
     var faults: FaultPlan
@@ -11,28 +13,28 @@ package final class Referee {
     @exclusivity(unchecked) package var checks: CheckBoard
     package var acknowledged: AcknowledgedWrites
     var paused = PausedWrites()
-    /// Versions that every node has had from the beginning.
+    /// The number of versions that every node has from the start.
     var preloadedVersions: UInt64 = 0
-    /// Nil unless a check asks: it is a second ledger for each node.
+    /// Nil unless the scenario checks `no-duplicate-apply`, because it costs a second ledger per node.
     @exclusivity(unchecked) private var applications: AppliedOnce?
     private let placement: [Int]
     private var departures = Departures()
     private var incarnations = Incarnations()
-    /// Faults that are active at present, and when the last one ended.
+    /// The number of active faults, and when the last one ended.
     private var activeFaults = 0
     private var lastFaultEnd = Instant(nanoseconds: -1)
-    /// Nodes that are up; only counted and looked up.
+    /// The nodes that are up. Never iterated.
     private var live: Set<Int> = []
     /// Heals and restarts that the cluster has not recovered from yet.
     var catchUps: [GoalTracker] = []
     var pollIsScheduled = false
     private var looks = 0
-    /// What the strikes of faults changed; nil where the engine does not know.
+    /// The effects of each fault firing, or nil if the engine cannot observe them.
     package var marks: StrikeMarks?
-    /// Nil in a run that nobody wants a report page of.
+    /// Nil unless the run writes a report page.
     @exclusivity(unchecked) package var recorder: RunRecorder?
 
-    /// How often the invariants of `always` are looked at, one node at a time.
+    /// How often the `always` invariants are checked. Each check covers one node.
     package static let lookInterval: Duration = .seconds(1)
 
     package init(scenario: Scenario, faults: FaultPlan) {
@@ -45,7 +47,7 @@ package final class Referee {
         checks = CheckBoard(checks: scenario.checks, faults: faults, end: .zero + scenario.duration)
     }
 
-    /// The name of a node's region; nil where there are none.
+    /// The name of a node's region, or nil if the topology has no regions.
     func region(of node: Int) -> String? { placement.isEmpty ? nil : scenario.topology.regions[placement[node]].name }
 
     // MARK: What happens to nodes
@@ -55,16 +57,16 @@ package final class Referee {
         live.insert(node.index)
         metrics.witnesses.started(node.index)
         speaks(node)
-        // Who starts for the first time has something to catch up with only where others have written.
+        // On its first start, a node has to catch up only if other nodes have already written.
         if node.life > 1 || metrics.versionsAcknowledged > 0 { catchUpBegins(in: cluster) }
     }
 
-    /// So long after a pause, a cut or a clog others may still miss somebody because of it.
+    /// For this long after a pause, partition or clog, peers may still suspect a node because of it.
     private static let aftermath: Duration = .seconds(10)
 
-    /// Called while the process can still be looked at.
+    /// Called when a process ends, while its state can still be read.
     ///
-    /// - Parameter isStill: the machine stands still, so that others have begun to miss it.
+    /// - Parameter isStill: the host is paused, so its peers may already suspect it.
     package func ends(_ machine: some ObservedNode, isStill: Bool, at now: Instant) {
         let (node, lastHindered) = (machine.index, machine.lastHindered)
         speaks(machine)
@@ -86,7 +88,7 @@ package final class Referee {
         troubleEnds(at: now)
     }
 
-    /// A fault, planned or not: what is written while it lasts counts as disturbed.
+    /// Starts a planned or unplanned disturbance. Writes during it are excluded from `propagation.undisturbed`.
     package func troubleBegins() { activeFaults += 1 }
 
     package func troubleEnds(at now: Instant) {
@@ -111,17 +113,17 @@ package final class Referee {
                 + "from byte \(offset) on"
         case .installed(_, let bytes):
             metrics.copies.installed += 1
-            text = "has installed a copy of \(bytes) bytes"
+            text = "installed a snapshot of \(bytes) bytes"
         case .declined(let reason):
             metrics.copies.declined += 1
-            text = "takes no copy: \(reason)"
+            text = "does not start a snapshot transfer: \(reason)"
         case .abandoned(let reason):
             metrics.copies.abandoned += 1
-            text = "gives up a copy: \(reason)"
+            text = "abandons a snapshot transfer: \(reason)"
         case .making:
             metrics.copies.made += 1
-            text = "makes a copy"
-        case .notMade(let reason): text = "cannot make a copy: \(reason)"
+            text = "creates a snapshot"
+        case .notMade(let reason): text = "cannot create a snapshot: \(reason)"
         }
         recorder?.note(node, .sync, text, at: now)
     }
@@ -165,7 +167,7 @@ package final class Referee {
             if isResurrection {
                 checks.violated(
                     .noResurrection, at: now,
-                    "node:\(node.index) takes back \(record.address) with generation \(record.generation), which was gone")
+                    "node:\(node.index) revived \(record.address) with generation \(record.generation), which had departed")
             }
         case .memberLeft(let record): departures.left(record, at: node.index, life: node.life)
         case .confirmed(_, let confirmation): confirmed(confirmation, to: node, in: cluster)
@@ -173,20 +175,20 @@ package final class Referee {
         }
     }
 
-    /// Which of its machine's processes a member is; nil when that has ended.
+    /// The ID of a member's process, or nil if it has ended.
     private func process<Cluster: ClusterView>(of record: MemberRecord, in cluster: Cluster) -> Int? {
         guard let index = cluster.node(of: record.actor) else { return nil }
         let node = cluster.observed[index]
         return node.isUp && node.identity == record.actor ? node.life : nil
     }
 
-    /// The generation under which a process speaks at present: an objection may have raised it.
+    /// The generation that a process currently uses in membership. A refutation may have raised it.
     private func generation(of node: some ObservedNode) -> UInt64? {
         node.aliveMembers.first { $0.actor == node.identity }?.generation
     }
 
-    /// A process that finds its region takes a generation without a word. So it is asked whenever that matters: when it is declared down,
-    /// and when it ends.
+    /// Records the generation that a process uses. A process that discovers its region raises its generation without a notice, so this is
+    /// also called when the process is declared down and when it ends.
     private func speaks(_ node: some ObservedNode, incarnation: UInt64 = 0) {
         guard checks.watches(.noResurrection), let generation = generation(of: node) else { return }
         departures.speaks(
@@ -194,26 +196,26 @@ package final class Referee {
             hasLostData: node.hasLostData)
     }
 
-    /// What a node knows of another one now.
+    /// A node's current record of another member.
     private func member(_ record: MemberRecord, at node: some ObservedNode) -> Member? {
         node.members.first { $0.record.actor == record.actor && $0.record.generation == record.generation }
     }
 
-    /// Whoever says that it has a version has it.
+    /// Checks that every node that confirmed a version has it.
     private func confirmed<Cluster: ClusterView>(_ confirmation: ConfirmedVersion, to node: Cluster.Observed, in cluster: Cluster) {
         let now = cluster.now
         metrics.confirmed(version: confirmation.version, by: node.index, holders: confirmation.holders.count, at: now)
         guard checks.watches(.confirmedIsHeld) else { return }
         for actor in confirmation.holders {
-            // Either of a machine and its copy may have answered, and they have different versions.
+            // Either a host or its clone may have confirmed, and the two have different versions.
             guard !cluster.isShared(actor), let index = cluster.node(of: actor) else { continue }
             let holder = cluster.observed[index]
-            // What a disk lost after that is no lie.
+            // The confirmation may have been true before the disk lost data.
             guard holder.identity == actor, !holder.hasLostData, let ledger = holder.ledger else { continue }
             guard !ledger.isComplete(node.identity, confirmation.version) else { continue }
             checks.violated(
                 .confirmedIsHeld, at: now,
-                "node:\(index) said to node:\(node.index) that it has version \(confirmation.version), and has not")
+                "node:\(index) confirmed version \(confirmation.version) to node:\(node.index), but does not have it")
         }
     }
 
@@ -253,13 +255,13 @@ package final class Referee {
         let target = cluster.observed[index]
         guard target.isUp else {
             metrics.witnesses.declared(index, by: observer.index, at: now)
-            // Whoever did not hear it before the crash began to miss it earlier.
+            // Skip observers that could not reach the node before the crash, because they began to suspect it earlier.
             guard let crash = metrics.crash(of: index),
                 cluster.wasWhole(between: index, and: observer.index, since: crash - Self.aftermath)
             else { return }
             return metrics.detected(index, at: now, watching: max(observer.upSince, observer.lastHindered))
         }
-        // Of an earlier process, or of whoever wrote there before the disk was wiped: that one is down indeed.
+        // A declaration about an earlier process, or about the actor from before a wipe, is correct.
         guard record.actor == target.identity, record.generation == target.generation || record.generation == generation(of: target) else {
             return
         }
@@ -277,7 +279,7 @@ package final class Referee {
 
     // MARK: The regular look
 
-    /// Looks at one node, each in its turn, and says which.
+    /// Checks the next node in round-robin order, and returns it.
     package func look<Cluster: ClusterView>(at cluster: Cluster) -> Cluster.Observed {
         let node = cluster.observed[looks % cluster.observed.count]
         looks += 1
@@ -285,7 +287,7 @@ package final class Referee {
         return node
     }
 
-    /// What can be said of one node at any time.
+    /// Checks the invariants of one node that must hold at all times.
     func checkState<Cluster: ClusterView>(of node: Cluster.Observed, in cluster: Cluster) {
         let now = cluster.now
         if checks.watches(.gapsWellFormed), let ledger = node.believedLedger, let problem = GapShape.problem(ledger, stored: node.ledger) {

@@ -4,9 +4,9 @@ import PatinaSimScenario
 
 extension RuleAnswers {
     /// - Parameters:
-    ///   - replies: the last one of each node of the cluster.
-    ///   - shown: how a value is written.
-    ///   - ofWhole: runs the query of a rule about the whole.
+    ///   - replies: the latest reply of each node in the cluster.
+    ///   - shown: formats a value.
+    ///   - ofWhole: runs the query of a cluster-wide check.
     init(
         to rule: OwnRule, of nodes: [Int], replies: [RuleBoard.Reply], at now: Instant, shown: (Value) -> String,
         ofWhole: ([(node: Int, answer: QueryAnswer)]) -> QueryAnswer?
@@ -16,7 +16,7 @@ extension RuleAnswers {
             let rows = answer.rows.prefix(Self.rowsMaximum).map { $0.map(shown) }
             return Table(columns: answer.columns, rows: rows, count: answer.rows.count, isCut: answer.isCut)
         }
-        // Answers are the same when all of them is, not only what is shown.
+        // Group by the complete result, not only by the rows that are shown.
         struct Said: Hashable {
             var answer: QueryAnswer?
             var failure: String?
@@ -43,7 +43,7 @@ extension RuleAnswers {
         all = all.filter(\.saysSomething) + all.filter { !$0.saysSomething }
         groups = Array(all.prefix(Self.groupsMaximum))
         nodesLeftOut = all.dropFirst(Self.groupsMaximum).reduce(0) { $0 + $1.nodes.count }
-        // Where the query cannot be run, the check's sentence says why.
+        // If the query fails, the check's detail reports the error.
         if rule.isOfWhole, !answers.isEmpty, !answers.contains(where: \.answer.isCut), let result = ofWhole(answers) {
             whole = table(result)
         }

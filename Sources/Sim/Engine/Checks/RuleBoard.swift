@@ -3,49 +3,49 @@ import PatinaSimMeasures
 import PatinaSimScenario
 import PatinaStore
 
-/// The checks in SQL and how they stand. An engine asks the nodes, and tells what they answered; all judging is done here.
+/// Evaluates a scenario's SQL checks. The engine runs the queries on the nodes and reports the results here.
 ///
-/// Not verified: what a node holds between two questions. The simulator asks after each change; a live run can only ask often.
+/// It cannot see a node's state between two queries. The simulator queries after every change, but a live run can only poll.
 package struct RuleBoard: Sendable {
-    /// What became of a question.
+    /// The outcome of a query on one node.
     package enum Reply: Sendable {
         case rows(QueryAnswer)
-        /// The query cannot be run on these rows.
+        /// The query failed.
         case failure(String)
-        /// The node is down, or cannot answer for a reason that is not the query's.
+        /// The node is down, or failed for a reason unrelated to the query.
         case silence
     }
 
     private struct Entry {
         let rule: OwnRule
         let nodes: [Int]
-        /// Nil: its time does not come in this run.
+        /// When the check applies; nil if that time is not reached in this run.
         var window: ClosedRange<Instant>?
-        /// The last one of each node.
+        /// The latest reply of each node.
         var replies: [Reply]
-        /// Set once it can change no more.
+        /// Set once the result is final.
         var verdict: (valid: Bool, detail: String)?
         var looks = 0
-        /// It was judged once, with the answers of all.
+        /// True once it has been evaluated with replies from all nodes.
         var hasBegun = false
-        /// Its query cannot be run, which is a failure wherever the cluster stands.
+        /// True if the query itself failed, which fails the check in any cluster state.
         var isFaulty = false
         var answers: RuleAnswers?
     }
 
-    /// Rows that a failure shows, and bytes of each value.
+    /// The number of rows that a failure shows, and the number of bytes of each value.
     private static let rowsShown = 5
     private static let bytesShown = 60
 
     private let limit: StepLimit
     private var entries: [Entry] = []
-    /// When a rule was first seen to be broken, other than at rest.
+    /// The time of the first violation, excluding `at-rest` checks.
     package private(set) var firstViolation: Instant?
 
     package init(scenario: Scenario, faults: FaultPlan) {
         let (end, count) = (Instant.zero + scenario.duration, scenario.topology.nodes)
         limit = scenario.stepLimit
-        // Nothing is drawn: the selectors are fixed.
+        // The selectors are fixed, so no random numbers are drawn.
         var unused = Random(seed: 0)
         for rule in scenario.rules {
             let nodes = rule.at.choose(from: scenario.topology, taken: [Bool](repeating: false, count: count), using: &unused)
@@ -54,20 +54,20 @@ package struct RuleBoard: Sendable {
             if let begin, begin <= end { entry.window = begin...end }
             if case .eventually(let after, let within) = rule.timing {
                 entry.window = entry.window.map { $0.lowerBound...min(end, $0.lowerBound + within) }
-                if faults.neverEnds(after) { entry.verdict = (false, "\(after.text) never comes: the fault strikes and does not end") }
+                if faults.neverEnds(after) { entry.verdict = (false, "\(after.text) is never reached: the fault fires and does not end") }
             }
             entries.append(entry)
         }
     }
 
-    /// When all nodes have to be asked, besides at the end: windows open and close then. Ascending.
+    /// The times, ascending, at which a check's window opens or closes. All nodes must be queried then, and at the end.
     package var moments: [Instant] {
         entries.filter { $0.rule.timing != .atRest }.compactMap(\.window).flatMap { [$0.lowerBound, $0.upperBound] }.sorted()
     }
 
-    /// The rules that want answers now, and from whom.
+    /// The checks that need results now, with the nodes to query.
     ///
-    /// - Parameter isEnd: the run is over, and nothing more happens.
+    /// - Parameter isEnd: true at the end of the run.
     package func due(at now: Instant, isEnd: Bool = false) -> [(rule: Int, question: Statement, nodes: [Int])] {
         entries.enumerated().compactMap { index, entry in
             guard entry.verdict == nil, let window = entry.window, now >= window.lowerBound, isEnd || entry.rule.timing != .atRest else {
@@ -77,12 +77,12 @@ package struct RuleBoard: Sendable {
         }
     }
 
-    /// Until then the answer of one node is not enough: the others would count as down.
+    /// Until a check has begun, querying one node is not enough, because the others would count as down.
     package func hasBegun(_ rule: Int) -> Bool { entries[rule].hasBegun }
 
     package mutating func hear(_ reply: Reply, of node: Int, to rule: Int) { entries[rule].replies[node] = reply }
 
-    /// Looks at a rule by what the nodes answered last.
+    /// Evaluates a check against the latest replies.
     package mutating func judge(_ rule: Int, at now: Instant) {
         let entry = entries[rule]
         guard entry.verdict == nil, let window = entry.window else { return }
@@ -126,16 +126,16 @@ package struct RuleBoard: Sendable {
         guard !answers.isEmpty else { return .nobody }
         guard entry.rule.isOfWhole else {
             let offending = answers.first { !$0.answer.rows.isEmpty }
-            return offending.map { .offence("node:\($0.node) finds what must not be, \(Self.shown($0.answer))") } ?? .nothing
+            return offending.map { .offence("invariant violated on node:\($0.node), \(Self.shown($0.answer))") } ?? .nothing
         }
         if let long = answers.first(where: \.answer.isCut) {
-            return .failure("node:\(long.node) answers with more than \(QueryAnswer.rowsMaximum) rows; let each sum them up")
+            return .failure("node:\(long.node) returned more than \(QueryAnswer.rowsMaximum) rows; aggregate them in the \"each\" query")
         }
         do throws(StoreError) {
             let result = try entry.rule.rows(over: answers, limit: limit)
-            return result.rows.isEmpty ? .nothing : .offence("the answers of the nodes show what must not be, \(Self.shown(result))")
+            return result.rows.isEmpty ? .nothing : .offence("invariant violated across the nodes, \(Self.shown(result))")
         } catch {
-            return .failure("the query cannot be run on the answers: \(limit.reason(error))")
+            return .failure("the query failed on the nodes' results: \(limit.reason(error))")
         }
     }
 
@@ -157,9 +157,9 @@ package struct RuleBoard: Sendable {
         }
     }
 
-    /// The verdicts, in the order of the scenario, once the rules that are due at the end have been judged.
+    /// The results in scenario order. Call it after evaluating the checks that are due at the end.
     ///
-    /// - Parameter hasWrites: some transaction changed a row.
+    /// - Parameter hasWrites: true if any transaction changed a row.
     package func results(in cluster: some ClusterView, hasWrites: Bool) -> [SimulationReport.CheckResult] {
         let isAtRest = Set(cluster.observed.compactMap { $0.ledger?.fingerprint }).count <= 1
         return entries.map { entry in
@@ -167,17 +167,17 @@ package struct RuleBoard: Sendable {
                 SimulationReport.CheckResult(name: entry.rule.name, valid: true, detail: "not judged: \(reason)", isJudged: false)
             }
             if entry.rule.timing == .atRest, !isAtRest, !entry.isFaulty {
-                return unjudged("the live nodes do not have the same versions at the end; let faults and workloads end earlier (run.drain)")
+                return unjudged("the live nodes do not have the same versions at the end; increase run.drain so that faults and workloads end earlier")
             }
             if let verdict = entry.verdict, !verdict.valid {
                 var result = SimulationReport.CheckResult(name: entry.rule.name, valid: false, detail: verdict.detail)
                 result.answers = entry.answers
                 return result
             }
-            guard entry.window != nil else { return unjudged("\(entry.rule.timing.after?.text ?? "") does not come in this run") }
-            guard entry.looks > 0 else { return unjudged("no node could be asked") }
+            guard entry.window != nil else { return unjudged("\(entry.rule.timing.after?.text ?? "") is not reached in this run") }
+            guard entry.looks > 0 else { return unjudged("no node could be queried") }
             guard hasWrites else { return unjudged("nothing was written") }
-            let held = entry.rule.timing == .atRest ? "no row at the end" : "no row at any of \(entry.looks) looks"
+            let held = entry.rule.timing == .atRest ? "no rows at the end" : "no rows in any of \(entry.looks) evaluations"
             return SimulationReport.CheckResult(name: entry.rule.name, valid: true, detail: entry.verdict?.detail ?? held)
         }
     }

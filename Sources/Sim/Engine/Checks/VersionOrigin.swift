@@ -1,20 +1,19 @@
 import PatinaProtocol
 
-/// The checker `no-version-from-nowhere`: causality in its weakest form, since versions of an actor may arrive in any order.
+/// The check `no-version-from-nowhere`: no node knows a version of an actor that is higher than that actor's stores have ever had.
 ///
-/// Verified: nobody knows a version of an actor that is higher than what this actor's own stores have ever had, also when a backup was put
-/// back since, or another identity was taken; an actor none of whose stores is open is not asked about. Not verified: the content of the
-/// versions; see `converged` and `no-acked-write-lost`.
+/// This is the weakest form of causality, since an actor's versions may arrive in any order. Versions from before a restore or a change of
+/// actor ID count. Actors without an open store are skipped. `converged` and `no-acked-write-lost` check the content of versions.
 package struct VersionOrigin {
-    /// What each actor had when a store of its was closed, or gave the identity up: only then a store comes to have less.
+    /// Each actor's highest version when one of its stores closed or gave up the actor ID. A store loses versions only at those times.
     private var highest: [ActorID: UInt64] = [:]
 
     package init() {}
 
-    /// Notes what an actor has, before its store may lose some of it.
+    /// Records an actor's highest version before its store may lose it.
     package mutating func note(_ actor: ActorID, _ head: UInt64) { highest[actor] = max(highest[actor] ?? 0, head) }
 
-    /// - Parameter open: the identities of the open stores, and the last version of its own that each has. Copies of a machine share one.
+    /// - Parameter open: the actor of each open store and its highest own version. Clones share an actor.
     package func problem(_ ledger: VersionLedger, open: [(host: Int, actor: ActorID, head: UInt64)]) -> String? {
         var heads = highest
         for (_, actor, head) in open { heads[actor] = max(heads[actor] ?? 0, head) }

@@ -1,6 +1,7 @@
 import PatinaProtocol
 
-/// What has gone into nodes and come out of them, as the world around them sees it. A class, so that a run without one asks a pointer.
+/// A log of the events that entered nodes and the effects that left them, for `sim why`. It is a class so that a run without one pays only
+/// a nil check.
 package final class Crossings {
     package var events: [(host: Host, event: Event)] = []
     package var effects: [(host: Host, effect: Effect)] = []

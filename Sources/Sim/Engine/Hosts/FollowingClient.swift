@@ -3,34 +3,34 @@ import PatinaProtocol
 import PatinaSimScenario
 import PatinaStore
 
-/// A client that follows a query at a simulated node. It outlives the node's processes.
+/// A simulated client that subscribes to a query on one node, and resumes its subscription when the node restarts.
 ///
-/// Not checked for races: a simulation belongs to one thread.
+/// Concurrency checks are off because a simulation runs on one thread.
 final class FollowingClient: SubscriptionSink, @unchecked Sendable {
     let subscriber: Subscriber
     private(set) var result = ReplayedResult()
-    /// What it comes back with.
+    /// The ID with which it resumes.
     private(set) var id: SubscriptionID?
     var number: Subscriptions.ClientNumber?
-    /// Faults that keep it away, and that make it slow.
+    /// The number of active faults that disconnect it, and that slow it down.
     var awayBy = 0
     var slowBy = 0
-    /// Has got everything that there was.
+    /// True while it applies backpressure, so that it may lack events.
     private(set) var isBehind = false
     private(set) var refusal: String?
-    /// When the writes were acknowledged that its node has and it was not told of yet, and the last change that it had before them.
+    /// The acknowledgement times of writes that reached its node but not yet the client, and its last change ID before them.
     var awaited: [Instant] = []
     var lastTimedChange: UInt64 = 0
 
     init(_ subscriber: Subscriber) { self.subscriber = subscriber }
 
-    /// Goes on behind the last change, or begins when it has seen none.
+    /// Resumes after the last change, or starts a new subscription if it has seen none.
     var request: SubscriptionRequest {
         guard let id, result.lastChange > 0 else { return SubscriptionRequest(.query(subscriber.query)) }
         return SubscriptionRequest(.id(id), from: result.lastChange)
     }
 
-    /// The stream is gone; the next one begins where it ended.
+    /// Called when the stream breaks. The next stream resumes from the last change.
     func disconnected() {
         number = nil
         isBehind = false
@@ -40,7 +40,7 @@ final class FollowingClient: SubscriptionSink, @unchecked Sendable {
 
     func refuse(_ refusal: SubscriptionRefusal) {
         number = nil
-        // As clients do: an unknown subscription is begun anew.
+        // Like real clients, start over if the subscription is unknown.
         if case .unknown = refusal, id != nil { id = nil } else { self.refusal = refusal.description }
     }
 
@@ -59,12 +59,12 @@ final class FollowingClient: SubscriptionSink, @unchecked Sendable {
     func caughtUp() { isBehind = false }
 }
 
-/// The queries that are followed at one process.
+/// The subscription state of one simulated process.
 final class FollowedQueries {
     let feed: CommitFeed
     let subscriptions: Subscriptions
     let reader: StoreReader
-    /// A turn is on its way.
+    /// True if an update is scheduled.
     var isScheduled = false
 
     init(_ store: Store, feed: CommitFeed, log: StoreLocation, boot: String, random: Random, clock: VirtualClock) throws(StoreError) {
@@ -74,7 +74,7 @@ final class FollowedQueries {
             store.readers(), feed: feed, log: log, boot: boot, random: random, now: { clock.now }, resumed: { _ in })
     }
 
-    /// The process ends without a word.
+    /// Discards the state without a clean shutdown, as a crash does.
     func abandon() {
         subscriptions.abandon()
         reader.close()

@@ -6,9 +6,9 @@ import PatinaStore
 extension Host: ObservedNode {
     package var isUp: Bool { process != nil }
     package var generation: UInt64? { process.flatMap { $0.store?.generation ?? light?.generation } }
-    /// That of a light store is its node's: `StoreChecker.checkLightStore`.
+    /// For a light store this is the node's ledger. See `StoreChecker.checkLightStore`.
     package var ledger: VersionLedger? { process.map { $0.store?.ledger ?? $0.node.ledger } }
-    /// The last version of its own that the store of the present process has.
+    /// The highest version of the host's own actor in its store.
     var ownHead: UInt64 { process?.store?.ledger.head(of: identity) ?? UInt64(light?.shelf.places(of: identity).count ?? 0) }
     package var believedLedger: VersionLedger? { process?.node.ledger }
     package var status: NodeStatus? { process?.node.status }
@@ -27,12 +27,12 @@ extension Host {
         set { waiting = newValue }
     }
 
-    /// Its store may refuse what it is asked, or hold what nobody wrote. A look at such a disk draws, and takes the run elsewhere.
+    /// True if the store may fail or be corrupt. Reading such a disk consumes random numbers and so changes the run.
     package var hasFailingDisk: Bool { isDamaged || disk.map { $0.isDead || $0.faults != SimulatedDisk.Faults() } == true }
 
     func contentDigest() throws(UnreadableContent) -> Fingerprint? {
         guard let process, let store = process.store else { return nil }
-        // A disk that fails now and then draws for each read.
+        // Do not cache for a failing disk, where every read consumes random numbers.
         let state = hasFailingDisk ? nil : VerifiedState(store)
         if let known = process.content, known.of == state { return known.digest }
         do throws(StoreError) {

@@ -3,11 +3,11 @@ import PatinaSimDisk
 import PatinaSimScenario
 import PatinaStore
 
-/// A simulated machine: it outlives the processes that run on it, and so does its disk.
+/// A simulated machine. The host and its disk outlive the processes that run on it.
 package final class Host {
     package let index: Int
     package let address: Address
-    /// Another one once the disk has been wiped.
+    /// The actor ID. It changes when the disk is wiped.
     @exclusivity(unchecked) package var identity: ActorID
     package let bootstrap: [Address]
     /// Name of the in-memory database, unique in this process.
@@ -17,83 +17,83 @@ package final class Host {
     /// When the process is started for the first time.
     let startAt: Instant
 
-    /// Counts the processes of this machine; those of one that has ended are stale. 0 before the first.
+    /// Identifies the current process. It is 0 before the first start and increases with each one.
     @exclusivity(unchecked) package var life = 0
     @exclusivity(unchecked) package var process: Process?
-    /// When the present process was started.
+    /// When the current process started.
     @exclusivity(unchecked) package var upSince = Instant.zero
-    /// Crash faults that hold the machine down at present.
+    /// The number of active faults that keep the host down.
     var heldDownBy = 0
-    /// Faults that make the machine stand still at present.
+    /// The number of active faults that pause the host.
     @exclusivity(unchecked) package var pausedBy = 0
-    /// The strikes that do either.
+    /// The firings that keep the host down or paused.
     var holders: [Int] = []
-    /// The strikes that make the process slow, and those that make its disk fail or wait.
+    /// The firings that slow the process down, and those that make its disk fail or stall.
     var slowers: [Int] = []
     var spoilers: [Int] = []
     /// How long the process is busy with one event.
     package var eventCost: Duration = .zero
-    /// When the process has handled what it was given.
+    /// When the process finishes its current event.
     var busyUntil = Instant.zero
-    /// When a pause or slowness last ended.
+    /// When a pause or slowdown last ended.
     package var lastHindered = Instant(nanoseconds: -1)
     package var inbox = Inbox()
-    /// It stands still, is slow, or has not caught up since.
+    /// True while the host is paused, slow or still working off its inbox.
     package var isHindered = false
     package var anchor: MemoryAnchor?
-    /// What it has in place of a database; nil where it has one.
+    /// The stand-in for a database; nil if the host has a real store.
     @exclusivity(unchecked) var light: LightStore?
-    /// Those that follow queries here.
+    /// The clients that subscribe to queries on this host.
     @exclusivity(unchecked) var clients: [FollowingClient] = []
-    /// Keeps the log of subscriptions while no process has it open.
+    /// Keeps the in-memory subscription log alive between processes.
     var logAnchor: MemoryAnchor?
     var powerLosses = 0
-    /// The schema that it got last; nil: the one of the beginning.
+    /// The latest schema change; nil while the host has the initial schema.
     var schemaChange: SchemaChange?
-    /// The disk was full when it came.
+    /// True if the schema change failed because the disk was full.
     var lacksRoomForSchema = false
-    /// The wire version of the present process, and of the next one.
+    /// The wire versions of the current and the next process.
     @exclusivity(unchecked) package var wire = WireVersion.own
     var nextWire = WireVersion.own
-    /// Sessions that have brought something to a process of another major version.
+    /// For a process of another major version, the sessions whose envelope has already arrived.
     var heardSessions: Set<SessionID> = []
-    // What some mutants remember.
-    /// The machine that this one waits for, and what it sends after that.
+    // State for mutants.
+    /// For `stall-spreads`: the peer that this host is blocked on, and the effects held back meanwhile.
     var waitsFor: Int?
     var heldBack: [Effect] = []
-    /// Transactions that have come and wait for the writer, and whether it knows of them.
+    /// The transactions that wait for the writer, and whether their commit is scheduled.
     @exclusivity(unchecked) var waiting: [PlannedTransaction] = []
     var isAwaited = false
-    /// When the store of the present process does what nobody asks for.
+    /// The maintenance schedule of the current process's store.
     var plan = MaintenancePlan(MaintenanceConfiguration(), now: .zero)
-    /// A step of the store's upkeep is on its way.
+    /// True if a step of background schema work is scheduled.
     var isUpkeepScheduled = false
-    /// In scenarios that break disks.
+    /// Nil unless the scenario simulates disks.
     var disk: SimulatedDisk?
     /// How long a sync takes while the disk is slow.
     var syncTime: ClosedRange<Duration>?
-    /// The disk may have lost what was acknowledged: no more is promised than that peers still have it.
+    /// True if the disk may have lost acknowledged writes. Only its peers are then required to have them.
     package var hasLostData = false
-    /// The disk may hold what no store has written, so that a store that fails need not be at fault.
+    /// True if the disk may be corrupt, so that store errors are expected.
     var isDamaged = false
-    /// Who writes here, for the record of acknowledged writes: another one after data was lost, because what it writes then knows
-    /// nothing of what it wrote before. The machine is this modulo the number of machines.
+    /// Identifies this host in `AcknowledgedWrites`. It changes after data loss, because later writes are then unrelated to earlier ones.
+    /// Modulo the number of hosts, it equals `index`.
     package var writer: Int
     static let databasePath = "state.db"
-    /// When the disk has written everything that it was given.
+    /// When the disk finishes its queued writes.
     @exclusivity(unchecked) var diskFree = Instant.zero
-    /// Draws the disk's latencies.
+    /// The random stream for disk latencies.
     @exclusivity(unchecked) var diskRandom: Random
-    /// Draws the times of the transport.
+    /// The random stream for `transportTime()`.
     @exclusivity(unchecked) private var transportRandom: Random
     private(set) var nodeRandom: Random
 
     package var sessions: [SessionID: SessionEnd] = [:]
     var nextPeerSession: UInt64 = 0
-    /// Connections that ever touched this machine.
+    /// All connections that this host has ever had.
     var connections: [Int] = []
 
-    /// One end of a session: its place in the table, and 0 for the end that opened it, 1 for the other.
+    /// One end of a session: its slot in the table, and 0 for the opening end or 1 for the accepting end.
     package struct SessionEnd {
         package let session: Int
         package let end: Int
@@ -147,7 +147,7 @@ package final class Host {
         return hosts
     }
 
-    /// The machine, and the processes that it starts from now on, draw from other streams.
+    /// Switches the host and its future processes to new random streams.
     func reseed(_ random: Random) {
         diskRandom = random.fork("disk")
         transportRandom = random.fork("transport")
@@ -155,28 +155,28 @@ package final class Host {
         disk?.reseed(nodeRandom.fork("disk"))
     }
 
-    /// What the next datagram or message of this machine takes besides its link.
+    /// The processing time of the next datagram or message, in addition to the link latency.
     func transportTime() -> Duration {
         let range = settings.machine.transportTime
         return range.upperBound == .zero ? .zero : transportRandom.duration(in: range)
     }
 }
 
-/// A running process: a node and its store.
+/// A simulated agent process: a node and its open store. It is discarded when the process crashes.
 package final class Process {
     @exclusivity(unchecked) package var node: Node
-    /// Nil at a machine with a light store.
+    /// Nil on a host with a light store.
     package let store: Store?
-    /// Nil where nobody follows a query.
+    /// Nil if the host has no subscribers.
     let followed: FollowedQueries?
-    /// The connections beside the writer, where there is a disk.
+    /// The read and checkpoint connections, opened on demand.
     var reader: StoreReader?
     var checkpointer: Checkpointer?
-    /// The store as it was verified last.
+    /// The state of the store when it last passed verification.
     var verified: VerifiedState?
-    /// The digest of its rows as it was taken last: a check that waits for rows to agree asks ten times a second.
+    /// The cached digest of the rows. A convergence check asks for it ten times a second.
     var content: (digest: Fingerprint, of: VerifiedState)?
-    /// Small databases should meet checkpoints, too.
+    /// A low threshold, so that small databases are checkpointed too.
     var log = LogGrowth(enough: 200)
 
     package convenience init(node: consuming Node, store: Store?) { self.init(node: node, store: store, followed: nil) }

@@ -2,23 +2,23 @@ import PatinaProtocol
 import PatinaSimScenario
 import PatinaStore
 
-/// Transactions without SQL. The clock of a row follows from the versions that are here and wrote it, so that real stores merge the
-/// chunks as they would those of one of their kind. No value is needed for that: every write of a workload has a mark of its own.
+/// Executes transactions without SQL. A row's clock is derived from the local versions that wrote it, so real stores merge the resulting
+/// chunks like any others. Previous values are not needed, because every workload write has a unique value.
 extension LightStore {
-    /// A row while a transaction writes it.
+    /// The state of a row during a transaction.
     private struct Draft {
         let row: VersionShelf.Row
         var causalLength: UInt64 = 0
         var columnVersions: [UInt64]
-        /// The transaction has deleted the row, or brought it back.
+        /// True if the transaction deleted or resurrected the row.
         var hasSentinel = false
-        /// What the transaction has written, by column.
+        /// The values that the transaction wrote, by column.
         var values: [Value?]
 
         var exists: Bool { causalLength & 1 == 1 }
         var isChanged: Bool { hasSentinel || values.contains { $0 != nil } }
 
-        /// The row is made or deleted.
+        /// Creates or deletes the row.
         mutating func turn() {
             hasSentinel = causalLength > 0
             causalLength += 1
@@ -26,12 +26,12 @@ extension LightStore {
         }
     }
 
-    /// Bytes that a row and a cell take beside key and values, about.
+    /// The approximate encoded size of a row and of a cell, excluding key and values.
     private static let overhead = (row: 12, cell: 12)
 
-    /// Commits a transaction, and puts its version on the shelf.
+    /// Commits a transaction and appends its version to the shared log.
     ///
-    /// - Parameter wall: the machine's clock, in nanoseconds since 1970.
+    /// - Parameter wall: the host's wall clock, in nanoseconds since 1970.
     func transact(_ transaction: PlannedTransaction, as actor: ActorID, wall: Int64, chunkBytes: Int) -> TransactionOutcome {
         var drafts: [Draft] = []
         var draftOf: [VersionShelf.Row: Int] = [:]
@@ -63,7 +63,7 @@ extension LightStore {
         return outcome
     }
 
-    /// The row as the merge rule leaves it: the greatest causal length, and within that the greatest version of each column.
+    /// The row's clock under the merge rule: the greatest causal length, and within it the greatest version of each column.
     private func draft(of row: VersionShelf.Row) -> Draft {
         let columns = shelf.tables[row.table].values.count
         var draft = Draft(row: row, columnVersions: Array(repeating: 0, count: columns), values: Array(repeating: nil, count: columns))
@@ -76,7 +76,7 @@ extension LightStore {
         return draft
     }
 
-    /// False when the statement finds no row.
+    /// Returns false if the statement matches no row.
     private static func carryOut(_ write: RowWrite, with values: ArraySlice<Value>, on draft: inout Draft) -> Bool {
         switch write.kind {
         case .delete:
@@ -84,18 +84,18 @@ extension LightStore {
             draft.turn()
         case .upsert(let columns):
             guard draft.exists || !write.needsRow else { return false }
-            // Columns that an insertion does not name get no cell: they hold their defaults everywhere all the same.
+            // Columns that an insert omits get no cell. They have their default on every node anyway.
             if !draft.exists { draft.turn() }
             for (column, value) in zip(draft.values.indices.filter { columns >> UInt64($0) & 1 == 1 }, values) {
                 draft.columnVersions[column] += 1
                 draft.values[column] = value
             }
-        case .count: preconditionFailure("counters need values, and were refused when the scenario was read")
+        case .count: preconditionFailure("the scenario reader rejects counter workloads on light nodes")
         }
         return true
     }
 
-    /// Numbers the changes, and cuts between rows.
+    /// Assigns sequence numbers and splits the changes into chunks at row boundaries.
     private func cut(_ drafts: [Draft], chunkBytes: Int) -> [(sequences: ClosedRange<UInt64>, body: [UInt8])] {
         var bodies: [(sequences: ClosedRange<UInt64>, body: [UInt8])] = []
         var changeset = Changeset()

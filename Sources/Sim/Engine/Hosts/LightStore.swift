@@ -1,18 +1,18 @@
 import PatinaProtocol
 
-/// What a machine has in place of SQLite where only some keep real stores: a set of versions, a bit for each one on the shelf. It outlives
-/// the machine's processes, as a database does.
+/// A stand-in for SQLite in very large simulations. It stores no rows, only one bit for each version in the `VersionShelf`, and survives
+/// restarts like a database.
 ///
-/// It answers a node as a store does, with two differences. It never opens a chunk that it is given. And it serves a version as it was
-/// written, where a store leaves out what later ones have overwritten.
+/// It differs from a real store in two ways. It never decodes a chunk that it receives, and it serves each version as originally written,
+/// whereas a real store omits cells that were overwritten since.
 final class LightStore {
     let shelf: VersionShelf
-    /// How often it was opened.
+    /// The number of times it was opened.
     var generation: UInt64 = 0
     private(set) var members: [MemberRecord] = []
-    /// A bit for each place on the shelf behind the preloaded ones; the last word is never 0, so that equal sets are equal arrays.
+    /// One bit for each version after the preloaded ones. The last word is never 0, so equal sets have equal arrays.
     @exclusivity(unchecked) private(set) var bits: [UInt64] = []
-    /// The chunks of versions that are here in part, by place.
+    /// The chunks of partially received versions, by position in the shared log.
     @exclusivity(unchecked) private(set) var pieces: [Int: [Chunk]] = [:]
     @exclusivity(unchecked) var clock = HybridClock()
 
@@ -23,7 +23,7 @@ final class LightStore {
         return bit < 0 || (bit / 64 < bits.count && bits[bit / 64] >> UInt64(bit % 64) & 1 == 1)
     }
 
-    /// A version that was not here is complete.
+    /// Marks a new version as complete.
     func keep(_ place: Int) {
         let bit = place - shelf.preloaded
         while bits.count <= bit / 64 { bits.append(0) }
@@ -31,7 +31,8 @@ final class LightStore {
         if !pieces.isEmpty { pieces[place] = nil }
     }
 
-    /// Costs the whole shelf. While a process runs, its node has the same; a second one for each would double what a run takes.
+    /// Scans the whole shared log. The ledger is not cached, because the node already has one and a second would double the memory of a
+    /// run.
     func makeLedger() -> VersionLedger {
         var ledger = shelf.preloadedLedger
         for place in shelf.preloaded..<shelf.versions.count where has(place) {
@@ -44,7 +45,7 @@ final class LightStore {
         return ledger
     }
 
-    /// - Parameter wall: the machine's clock, in nanoseconds since 1970.
+    /// - Parameter wall: the host's wall clock, in nanoseconds since 1970.
     func perform(_ task: StoreTask, wall: Int64) -> StoreReply {
         switch task {
         case .apply(let chunks, let empties): return apply(chunks, empties, wall: wall)
@@ -65,7 +66,7 @@ final class LightStore {
         changes.reserveCapacity(chunks.count)
         for chunk in chunks {
             let id = chunk.id
-            guard let place = shelf.place(of: id) else { return .failed(reason: "nobody has written \(id)") }
+            guard let place = shelf.place(of: id) else { return .failed(reason: "no node has written \(id)") }
             guard !has(place) else { continue }
             if !id.isComplete {
                 var received = IntervalSet()
@@ -92,7 +93,7 @@ final class LightStore {
         return .applied(changes: changes, refused: [])
     }
 
-    /// Those of a range that were written.
+    /// The versions in a range that exist.
     private static func versions(_ range: ClosedRange<UInt64>, among places: [Int]) -> Range<Int> {
         let end = Int(min(range.upperBound, UInt64(places.count))) + 1
         return min(max(1, Int(clamping: range.lowerBound)), end)..<end
@@ -131,7 +132,7 @@ final class LightStore {
         return .read(chunks: chunks, empties: [], remaining: [])
     }
 
-    /// A peer keeps back what is about rows that several versions wrote, and must do so here as well.
+    /// Marks chunks whose rows other versions also wrote, as a real store does, so that the receiver can withhold them.
     private func served(_ place: Int) -> [Chunk] {
         guard has(place) else { return pieces[place] ?? [] }
         let version = shelf.versions[place]

@@ -1,12 +1,12 @@
 import PatinaProtocol
 
-/// The event logs of the nodes of a run, one for each life of each: what a recorded agent writes (`docs/reference/event-log.md`).
+/// Writes an event log for each simulated process, in the format of a recording agent (`docs/reference/event-log.md`).
 struct NodeLogs {
     private var logs: [(host: Int, writer: EventLogWriter)] = []
-    /// Which of them is of the present life of a host.
+    /// For each host, the index of the log of its current process.
     private var present: [Int: Int] = [:]
 
-    /// A process starts.
+    /// Starts the log of a new process.
     mutating func begin(
         _ host: Int, wall: Int64, now: Instant, configuration: NodeConfiguration, ledger: VersionLedger, members: [MemberRecord]
     ) {
@@ -24,7 +24,7 @@ struct NodeLogs {
         }
     }
 
-    /// The logs so far, each with its end, in the order in which the processes were started.
+    /// Finishes and returns all logs, in the order in which the processes started.
     mutating func take() -> [(host: Int, bytes: [UInt8])] {
         defer { self = NodeLogs() }
         return logs.map { log in

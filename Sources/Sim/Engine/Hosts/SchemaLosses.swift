@@ -1,19 +1,18 @@
-/// What machines have lost by their schema files. A table or column that is dropped takes along what it held, at that machine. One that is
-/// made again under the same name is another one, and starts empty there, also where others have kept theirs. So checks about rows have to
-/// know where a table is as it always was.
+/// Tracks which tables and columns each host has dropped, so that the row checks know which data a host must still have.
 ///
-/// Tables are named as they are, and columns as `table.column`; compared as SQLite does, whatever their case.
+/// Dropping a table or column discards its data on that host. If it is created again under the same name it starts empty there, even though
+/// other hosts may have kept theirs. Columns are named `table.column`, and names are case-insensitive, as in SQLite.
 package struct SchemaLosses {
-    /// What is known of one database. It goes wherever its files are copied.
+    /// The state of one database. It moves with the files in a backup or clone.
     struct Database {
-        /// What it has, and what it has had without a break since it was empty.
+        /// The current tables and columns, and those that have existed continuously since the database was empty.
         var present: [String] = []
         var kept: Set<String> = []
     }
 
-    /// What some machine has had and has dropped, each name once.
+    /// The names that any host has dropped, without duplicates.
     private var dropped: [String] = []
-    /// By machine.
+    /// By host.
     var databases: [Int: Database] = [:]
 
     package init() {}
@@ -21,11 +20,11 @@ package struct SchemaLosses {
     /// Nothing was dropped.
     package var isEmpty: Bool { dropped.isEmpty }
 
-    /// Notes which tables and columns the database of a machine has from now on.
+    /// Records the tables and columns that a host's database now has.
     ///
     /// - Parameters:
-    ///   - forgone: what it does not have and leaves out of what others write, because its files say that it is dropped.
-    ///   - isNew: it knows of no version yet.
+    ///   - forgone: names that the schema declares as dropped, whose remote changes the host discards.
+    ///   - isNew: true if the database has no versions yet.
     package mutating func note(_ names: [String], forgone: [String] = [], at machine: Int, isNew: Bool) {
         dropped += forgone.map { $0.lowercased() }.filter { !dropped.contains($0) }
         let names = names.map { $0.lowercased() }
@@ -41,17 +40,17 @@ package struct SchemaLosses {
         databases[machine] = database
     }
 
-    /// Whether some machine has dropped the table, or the column of it.
+    /// True if any host has dropped the table or column.
     package func wasDropped(_ table: String, column: String? = nil) -> Bool { dropped.contains(Self.name(table, column)) }
 
-    /// Whether a machine must hold what was written to a table, or to a column of it: nobody has dropped it, so that all are given whole
-    /// versions, or this machine has had it all the time, and takes no version for whole that lacks something of it.
+    /// True if a host must have everything written to a table or column. That is so if no host has dropped it, or if this host has always
+    /// had it and therefore accepts no version that lacks its cells.
     package func isWhole(_ table: String, column: String? = nil, at machine: Int) -> Bool {
         let name = Self.name(table, column)
         return !dropped.contains(name) || databases[machine]?.kept.contains(name) == true
     }
 
-    /// Whether another machine has kept all that this one has.
+    /// True if the other host has kept every table and column that this one has kept.
     func isCovered(_ machine: Int, by other: Int) -> Bool {
         dropped.allSatisfy { databases[machine]?.kept.contains($0) != true || databases[other]?.kept.contains($0) == true }
     }

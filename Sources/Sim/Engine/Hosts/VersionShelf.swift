@@ -1,20 +1,20 @@
 import PatinaProtocol
 import PatinaSimScenario
 
-/// Every version of a run, once, as its writer made it. Light stores hold places on it instead of rows.
+/// Holds one copy of every version of a run, as it was written. Light stores refer to positions in it instead of storing rows.
 final class VersionShelf {
     struct Version {
         let chunks: [Chunk]
-        /// The rows that it wrote, as indexes of `histories`.
+        /// The rows that it wrote, as indexes into `histories`.
         let rows: [Int]
     }
 
-    /// What one version did to the clock of one row.
+    /// The change that one version made to the clock of one row.
     struct Write {
-        /// The place of the version.
+        /// The position of the version.
         let place: Int
         let causalLength: UInt64
-        /// For each value column of the table; 0 where it wrote nothing.
+        /// One entry per value column; 0 if the column was not written.
         let columnVersions: [UInt64]
     }
 
@@ -25,22 +25,22 @@ final class VersionShelf {
     }
 
     let tables: [WorkloadTable]
-    /// In the order in which they were written; the index is a version's place.
+    /// In commit order. The index is the version's position.
     @exclusivity(unchecked) private(set) var versions: [Version] = []
-    /// For each actor the places of its versions 1, 2, 3…
+    /// For each actor, the positions of its versions 1, 2, 3…
     @exclusivity(unchecked) private var places: [ActorID: [Int]] = [:]
     private var historyOf: [Row: Int] = [:]
     private(set) var histories: [[Write]] = []
-    /// So many versions were there before the run began, at every node; and their ledger.
+    /// The number of versions that every node has before the run begins, and their ledger.
     @exclusivity(unchecked) private(set) var preloaded = 0
     private(set) var preloadedLedger = VersionLedger()
 
     init(tables: [WorkloadTable]) { self.tables = tables }
 
-    /// The places of an actor's versions; that of version 1 first.
+    /// The positions of an actor's versions, starting with version 1.
     func places(of actor: ActorID) -> [Int] { places[actor] ?? [] }
 
-    /// Nil for a version that nobody has written.
+    /// Returns nil for a version that was never written.
     func place(of id: ChunkID) -> Int? {
         guard let own = places[id.actor], id.version <= UInt64(own.count) else { return nil }
         return own[Int(id.version) - 1]
@@ -48,17 +48,17 @@ final class VersionShelf {
 
     func history(of row: Row) -> [Write] { historyOf[row].map { histories[$0] } ?? [] }
 
-    /// Takes a version that was just committed, and returns its place.
+    /// Appends a newly committed version and returns its position.
     @discardableResult
     func add(_ chunks: [Chunk]) -> Int {
         let (id, place) = (chunks[0].id, versions.count)
-        precondition(id.version == UInt64(places(of: id.actor).count) + 1, "without disks the versions of an actor follow each other")
+        precondition(id.version == UInt64(places(of: id.actor).count) + 1, "without simulated disks, an actor's versions are consecutive")
         var rows: [Int] = []
         for chunk in chunks {
-            guard let changeset = try? ChangesetCodec.decode(chunk.body) else { preconditionFailure("what a store wrote can be read") }
+            guard let changeset = try? ChangesetCodec.decode(chunk.body) else { preconditionFailure("a chunk written by a store must be decodable") }
             for change in changeset.rows {
                 let named = changeset.tables[change.table]
-                // No light store writes a table that no workload knows.
+                // Light stores write only workload tables.
                 guard let table = tables.firstIndex(where: { $0.name == named.name }) else { continue }
                 var columnVersions = [UInt64](repeating: 0, count: tables[table].values.count)
                 for cell in change.cells {
@@ -82,7 +82,7 @@ final class VersionShelf {
         return histories.count - 1
     }
 
-    /// What is on the shelf by now is what every node begins with.
+    /// Marks all versions so far as present on every node from the start.
     func endPreloading() {
         preloaded = versions.count
         for id in versions.map(\.chunks[0].id).sorted() { preloadedLedger.apply(.completed(id.actor, versions: id.version...id.version)) }

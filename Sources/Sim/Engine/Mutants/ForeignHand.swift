@@ -1,9 +1,9 @@
 import CSQLite
 import PatinaStore
 
-/// Another program that writes a node's database, as nobody may: it takes the guards away first.
+/// For the mutant `foreign-hand`: another program that drops a guard trigger and writes to a node's database directly.
 enum ForeignHand {
-    /// Deletes the row of `items` with the greatest key from a database in memory. Nothing happens when there is none.
+    /// Deletes the row of `items` with the greatest key, if any, from an in-memory database.
     static func deleteRow(at name: String) {
         guard let connection = try? Connection.unguarded(.memory(name: name)) else { return }
         defer { connection.close() }

@@ -1,12 +1,11 @@
-/// A mistake that a simulated cluster is made to have, so that the checkers can show that they find it.
+/// A deliberate bug that can be injected into a simulated cluster, to verify that the checks detect it.
 ///
-/// Nearly all of them sit at the border of a node: in the events that it is given, in the effects that it has, in what its store is
-/// asked and answers. A mistake in the code that makes these values looks the same from there, and the agent carries nothing of it:
-/// this file belongs to the simulator. The few that need the inside of SWIM are bits of `MembershipConfiguration.mutants`, which is
-/// `package`: no configuration file and no user of the library can set them, and they are asked about only where a claim or a
-/// suspicion changes.
+/// Nearly all mutants act at the boundary of a node, by altering its events, its effects, or the requests and replies of its store. From
+/// the outside this is indistinguishable from a bug in the real code, and the agent contains none of it. The few that need SWIM's internals
+/// are bits of `MembershipConfiguration.mutants`. That property has `package` access, so neither configuration files nor library users can
+/// set it, and it is read only when a claim or suspicion changes.
 public enum Mutant: String, Hashable, Sendable, CaseIterable {
-    // What is given to the store, and what it answers.
+    // Store requests and replies.
     case seenBeforeApplied = "seen-before-applied"
     case gapForgotten = "gap-forgotten"
     case versionFromNowhere = "version-from-nowhere"
@@ -23,17 +22,17 @@ public enum Mutant: String, Hashable, Sendable, CaseIterable {
     case bodyFormatUnknown = "body-format-unknown"
     case foreignHand = "foreign-hand"
     case backfillSent = "backfill-sent"
-    // What the store does by itself.
+    // Background work of the store.
     case waitingForgotten = "waiting-forgotten"
     case waitingNotTold = "waiting-not-told"
     case tombstonesHasty = "tombstones-hasty"
     case logThrownAway = "log-thrown-away"
-    // Two processes with one identity.
+    // Cloned nodes.
     case twinOverlooked = "twin-overlooked"
     case twinUnheardOf = "twin-unheard-of"
     case twinStays = "twin-stays"
     case twinForgets = "twin-forgets"
-    // The audit of replicas.
+    // Replica audits.
     case auditBlind = "audit-blind"
     case auditVoteless = "audit-voteless"
     case auditMendsNothing = "audit-mends-nothing"
@@ -45,9 +44,9 @@ public enum Mutant: String, Hashable, Sendable, CaseIterable {
     case failureAcknowledged = "failure-acknowledged"
     case acknowledgedWithoutCommit = "ack-without-commit"
     case commitNotTold = "commit-not-told"
-    // What followers are told.
+    // Subscriptions.
     case formerRowsForgotten = "former-rows-forgotten"
-    // What a node wants and says.
+    // Effects of a node.
     case countedTwice = "version-counted-twice"
     case syncNeverOpened = "sync-never-opened"
     case broadcastToNobody = "broadcast-to-nobody"
@@ -55,77 +54,77 @@ public enum Mutant: String, Hashable, Sendable, CaseIterable {
     case stallSpreads = "stall-spreads"
     case retryAtOnce = "retry-at-once"
     case confirmedEarly = "confirmed-early"
-    // How others are read.
+    // Decoding of peer messages.
     case laterFieldsRefused = "later-fields-refused"
     case laterKindSpoilsAll = "later-kind-spoils-all"
     case digestIgnored = "digest-ignored"
-    // How a node is set up.
+    // Node configuration.
     case generationNotRaised = "generation-not-raised"
     case chunkBoundIgnored = "chunk-bound-ignored"
     case byteBoundIgnored = "byte-bound-ignored"
-    // Inside of SWIM.
+    // SWIM internals.
     case suspicionNeverRefuted = "suspicion-never-refuted"
     case incarnationNotRaised = "incarnation-not-raised"
     case suspicionNotWaited = "suspicion-not-waited"
     case staleTimerObeyed = "stale-timer-obeyed"
     case rumourBelieved = "rumour-believed"
 
-    /// What is wrong with it.
+    /// A one-line description of the bug.
     public var summary: String {
         switch self {
-        case .seenBeforeApplied: "one in eight batches is reported as applied and never was"
-        case .gapForgotten: "a node that learns of a version believes that it has all earlier ones of that actor"
-        case .versionFromNowhere: "a node that learns of a version believes that it has the next one, too"
-        case .tombstoneDropped: "deletions by others are left out when a version is merged"
-        case .cellDropped: "the last cell of a row is left out when a version is merged"
-        case .arrivalWins: "what arrives last wins, whatever its column version"
-        case .causalLengthIgnored: "a row that was deleted and written again looks as if it never had been deleted"
-        case .partialVersionShown: "the first chunk of a transaction is merged as if it were the whole"
-        case .chunkBoundary: "the first cell of every further chunk of a transaction is left out"
-        case .servedAsEmpty: "a sync server says of what it is asked for that nothing is left of it"
-        case .lastChunkForgotten: "the last chunk of a transaction of several is never sent"
-        case .answerLost: "one in thirty-two answers of the store never reaches the node"
-        case .tieBreakReversed: "of two values with equal column versions the lesser one wins where another's version is merged"
-        case .bodyFormatUnknown: "one in sixteen transactions is broadcast in a format that nobody knows"
-        case .foreignHand: "once in a while somebody deletes a row with another program, past the guards"
-        case .backfillSent: "a node that gets a new column writes something into it in every row"
-        case .waitingForgotten: "versions that wait for a schema are never merged"
-        case .waitingNotTold: "a node is not told that versions which waited for a schema are merged"
-        case .tombstonesHasty: "tombstones go after a second, whatever the configuration says"
-        case .logThrownAway: "the write-ahead log of a process that was killed is thrown away"
-        case .twinOverlooked: "a node that meets a copy of itself takes no notice"
-        case .twinUnheardOf: "a node is not told that there was a copy of it"
-        case .twinStays: "of two copies none takes a new identity"
-        case .twinForgets: "a copy that takes a new identity leaves what it wrote under the old one"
-        case .auditBlind: "a node that is asked for rows that differ has none"
-        case .auditVoteless: "no node tells how it has a row that differs elsewhere"
-        case .auditMendsNothing: "rows that an audit wants to be mended stay as they are"
-        case .auditHalfRow: "a row that an audit mends lacks its last column"
-        case .auditSpoils: "a row that an audit mends gets another value in its first column"
-        case .auditFirstSlice: "an audit looks at the first rows of each table only"
-        case .sharedCommitHalf: "of transactions that share a commit a node is told of the first alone"
-        case .failureAcknowledged: "transactions that the storage refused are acknowledged"
-        case .acknowledgedWithoutCommit: "one in eight transactions is acknowledged and not committed"
-        case .commitNotTold: "one in eight commits is not told to the node"
-        case .formerRowsForgotten: "of rows that change, what they were before does not matter to the queries that are followed"
-        case .countedTwice: "a version that was applied is reported twice"
+        case .seenBeforeApplied: "one in eight batches is reported as applied without being applied"
+        case .gapForgotten: "a node that receives a version believes that it has all earlier versions of that actor"
+        case .versionFromNowhere: "a node that receives a version believes that it also has the next one"
+        case .tombstoneDropped: "deletes from other nodes are dropped during the merge"
+        case .cellDropped: "the last cell of each row is dropped during the merge"
+        case .arrivalWins: "the last write to arrive wins, regardless of its column version"
+        case .causalLengthIgnored: "a row that was deleted and inserted again is treated as never deleted"
+        case .partialVersionShown: "the first chunk of a transaction is merged as if it were the whole transaction"
+        case .chunkBoundary: "the first cell of every chunk after a transaction's first is dropped"
+        case .servedAsEmpty: "a sync server reports every requested version as empty"
+        case .lastChunkForgotten: "the last chunk of a multi-chunk transaction is never sent"
+        case .answerLost: "one in 32 store replies never reaches the node"
+        case .tieBreakReversed: "of two values with equal column versions, the merge keeps the lesser"
+        case .bodyFormatUnknown: "one in 16 transactions is broadcast in an unknown format"
+        case .foreignHand: "another program occasionally deletes a row, bypassing the guard triggers"
+        case .backfillSent: "a node that adds a column writes to it in every row"
+        case .waitingForgotten: "versions deferred for a schema change are never merged"
+        case .waitingNotTold: "the store does not notify the node after merging deferred versions"
+        case .tombstonesHasty: "tombstones are removed after one second, regardless of the configuration"
+        case .logThrownAway: "the WAL of a killed process is deleted"
+        case .twinOverlooked: "a node ignores a clone of itself"
+        case .twinUnheardOf: "a node is not informed that a clone of it existed"
+        case .twinStays: "neither of two clones takes a new actor ID"
+        case .twinForgets: "a clone that takes a new actor ID leaves its writes under the old one"
+        case .auditBlind: "a node that an audit asks for differing rows reports none"
+        case .auditVoteless: "no node reports its copy of a row that differs on other nodes"
+        case .auditMendsNothing: "rows that an audit should repair stay unchanged"
+        case .auditHalfRow: "an audit repair omits the row's last column"
+        case .auditSpoils: "an audit repair corrupts the row's first column"
+        case .auditFirstSlice: "an audit checks only the first rows of each table"
+        case .sharedCommitHalf: "the node is notified of only the first transaction in a group commit"
+        case .failureAcknowledged: "transactions that failed in the store are acknowledged"
+        case .acknowledgedWithoutCommit: "one in eight transactions is acknowledged but not committed"
+        case .commitNotTold: "the node is not notified of one in eight commits"
+        case .formerRowsForgotten: "subscriptions ignore the previous values of changed rows"
+        case .countedTwice: "each applied version is reported twice"
         case .syncNeverOpened: "no node ever opens a sync session"
         case .broadcastToNobody: "nothing is broadcast"
-        case .probesUnanswered: "one node says nothing about membership, not even that it is there"
-        case .stallSpreads: "a node that sends a message to one that stands still waits for it, and sends nothing else meanwhile"
-        case .retryAtOnce: "after a handshake that was refused the next one follows without a pause"
-        case .digestIgnored: "a node takes no notice of the digests that others send with probes and acknowledgements"
-        case .confirmedEarly: "a node that is asked for a version says that it has it, whether or not it has"
-        case .laterFieldsRefused: "what has fields of a later wire version is taken for malformed"
-        case .laterKindSpoilsAll: "one record, item or frame of an unknown kind, and nothing of the message or session is read"
-        case .generationNotRaised: "a process that is started again uses the generation of the one before"
-        case .chunkBoundIgnored: "the queue before the store has no bound on chunks"
-        case .byteBoundIgnored: "the queue before the store has no bound on bytes"
-        case .suspicionNeverRefuted: "a suspected node says nothing"
-        case .incarnationNotRaised: "a suspected node objects with the incarnation that is suspected"
-        case .suspicionNotWaited: "a suspect is declared down at once"
-        case .staleTimerObeyed: "a suspect that has objected is declared down when the time of the old suspicion is over"
-        case .rumourBelieved: "a member of which nobody here suspected anything is declared down because one other says so"
+        case .probesUnanswered: "one node sends no membership messages at all"
+        case .stallSpreads: "a node that sends a message to a paused peer blocks, and sends nothing else until the peer resumes"
+        case .retryAtOnce: "a refused handshake is retried without backoff"
+        case .digestIgnored: "a node ignores the digests in probes and acknowledgements"
+        case .confirmedEarly: "a node confirms a version whether or not it has it"
+        case .laterFieldsRefused: "messages with fields of a newer wire version are rejected as malformed"
+        case .laterKindSpoilsAll: "one record, item or frame of an unknown kind causes the whole message or session to be dropped"
+        case .generationNotRaised: "a restarted process reuses the previous generation"
+        case .chunkBoundIgnored: "the apply queue has no limit on chunks"
+        case .byteBoundIgnored: "the apply queue has no limit on bytes"
+        case .suspicionNeverRefuted: "a suspected node never refutes"
+        case .incarnationNotRaised: "a suspected node refutes without raising its incarnation"
+        case .suspicionNotWaited: "a suspected node is declared down immediately"
+        case .staleTimerObeyed: "a node that refuted a suspicion is still declared down when that suspicion times out"
+        case .rumourBelieved: "a node declares an unsuspected member down on the word of a single peer"
         }
     }
 }

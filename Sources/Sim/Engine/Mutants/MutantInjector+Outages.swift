@@ -2,9 +2,9 @@ import PatinaProtocol
 import PatinaSimScenario
 import PatinaStore
 
-/// The mistakes behind three outages: a stall that spreads, attempts without a pause, a migration that rewrites every row.
+/// Mutants modelled on real outages.
 extension MutantInjector {
-    /// What a node sends that waits for whoever does not take what it was sent. Timers and the store go on.
+    /// For `stall-spreads`: holds back a node's network effects while a peer that it sent to is paused. Timers and the store continue.
     func waiting(_ effect: Effect, of host: Host) -> [Effect] {
         switch effect {
         case .sendDatagram, .sendMessage, .openSession, .writeSession, .finishSession, .resetSession: break
@@ -27,11 +27,11 @@ extension MutantInjector {
         return released + [effect]
     }
 
-    /// A packet of membership whose digest is the reader's own.
+    /// For `digest-ignored`: replaces the digest in a membership packet with the receiver's own.
     func withOwnDigest(_ bytes: [UInt8], at host: Host) -> [UInt8] {
         guard let process = host.process, bytes.count > Envelope.overhead, bytes[3] == MessageKind.membership.rawValue else { return bytes }
         var reader = ByteReader(bytes[Envelope.overhead...])
-        // Pings and acknowledgements: kind, sender, and a body of a number, an actor and the digest.
+        // Pings and acknowledgements consist of a kind, a sender, and a body with a number, an actor and the digest.
         guard let kind = try? reader.readByte(), kind == 1 || kind == 2, (try? reader.readBytes()) != nil,
             var body = try? reader.readRecord(),
             (try? body.readVarint()) != nil, (try? body.readActor()) != nil, body.remaining >= 16

@@ -2,9 +2,9 @@ import PatinaProtocol
 import PatinaSimScenario
 import PatinaStore
 
-/// Mistakes in what stores do by themselves, and in audits.
+/// Mutants of audits and of storage failures.
 extension MutantInjector {
-    /// What an audit asks in place of `task`; nil when it is not asked at all.
+    /// The audit task that the store receives instead, or nil to skip it.
     func mutated(_ task: AuditTask, by mutant: Mutant) -> AuditTask? {
         switch (mutant, task) {
         case (.auditMendsNothing, .repair): return nil
@@ -19,7 +19,7 @@ extension MutantInjector {
         }
     }
 
-    /// What a store tells an audit in place of `result`.
+    /// The audit result that the node receives instead.
     func mutated(_ result: AuditResult, by mutant: Mutant) -> AuditResult {
         guard case .answer(var answer) = result else { return result }
         if mutant == .auditBlind { answer.ranges = [] }
@@ -27,7 +27,7 @@ extension MutantInjector {
         return .answer(answer)
     }
 
-    /// The storage refused a transaction, and its client is told that it is committed.
+    /// Acknowledges a transaction that failed in the store. Returns true if it did.
     func pretendsSuccess(_ transaction: PlannedTransaction, of writer: Int, at host: Host, by mutant: Mutant?) -> Bool {
         guard mutant == .failureAcknowledged else { return false }
         let version = (hosts.compactMap { $0.ledger?.head(of: host.identity) }.max() ?? 0) + 1

@@ -16,7 +16,7 @@ final class MutantInjector {
         (self.hosts, self.transport, self.referee, self.random) = (hosts, transport, referee, random)
     }
 
-    /// Draws whether a mutant that errs once in a while errs now.
+    /// Decides whether an intermittent bug occurs now.
     private func errs(oneIn count: Int) -> Bool { random.below(count) == 0 }
 
     // MARK: The store
@@ -43,7 +43,7 @@ final class MutantInjector {
         }
     }
 
-    /// The answer to an operation that was not carried out.
+    /// A fabricated reply to a skipped operation.
     func pretended(_ task: StoreTask) -> StoreReply {
         if case .audit = task { return .audit(.repaired(nil)) }
         guard case .apply(let chunks, _) = task else { return .savedMembers }
@@ -109,7 +109,7 @@ final class MutantInjector {
 
     // MARK: Transactions
 
-    /// True when a transaction is acknowledged instead of being committed.
+    /// Acknowledges a transaction without committing it. Returns true if it did.
     func pretendsToCommit(_ transaction: PlannedTransaction, at host: Host, by mutant: Mutant) -> Bool {
         guard mutant == .acknowledgedWithoutCommit, host.isUp, errs(oneIn: 8) else { return false }
         let version = host.ownHead + 1
@@ -118,7 +118,7 @@ final class MutantInjector {
         return true
     }
 
-    /// The chunks of a commit that the node is told of; nil when it is told nothing.
+    /// The chunks that the node receives for a commit, or nil to drop the notification.
     func mutated(committed chunks: [Chunk], by mutant: Mutant) -> [Chunk]? {
         switch mutant {
         case .bodyFormatUnknown:
@@ -131,7 +131,7 @@ final class MutantInjector {
 
     // MARK: Effects
 
-    /// What becomes of an effect: nothing, itself, or itself twice.
+    /// The effects that are performed instead of this one.
     func mutated(_ effect: Effect, of host: Host, by mutant: Mutant) -> [Effect] {
         switch (mutant, effect) {
         case (.stallSpreads, _): return waiting(effect, of: host)
@@ -150,14 +150,14 @@ final class MutantInjector {
 
     // MARK: Reading
 
-    /// Whether a node reads an event as it should.
+    /// Whether a node decodes an event correctly.
     enum Reading {
         case right
-        /// It takes this for it; nil: nothing.
+        /// The node sees this event instead, or none.
         case wrong(Event?)
     }
 
-    /// A later build puts fields behind everything and unknown kinds into everything, so all that it says is misread.
+    /// A newer release adds unknown fields and kinds to every message, so these mutants misread everything that it sends.
     func reading(_ event: Event, at host: Host, by mutant: Mutant) -> Reading {
         guard host.wire == .own, mutant == .laterFieldsRefused || mutant == .laterKindSpoilsAll else { return .right }
         let refuses = mutant == .laterFieldsRefused
@@ -170,13 +170,13 @@ final class MutantInjector {
             guard let end = host.sessions[id], hosts[transport.sessions[end.session].ends[1 - end.end].host].wire == .laterMinor else {
                 return .right
             }
-            // A frame without a kind: no session goes on after that.
+            // A frame without a kind, which ends the session.
             return .wrong(refuses ? .sessionReceived(id, bytes: [0, 0, 0, 0, 0]) : nil)
         default: return .right
         }
     }
 
-    /// What a mutated node is given for an event.
+    /// The event that the node receives instead.
     func mutated(_ event: Event, at host: Host, by mutant: Mutant) -> Event {
         switch (mutant, event) {
         case (.digestIgnored, .datagramReceived(let from, let bytes)):

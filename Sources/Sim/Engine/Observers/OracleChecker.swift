@@ -2,12 +2,12 @@ import PatinaProtocol
 import PatinaSimScenario
 import PatinaStore
 
-/// The check `matches-oracle`: at the end, the tables of every live node that has every version known to any live node are what the
-/// oracle says. That no node has them all is a failure too: then nothing could be compared.
+/// The check `matches-oracle`: at the end, each live node that has all versions known to any live node must have the rows that the oracle
+/// computes. The check also fails if no node has them all.
 ///
-/// A value is compared as the column's present type has it. Not judged: tables and columns that a node lacks, and those that it got anew
-/// after somebody had dropped them (`SchemaLosses`). What no live node has any more, because whoever had it dropped its column or was put
-/// back to an old state, nobody must have; what one has, all must.
+/// Values are compared after conversion to the column's current type. Tables and columns that a node lacks, or that it recreated after a
+/// drop, are skipped (see `SchemaLosses`). Data that no live node has any more, because of a dropped column or a restored backup, is not
+/// required. Data that one live node has is required on all.
 final class OracleChecker {
     var log = OracleLog()
     private let scenario: Scenario
@@ -32,13 +32,13 @@ final class OracleChecker {
         }
     }
 
-    /// A commit that failed, because the power went while it was written, may be there all the same when the machine starts again. Nobody
-    /// has touched its rows yet, so the store still has the whole of it.
+    /// Records versions that exist after a restart although their commit failed, which a power loss during the write can cause. Their rows
+    /// are not overwritten yet, so the store can still return them in full.
     func noteSurvivors(of host: Host) {
         guard referee.checks.watches(.matchesOracle), host.disk != nil, let store = host.process?.store else { return }
         let (actor, head) = (store.actor, store.ledger.head(of: store.actor))
         guard head > 0, !log.knows(actor, head) else { return }
-        // As many as may share a commit, and numbers that were given up.
+        // Enough for a group commit, plus skipped version numbers.
         let newest = (head > 255 ? head - 255 : 1)...head
         let request = ReadRequest(wants: [.versions(actor, newest)], byteLimit: .max)
         guard case .read(let chunks, _, _) = store.perform(.read(request)) else { return }
@@ -77,11 +77,11 @@ final class OracleChecker {
         if compared == 0 {
             referee.checks.violated(.matchesOracle, at: clock.now, "no live node has every version, so nothing was compared")
         } else if tables == 0, !outcome.tables.isEmpty {
-            referee.checks.doubted(.matchesOracle, "every table that was written is gone, or was dropped somewhere and made anew")
+            referee.checks.doubted(.matchesOracle, "every table that was written has been dropped, or dropped and recreated, on some node")
         }
     }
 
-    /// - Parameter compared: raised by one for each table that was looked at.
+    /// - Parameter compared: incremented for each table that is compared.
     func difference(
         _ outcome: OracleLog.Outcome, _ store: Store, of host: Host, losses: SchemaLosses, _ compared: inout Int
     ) throws(StoreError) -> String? {
@@ -89,7 +89,7 @@ final class OracleChecker {
         defer { reader.close() }
         for (index, table) in outcome.tables.enumerated() where table.name != PauseSwitches.table {
             guard let shape = scenario.writtenTables.first(where: { $0.name == table.name }) else {
-                return "table \(table.name) was written and no workload writes it"
+                return "table \(table.name) was written, but not by any workload"
             }
             guard losses.isWhole(table.name, at: host.index), let copy = try TableCopy(of: table.name, in: reader) else { continue }
             compared += 1
@@ -119,7 +119,7 @@ final class OracleChecker {
 
     private typealias Versions = [ActorID: IntervalSet]
 
-    /// The versions of which a node took what was left, because no live node has what they wrote to a table or to its columns.
+    /// The versions that a node accepted without their cells for a table or its columns, because no live node has those cells.
     private func lostVersions(
         of table: String, columns: [String], at host: Host, losses: SchemaLosses
     ) throws(StoreError) -> (ofTable: Versions, ofColumns: [Versions]) {

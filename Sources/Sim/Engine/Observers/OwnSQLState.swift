@@ -24,7 +24,7 @@ final class OwnSQLState {
         (self.hosts, self.clock, self.referee) = (hosts, clock, referee)
     }
 
-    /// Reads as a client does: what is committed, on a connection beside the writer.
+    /// Runs a query as a client would: on committed data, through a read connection.
     func ask(_ query: Statement, at host: Host, within bound: StepBound, isFirstEnough: Bool = false) -> RuleBoard.Reply {
         guard let process = host.process, let store = process.store else { return .silence }
         do throws(StoreError) {
@@ -39,7 +39,7 @@ final class OwnSQLState {
         }
     }
 
-    /// - Parameter changed: the only node that has to be asked anew; nil: all are.
+    /// - Parameter changed: the only host that must be queried again, or nil for all.
     func askRules(changed: Host? = nil, isEnd: Bool = false) {
         for (rule, question, nodes) in rules.due(at: clock.now, isEnd: isEnd) {
             if let changed, !nodes.contains(changed.index) || !rules.hasBegun(rule) { continue }
@@ -52,7 +52,7 @@ final class OwnSQLState {
         if let first = rules.firstViolation { referee.checks.violatedElsewhere(at: first) }
     }
 
-    /// Asks for the last time.
+    /// Evaluates the checks a final time and returns their results.
     func finish(in cluster: some ClusterView) -> [SimulationReport.CheckResult] {
         askRules(isEnd: true)
         let results = rules.results(in: cluster, hasWrites: referee.metrics.versionsAcknowledged > 0)
@@ -62,6 +62,6 @@ final class OwnSQLState {
 }
 
 extension StoreError {
-    /// It says nothing about the statement. Nothing but its bound interrupts one in a simulation.
+    /// True if the error comes from the storage and not from the statement. In a simulation, only the step limit interrupts a statement.
     var isOfStorage: Bool { isFatal || isPassing && self != .interrupted || self == .closed }
 }

@@ -34,7 +34,7 @@ final class StoreChecker {
 
     private func checkBookkeeping(of store: Store, at host: Host) {
         guard referee.checks.watches(.bookkeepingMatchesRows) else { return }
-        // What was right is right as long as nothing is written.
+        // Skip the check if nothing was written since it last passed.
         if let state = VerifiedState(store), host.process?.verified == state { return }
         do throws(StoreError) {
             let problems = try store.verify()
@@ -44,19 +44,19 @@ final class StoreChecker {
                     .bookkeepingMatchesRows, at: clock.now, "node:\(host.index), \(problems.count) problems: \(first)")
             }
         } catch {
-            // Reading may need room for the log's index: that there is none, or that a fault of the scenario refuses it, says nothing of
-            // the rows. The next look will.
+            // A read may need disk space for the WAL index. A full or failing disk says nothing about the rows, so leave it to the next
+            // check.
             if case .sqlite(let code, _, _) = error, code & 0xFF == SQLITE_FULL { return }
             if let disk = host.disk, disk.isDead || disk.faults != SimulatedDisk.Faults() { return }
             referee.checks.violated(.bookkeepingMatchesRows, at: clock.now, "node:\(host.index) cannot be verified: \(error)")
         }
     }
 
-    /// Checks take the ledger of a light node for that of its store. This sees to it that they may.
+    /// Verifies that a light node's ledger equals its store's. The other checks rely on that.
     private func checkLightStore(of host: Host) {
         guard let light = host.light, let process = host.process else { return }
         let digest = process.node.digest
-        // At the end thousands have the same.
+        // At the end of a run, thousands of hosts have identical state.
         if light.pieces.isEmpty, let soundLight, soundLight.digest == digest, soundLight.bits == light.bits { return }
         guard let problem = LedgerCopy.difference(process.node.ledger, light.makeLedger()) else {
             if light.pieces.isEmpty { soundLight = (light.bits, digest) }
@@ -69,13 +69,13 @@ final class StoreChecker {
         }
     }
 
-    /// What needs SQLite is not judged by nodes without it.
+    /// Marks checks that need SQLite as inconclusive if only light nodes could have answered them.
     func doubtWithoutStores(hasSubscribers: Bool) {
         guard hosts.contains(where: { $0.light != nil }) else { return }
-        if !hasSubscribers { referee.checks.doubted(.eventsMatchQuery, "no client follows a query at a node with a real store") }
+        if !hasSubscribers { referee.checks.doubted(.eventsMatchQuery, "no client subscribes to a query on a node with a real store") }
         guard !hosts.contains(where: { $0.process?.store != nil }) else { return }
         for invariant in [Check.Invariant.noAcknowledgedWriteLost, .bookkeepingMatchesRows] {
-            referee.checks.doubted(invariant, "no node with a real store is live at the end, so no rows could be looked at")
+            referee.checks.doubted(invariant, "no node with a real store is live at the end, so no rows could be checked")
         }
     }
 }

@@ -24,11 +24,11 @@ final class SubscriberPool {
 
     func hasClients(at nodes: [Int]) -> Bool { clients.contains { nodes.contains($0.subscriber.node) } }
 
-    /// How long after a commit the results are brought up to date.
+    /// The delay between a commit and the update of the subscriptions.
     private static let turnDelay: Duration = .milliseconds(5)
 
     func beginFollowing(at host: Host, _ store: Store, _ feed: CommitFeed) throws(StoreError) -> FollowedQueries {
-        // The log outlives a crash of the process, as a file does, and no power loss: its name says so to itself.
+        // Like a file, the subscription log survives a crash. It does not survive a power loss, which changes the boot ID.
         let name = "\(host.storeName)-subscriptions"
         if host.logAnchor == nil { host.logAnchor = try MemoryAnchor(name: name) }
         return try FollowedQueries(
@@ -36,7 +36,7 @@ final class SubscriberPool {
             random: host.nodeRandom.fork("subscriptions", UInt64(host.life)), clock: clock)
     }
 
-    /// Looks at the results soon, if somebody follows them.
+    /// Schedules an update of the host's subscriptions, if it has any.
     func scheduleTurn(at host: Host) {
         guard let followed = host.process?.followed, !followed.isScheduled else { return }
         followed.isScheduled = true
@@ -55,12 +55,13 @@ final class SubscriberPool {
             check(client, at: host, followed)
             if !followed.subscriptions.needsTurn { time(client) }
         }
-        // Queries that rest, and clients that are to come.
+        // Continue while queries are deferred or clients still have to connect.
         let isWaiting = host.clients.contains { $0.number == nil && isPresent($0) }
         return isWaiting || followed.subscriptions.needsTurn
     }
 
-    /// A version has become visible at a node. As for propagation, what was written before its process started is no latency.
+    /// Starts the latency measurement for a version that became visible on a host. As for propagation, writes from before the process
+    /// started do not count.
     func awaitEvents(_ version: UInt64, writtenBy writer: @autoclosure () -> Int?, at host: Host) {
         guard !host.clients.isEmpty, let writer = writer(), let start = referee.metrics.acknowledgement(of: version, by: writer),
             host.upSince <= start
@@ -68,7 +69,7 @@ final class SubscriberPool {
         for client in host.clients where client.id != nil && clock.now < client.subscriber.to { client.awaited.append(start) }
     }
 
-    /// A client that is up to date has the events of all that its node has. Where there were none, nothing was waited for.
+    /// Records the latencies of the awaited writes once the client is up to date. Writes that produced no event do not count.
     private func time(_ client: FollowingClient) {
         guard client.number != nil, !client.isBehind else { return }
         if client.result.lastChange != client.lastTimedChange {
@@ -104,9 +105,9 @@ final class SubscriberPool {
         do throws(StoreError) {
             let expected = try ReplayedResult.bag(of: client.subscriber.query, followed.reader)
             let told = client.result.bag
-            if told != expected { violated("a client was told of \(told.count) rows that are not the \(expected.count) of the result") }
+            if told != expected { violated("a client's \(told.count) rows differ from the \(expected.count) rows of the query result") }
         } catch {
-            violated("the query fails: \(error)")
+            violated("the query failed: \(error)")
         }
     }
 

@@ -1,16 +1,15 @@
 import PatinaProtocol
 
-/// A plain, slow model of what the tables of every node must hold, written from `docs/internals/merging.md` and
-/// `docs/internals/tombstones.md` alone. It shares no code with the store and the merge, except the types of values and identities.
+/// A simple, slow reference model of what every node's tables must contain.
 ///
-/// Nodes write versions and come to have those of others; what a node holds follows from the versions that it has. Each version is
-/// kept as it was written: how it travels, in which pieces and how often, is not the oracle's business.
+/// It was written from `docs/internals/merging.md` and `docs/internals/tombstones.md` alone, and shares only the value and ID types with
+/// the store. A node's rows are a function of the versions that it has. How versions are split, transmitted or duplicated is not modelled.
 ///
-/// Not modelled: triggers, cascades, CHECK, changes of the schema, text that SQLite turns into numbers, keys that SQLite takes for equal
-/// although their bytes differ (1 and 1.0 in a column without affinity).
+/// Also not modelled: triggers, cascades, CHECK constraints, schema changes, text that SQLite converts to numbers, and keys that SQLite
+/// considers equal although their bytes differ (1 and 1.0 in a column without affinity).
 public struct Oracle {
     public let tables: [OracleTable]
-    /// The nodes' identities. Writers and nodes are named by their index here.
+    /// The actor ID of each node. Nodes and writers are identified by their index in this array.
     public let actors: [ActorID]
     /// Versions by writer; version 1 first.
     public private(set) var versions: [[OracleVersion]]
@@ -18,7 +17,7 @@ public struct Oracle {
     private var nodes: [Node]
 
     private struct Node {
-        /// The rows that it has heard of, in that order.
+        /// The rows that the node knows, in the order in which it learned of them.
         var names: [OracleRowName] = []
         var history: [OracleRowName: [OracleEvent]] = [:]
         var seen: [Set<UInt64>]
@@ -26,7 +25,7 @@ public struct Oracle {
 
     public init(tables: [OracleTable], actors: [ActorID]) { self.init(tables: tables, actors: actors, mutation: nil) }
 
-    /// - Parameter mutation: for tests that show that a comparison with the oracle can fail.
+    /// - Parameter mutation: a bug to inject, for tests that verify that a comparison with the oracle can fail.
     package init(tables: [OracleTable], actors: [ActorID], mutation: OracleMutation?) {
         self.tables = tables
         self.actors = actors
@@ -35,9 +34,9 @@ public struct Oracle {
         nodes = actors.map { _ in Node(seen: actors.map { _ in [] }) }
     }
 
-    /// A node runs a transaction. If a statement fails, nothing has happened.
+    /// Runs a transaction on a node. If a statement fails, the transaction has no effect.
     ///
-    /// - Returns: the version that it became; nil when it changed nothing.
+    /// - Returns: the new version, or nil if nothing changed.
     @discardableResult
     public mutating func transact(node: Int, _ statements: [OracleStatement]) throws(OracleRefusal) -> OracleVersion? {
         let number = UInt64(versions[node].count) + 1
@@ -62,7 +61,7 @@ public struct Oracle {
         complete(node: node, writer: node, version: version.version)
     }
 
-    /// A node has merged a version as a whole. Once more changes nothing.
+    /// Merges a complete version into a node. This is idempotent.
     public mutating func complete(node: Int, writer: Int, version: UInt64) {
         guard nodes[node].seen[writer].insert(version).inserted else { return }
         for event in versions[writer][Int(version) - 1].events {
@@ -74,12 +73,12 @@ public struct Oracle {
     /// Whether a node has the version.
     public func has(node: Int, _ version: OracleVersion) -> Bool { nodes[node].seen[version.writer].contains(version.version) }
 
-    /// What a node must hold of one row.
+    /// The expected state of a row on a node.
     public func row(_ name: OracleRowName, at node: Int) -> OracleRow {
         rule.row(from: (nodes[node].history[name] ?? [])[...], columns: tables[name.table].columns.count)
     }
 
-    /// Everything that a node has heard of, deleted rows included, in ascending order of table and key.
+    /// All rows that a node knows, including deleted ones, sorted by table and key.
     public func rows(at node: Int) -> [(name: OracleRowName, row: OracleRow)] {
         nodes[node].names.sorted(by: OracleRowName.scanOrder).map { ($0, row($0, at: node)) }
     }
@@ -88,7 +87,7 @@ public struct Oracle {
     public func isCurrent(node: Int) -> Bool { versions.indices.allSatisfy { nodes[node].seen[$0].count == versions[$0].count } }
 }
 
-/// A transaction of a node, as what is left of it when it commits.
+/// The net changes of one committed transaction.
 public struct OracleVersion: Hashable, Sendable {
     /// Index among the oracle's actors.
     public var writer: Int

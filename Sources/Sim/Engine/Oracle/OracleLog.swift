@@ -1,9 +1,9 @@
 import PatinaProtocol
 
-/// What every node of a run wrote, as it left the writer, and by it what the tables must hold in the end. Behind `matches-oracle`.
+/// Records every version written during a simulation and computes the expected final rows, for the check `matches-oracle`.
 ///
-/// The content of the versions is taken from their chunks; what follows from them is said by `OracleRule`, which shares no code with the
-/// merge. That statements become the right versions is not looked at here: the property tests of the store do that.
+/// Versions are decoded from their chunks and merged by `OracleRule`, which shares no code with the store. The store's property tests, not
+/// this type, verify that statements produce the right versions.
 package struct OracleLog {
     private struct Table {
         let name: String
@@ -15,13 +15,13 @@ package struct OracleLog {
     private var actors: [ActorID] = []
     private var written: [[UInt64: [OracleEvent]]] = []
     var mutation: OracleMutation?
-    /// How long nodes remember deletions; nil: for ever.
+    /// How long nodes keep tombstones; nil means forever.
     var tombstoneRetention: Duration?
 
-    /// Notes a version that was committed.
+    /// Records a committed version.
     ///
-    /// - Parameter again: copies of a machine may give out a number twice, and both count: what stands of them has other numbers later,
-    ///   and those win. Otherwise the last one counts.
+    /// - Parameter again: keep both versions if the number was used before, which clones can do. Their surviving cells are later
+    ///   renumbered, and those versions win. If false, the later version replaces the earlier.
     package mutating func record(actor: ActorID, version: UInt64, chunks: [Chunk], again: Bool = false) throws(MalformedInput) {
         var events: [OracleEvent] = []
         let writer = index(of: actor)
@@ -70,9 +70,9 @@ package struct OracleLog {
         return tables[table].columns.count - 1
     }
 
-    /// The rows that exist once these versions are known, by table and key.
+    /// The rows that exist once the given versions are merged.
     ///
-    /// - Parameter known: complete versions by actor. All that they depend on must be among them.
+    /// - Parameter known: the complete versions of each actor. They must include all versions that they depend on.
     package func outcome(known: (ActorID) -> IntervalSet) -> Outcome {
         // Half of the retention: see docs/internals/tombstones.md.
         let reach = tombstoneRetention.map { ($0 / 2).nanoseconds }
@@ -107,16 +107,16 @@ package struct OracleLog {
     package struct Outcome {
         package struct Table {
             package let name: String
-            /// Columns outside the key of which some version has a cell.
+            /// The non-key columns that some version wrote.
             package let columns: [String]
             package var keys: [[Value]]
-            /// By key, the values of `columns`; nil where no cell is known and the row holds the default.
+            /// The values of `columns` by key. Nil means that no cell was written, so the row has the default.
             package var rows: [[Value]: [Value?]]
-            /// By key, everything that was ever done to the row.
+            /// All writes to each row, by key.
             package var writes: [[Value]: [Write]]
         }
 
-        /// What a version did to a row.
+        /// One version's write to a row.
         package struct Write {
             package let actor: ActorID
             package let version: UInt64
@@ -126,14 +126,12 @@ package struct OracleLog {
 
         package var tables: [Table]
 
-        /// What is wrong with the rows of a table as a node has them; nil when they are right.
+        /// Describes how a node's rows of a table differ from the expected ones, or returns nil.
         ///
         /// - Parameters:
-        ///   - columns: those of the table that are looked at, in the order of `values`.
-        ///   - stored: what the node's table makes of a value in a column of the row with a key; nil when it does not take it, and holds it
-        ///     beside the table.
-        ///   - mayLack: whether the node may have missed something of the row, or with a column of that column, because nobody has it any
-        ///     more.
+        ///   - columns: the columns to compare, in the order of `values`.
+        ///   - stored: the value as the node's table would store it, or nil if the table rejects it and the node holds it separately.
+        ///   - mayLack: whether the node may lack a write to the row or column because no node has it any more.
         package func difference(
             table index: Int, columns: [Int], rows present: [(key: [Value], values: [Value])],
             stored: (_ value: Value, _ column: Int, _ key: [Value]) -> Value?,
@@ -160,7 +158,7 @@ package struct OracleLog {
             return "table \(table.name) has \(present.count) rows and must have \(table.keys.count); first missing: \(shown(missing))"
         }
 
-        /// Values for people, as SQL has them; long ones are cut.
+        /// Formats values as SQL literals, truncating long ones.
         private func shown(_ values: [Value]) -> String {
             values.map { value in
                 switch value {

@@ -1,7 +1,6 @@
 import PatinaProtocol
 
-/// What one version left of its work on one row: the row's causal length at that version's end, and the cells and the sentinel that
-/// name the version.
+/// The net change of one version to one row: the resulting causal length, and the cells and sentinel that the version wrote.
 public struct OracleEvent: Hashable, Sendable {
     public var row: OracleRowName
     /// Index of the writer among the oracle's actors.
@@ -9,10 +8,10 @@ public struct OracleEvent: Hashable, Sendable {
     public var version: UInt64
     /// Odd: the row exists; even: it is deleted.
     public var length: UInt64
-    /// Sequence number of the sentinel, if the version created or deleted the row in a way that leaves one.
+    /// The sequence number of the sentinel, if the version wrote one when it created or deleted the row.
     public var sentinel: UInt64?
     public var cells: [Cell]
-    /// When the version was written, in nanoseconds since 1970. Of interest only where deletions are forgotten.
+    /// The commit time in nanoseconds since 1970. Used only when tombstones expire.
     package var written: Int64 = 0
 
     public init(row: OracleRowName, writer: Int, version: UInt64, length: UInt64, sentinel: UInt64?, cells: [Cell]) {
@@ -40,7 +39,7 @@ public struct OracleEvent: Hashable, Sendable {
     }
 }
 
-/// Where a cell or a sentinel comes from.
+/// The write that produced a cell or sentinel in the oracle.
 public struct OracleOrigin: Hashable, Sendable {
     /// Index among the oracle's actors.
     public var writer: Int
@@ -48,14 +47,14 @@ public struct OracleOrigin: Hashable, Sendable {
     public var sequence: UInt64
 }
 
-/// What a node must hold of one row.
+/// The state that a row must have on a node, according to the oracle.
 public struct OracleRow: Hashable, Sendable {
-    /// 0: the node has never heard of it.
+    /// The causal length; 0 if the node has never seen the row.
     public var length: UInt64 = 0
     public var sentinel: OracleOrigin?
-    /// True when the sentinel stands in for one that has not come yet.
+    /// True if the sentinel is a placeholder for one that has not arrived yet.
     public var sentinelIsDerived = false
-    /// By column; nil where no write is known, and the row holds the default. Empty for a row that does not exist.
+    /// One entry per column; nil if no write is known and the row has the default. Empty if the row does not exist.
     public var cells: [Cell?] = []
 
     public var exists: Bool { length % 2 == 1 }
@@ -67,17 +66,17 @@ public struct OracleRow: Hashable, Sendable {
     }
 }
 
-/// The rule of merging, said as what wins among everything that is known, not as steps.
+/// The merge rule in declarative form: it picks the winner among all known writes instead of merging them one by one.
 struct OracleRule {
     /// Ranks of the actors: the greater identity has the greater rank.
     let ranks: [Int]
     var mutation: OracleMutation?
-    /// So many nanoseconds after a deletion whoever inserts the row may have forgotten it; nil: never.
+    /// A node that inserts a row this many nanoseconds after its deletion may have dropped the tombstone. Nil if tombstones never expire.
     var reach: Int64?
 
-    /// The row that follows from the events, given in the order in which the node came to have them.
+    /// Computes a row from its events, given in the order in which the node received them.
     ///
-    /// The order matters for one thing only: the sentinel that stands in for one that has not come is of the event that came first.
+    /// The order matters only for a placeholder sentinel, which is derived from the first event.
     func row(from events: ArraySlice<OracleEvent>, columns: Int) -> OracleRow {
         let events = remembered(events)
         let length = mutation == .ignoreCausalLength ? (events.last?.length ?? 0) : (events.map(\.length).max() ?? 0)
@@ -110,8 +109,7 @@ struct OracleRule {
         return row
     }
 
-    /// The events without those up to a deletion that has no force any more, because the row was inserted anew long after it, and without
-    /// knowing of it.
+    /// Drops the events up to an expired delete: one after which, much later, a node that did not know of it inserted the row again.
     private func remembered(_ events: ArraySlice<OracleEvent>) -> ArraySlice<OracleEvent> {
         guard let reach else { return events }
         let forgotten = events.filter { deletion in
@@ -135,13 +133,13 @@ struct OracleRule {
     }
 }
 
-/// A mistake that is put into the oracle, to show that a comparison with it can fail.
+/// A bug to inject into the oracle, to verify that a comparison with it can fail.
 package enum OracleMutation: String, CaseIterable, Sendable {
-    /// Of equal writes, that of the lesser actor wins.
+    /// The lesser actor wins a tie.
     case reverseTieBreak
-    /// Of equal column versions, the lesser value wins.
+    /// The lesser value wins when column versions are equal.
     case lesserValue
-    /// Of equal column versions, the actor alone decides.
+    /// The actor alone decides when column versions are equal.
     case ignoreValues
     /// The lesser column version wins.
     case lesserColumnVersion
@@ -151,9 +149,9 @@ package enum OracleMutation: String, CaseIterable, Sendable {
     case dropSentinel
     /// An UPDATE that changes nothing raises the column version.
     case countUnchanged
-    /// ROLLBACK TO gives back sequence numbers.
+    /// ROLLBACK TO reuses sequence numbers.
     case reuseSequences
-    /// A key change takes over cells as they are.
+    /// A key change does not raise column versions.
     case keyChangeKeepsColumnVersions
     /// REPLACE overwrites the row instead of deleting it first.
     case replaceInPlace

@@ -2,7 +2,7 @@ import PatinaProtocol
 import PatinaStore
 
 extension OracleStatement {
-    /// The SQL statement that has this meaning, for tables of those shapes.
+    /// The equivalent SQL statement for the given tables.
     public func sql(_ tables: [OracleTable]) -> Statement {
         switch self {
         case .insert(let row, let values, let conflict):

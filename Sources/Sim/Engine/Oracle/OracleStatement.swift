@@ -1,14 +1,14 @@
 import PatinaProtocol
 
-/// A local statement, as what it means for rows. `OracleStatement.sql` gives the SQL that does the same.
+/// A local statement, described by its effect on rows, for the oracle. `sql(_:)` returns the equivalent SQL.
 public enum OracleStatement: Hashable, Sendable {
-    /// What happens when the key is taken, or NULL meets NOT NULL.
+    /// The conflict resolution for a duplicate key or a NOT NULL violation.
     public enum Conflict: Hashable, Sendable {
         /// The statement fails, and with it the transaction.
         case abort
-        /// The row is left out.
+        /// The row is skipped.
         case ignore
-        /// The row in the way is deleted; NULL becomes the default.
+        /// The conflicting row is deleted, and NULL becomes the default.
         case replace
     }
 
@@ -42,7 +42,7 @@ public enum OracleStatement: Hashable, Sendable {
     case release(Int)
 }
 
-/// A transaction fails as a whole; this is the reason, for messages.
+/// The error with which the oracle rejects a whole transaction.
 public struct OracleRefusal: Error, Hashable, Sendable {
     public var reason: String
 }

@@ -1,6 +1,6 @@
 import PatinaProtocol
 
-/// A replicated table as the oracle sees it: what SQLite does to a value before it is stored, and nothing else.
+/// The oracle's description of a replicated table: its columns, and how SQLite converts values before it stores them.
 public struct OracleTable: Hashable, Sendable {
     public var name: String
     /// The columns of the primary key, in its order.
@@ -22,7 +22,7 @@ public struct OracleTable: Hashable, Sendable {
         public var name: String
         public var affinity: Affinity
         public var isNotNull: Bool
-        /// What a row holds for which no cell has come.
+        /// The value of a row that has no cell for this column.
         public var defaultValue: Value
 
         public init(_ name: String, _ affinity: Affinity = .none, isNotNull: Bool = false, defaultValue: Value = .null) {
@@ -56,7 +56,7 @@ public struct OracleTable: Hashable, Sendable {
     }
 }
 
-/// One row of one table, for ever: also before it exists and after it was deleted.
+/// Identifies a row by table and key, whether or not it currently exists.
 public struct OracleRowName: Hashable, Sendable {
     /// Index into the oracle's tables.
     public var table: Int

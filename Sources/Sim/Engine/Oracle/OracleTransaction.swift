@@ -1,6 +1,6 @@
 import PatinaProtocol
 
-/// A local transaction while it runs: the rows that it touched, as they are now.
+/// Executes one local transaction in the oracle, keeping the current state of the rows that it has touched.
 struct OracleTransaction {
     private struct State {
         var rows: [OracleRowName: OracleRow] = [:]
@@ -15,7 +15,7 @@ struct OracleTransaction {
     private let mutation: OracleMutation?
     /// The rows before the transaction.
     private let committed: (OracleRowName) -> OracleRow
-    /// Names of the rows of a table that the node has heard of.
+    /// The rows of a table that the node knows.
     private let known: (Int) -> [OracleRowName]
     private var state = State()
     private var savepoints: [(number: Int, state: State)] = []
@@ -32,7 +32,7 @@ struct OracleTransaction {
         self.known = known
     }
 
-    /// What is left of the version, in the order in which rows were first touched.
+    /// The net changes of the transaction, in the order in which rows were first touched.
     func events() -> [OracleEvent] {
         state.touched.compactMap { name in
             guard let row = state.rows[name] else { return nil }
@@ -65,7 +65,7 @@ struct OracleTransaction {
             }
             insert(name, values)
         case .upsert(let name, let inserting, let updating):
-            // NOT NULL is looked at before the key.
+            // SQLite checks NOT NULL before the key.
             guard let inserting = try admitted(inserting, tables[name.table], .abort) else { return }
             guard row(name).exists else { return insert(name, inserting) }
             if let values = try admitted(updating, tables[name.table], .abort) { update(name, values) }
@@ -85,7 +85,7 @@ struct OracleTransaction {
             guard let last = savepoints.last else { throw OracleRefusal(reason: "no such savepoint") }
             let used = state.sequence
             state = last.state
-            // What was used stays used: the version has gaps there.
+            // Rolled-back sequence numbers are not reused, so the version has gaps.
             if mutation != .reuseSequences { state.sequence = used }
         case .release(let number):
             while let last = savepoints.last, last.number != number { savepoints.removeLast() }
@@ -181,7 +181,7 @@ struct OracleTransaction {
         return live
     }
 
-    /// The values as they are stored; nil when the row is left out.
+    /// The values as SQLite would store them, or nil if the row is skipped.
     private func admitted(
         _ values: [OracleStatement.Assignment], _ table: OracleTable, _ conflict: OracleStatement.Conflict
     ) throws(OracleRefusal) -> [OracleStatement.Assignment]? {

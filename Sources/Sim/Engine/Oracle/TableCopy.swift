@@ -3,8 +3,8 @@ import PatinaProtocol
 import PatinaSimScenario
 import PatinaStore
 
-/// An empty table like one of a node's, in a database of its own. It says which columns there are, and what SQLite makes of a value
-/// that is stored in one of them, because a column whose type has changed shows it converted.
+/// An empty copy of a node's table in a scratch database. Checks use it to list the columns and to see how SQLite converts a value, which
+/// matters after a column's type has changed.
 final class TableCopy {
     private let connection: Connection
     private var database: OpaquePointer { connection.handle }
@@ -20,7 +20,7 @@ final class TableCopy {
         guard let definition else { return nil }
         connection = try Connection.scratch()
         connection.addNewerFunctions()
-        // What is merged is not held against CHECK.
+        // The merge does not enforce CHECK constraints.
         try connection.execute("PRAGMA ignore_check_constraints = ON")
         try connection.execute(definition)
         self.table = WorkloadTable.quote(table)
@@ -33,7 +33,8 @@ final class TableCopy {
 
     func has(_ column: String) -> Bool { columns.contains(column.lowercased()) }
 
-    /// What a row with this key holds in a column once a value was stored there, or none; nil when the table does not take the value.
+    /// The column's content after storing `value` in a row with this key, or its default if `value` is nil. Returns nil if the table
+    /// rejects the value.
     func stored(_ value: Value?, in column: String, keys: [String], _ key: [Value]) -> Value? {
         let names = (value == nil ? keys : keys + [column]).map(WorkloadTable.quote)
         let marks = names.indices.map { "?\($0 + 1)" }.joined(separator: ", ")
@@ -45,7 +46,7 @@ final class TableCopy {
         return stored
     }
 
-    /// Runs a statement, and shows the first column of each row. False when it fails.
+    /// Runs a statement and visits the first column of each row. Returns false on failure.
     @discardableResult
     private static func run(_ database: OpaquePointer, _ sql: String, _ values: [Value], _ visit: (Value) -> Void = { _ in }) -> Bool {
         var statement: OpaquePointer?
@@ -67,7 +68,7 @@ final class TableCopy {
         case .integer(let number): return sqlite3_bind_int64(statement, index, number)
         case .real(let number): return sqlite3_bind_double(statement, index, number)
         case .text(let text):
-            // With a byte behind it, so that there is an address also when it is empty.
+            // Append a byte so that an empty value still has a non-null address.
             return (text + [0]).withUnsafeBytes { bytes in
                 sqlite3_bind_text(
                     statement, index, bytes.baseAddress?.assumingMemoryBound(to: CChar.self), Int32(text.count), patina_sqlite3_transient())

@@ -1,7 +1,9 @@
 import PatinaProtocol
 
-/// The connections of machines with `transport.cold`, which keep only those that broadcast uses: all else waits for a handshake unless
-/// the two have just had to do with each other. So do most probes and most gossip among thousands of agents.
+/// Models the connections of hosts with `transport.cold`, which keep open only the connections that broadcast uses.
+///
+/// All other traffic waits for a handshake unless the two hosts communicated recently. In a cluster of thousands of agents, that applies to
+/// most probes and gossip.
 struct ColdConnections {
     private struct Pair: Hashable {
         let left: Int32
@@ -11,9 +13,9 @@ struct ColdConnections {
     }
 
     private struct Connection {
-        /// Nil: its handshake does not get through.
+        /// Nil if the handshake fails.
         let readyAt: Instant?
-        /// Of the processes at `Pair.left` and `Pair.right`.
+        /// The process IDs at `Pair.left` and `Pair.right`.
         let lives: (left: Int, right: Int)
         var expiresAt: Instant
         var isKept = false
@@ -21,7 +23,7 @@ struct ColdConnections {
 
     private var connections: [Pair: Connection] = [:]
 
-    /// How long an agent waits for the first packets of a handshake; twice as long with each further try.
+    /// How long an agent waits for the first packets of a handshake. It doubles with each attempt.
     private static let patience = Duration.milliseconds(300)
     private static let packetBytes = 1_200
 
@@ -31,13 +33,13 @@ struct ColdConnections {
 
     mutating func lose(between host: Host, and peer: Host) { if !connections.isEmpty { connections[Pair(host, peer)] = nil } }
 
-    /// When something can leave for a peer that runs; nil when it is lost for want of a connection.
+    /// The time at which data can leave for a running peer, or nil if it is lost because there is no connection.
     mutating func departure(from host: Host, to peer: Host, now: Instant, over network: inout Network) -> Instant? {
         let (pair, machine, isLeft) = (Pair(host, peer), host.settings.machine, host.index < peer.index)
         let (lives, expiresAt) = (isLeft ? (host.life, peer.life) : (peer.life, host.life), now + machine.idleTimeout * 3 / 4)
         if let known = connections[pair], known.isKept || now < known.expiresAt, host.life == (isLeft ? known.lives.0 : known.lives.1) {
             guard known.lives == lives else {
-                // The peer's new process knows nothing of it, and says so.
+                // The peer's new process does not know the connection and resets it.
                 connections[pair] = nil
                 return nil
             }
@@ -51,7 +53,7 @@ struct ColdConnections {
         return readyAt
     }
 
-    /// When it is over at the caller; nil when it does not get through within the connect timeout.
+    /// The time at which the handshake completes for the initiator, or nil if it exceeds the connect timeout.
     private static func handshake(from host: Host, to peer: Host, now: Instant, over network: inout Network) -> Instant? {
         func arrival(from: Host, to: Host, at start: Instant) -> Instant? {
             switch network.sendDatagram(Self.packetBytes, from: from.index, to: to.index, at: start) {
@@ -61,7 +63,7 @@ struct ColdConnections {
         }
         var (start, pause) = (now, Self.patience)
         while start - now < host.settings.machine.connectTimeout {
-            // The answer has the certificate, and takes two packets.
+            // The response contains the certificate and needs two packets.
             if let there = arrival(from: host, to: peer, at: start), let first = arrival(from: peer, to: host, at: there),
                 let second = arrival(from: peer, to: host, at: there)
             {

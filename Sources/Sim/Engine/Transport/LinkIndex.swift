@@ -1,14 +1,14 @@
-/// Where the link from one machine to another is among those that were ever used.
+/// Maps a pair of hosts to the index of their link. Links are created on first use.
 ///
-/// A table of all pairs is the fastest, and at ten thousand machines 400 MB of which little is used. So large clusters have a hash table
-/// for each sender.
+/// A dense table is fastest, but would take 400 MB for ten thousand hosts and stay mostly empty. Large clusters use a hash table per
+/// sender.
 struct LinkIndex {
-    /// Up to so many machines there is a place for each pair.
+    /// The largest cluster that uses the dense table.
     static let denseMaximum = 1_024
 
     private let nodes: Int
-    /// For each sender; empty until it sends. Dense: the link to each receiver, -1 where there is none. Otherwise pairs of a receiver and
-    /// its link, found by linear probing; at most two thirds of them are taken, and the others are -1.
+    /// One row per sender, empty until it sends. A dense row holds the link of each receiver, or -1. A hashed row holds (receiver, link)
+    /// pairs with linear probing, is at most two thirds full, and has -1 in free slots.
     private var rows: [[Int32]]
     private var counts: [Int]
 
@@ -18,13 +18,13 @@ struct LinkIndex {
         counts = Array(repeating: 0, count: nodes)
     }
 
-    /// -1 where there is none yet.
+    /// Returns -1 if the link does not exist yet.
     func link(from: Int, to: Int) -> Int {
         if rows[from].isEmpty { return -1 }
         return Int(rows[from][nodes <= Self.denseMaximum ? to : Self.slot(of: to, in: rows[from]) + 1])
     }
 
-    /// Notes a link that was not there.
+    /// Adds a new link.
     mutating func add(_ link: Int, from: Int, to: Int) {
         guard nodes > Self.denseMaximum else {
             if rows[from].isEmpty { rows[from] = Array(repeating: -1, count: nodes) }
@@ -46,7 +46,7 @@ struct LinkIndex {
         rows[from][slot + 1] = link
     }
 
-    /// Where a receiver stands, or would.
+    /// The slot that holds the receiver, or the free slot where it belongs.
     private static func slot(of receiver: Int, in row: [Int32]) -> Int {
         let mask = row.count - 2
         var slot = Int(truncatingIfNeeded: (UInt64(receiver) &* 0x9E37_79B9_7F4A_7C15) >> 40) & mask

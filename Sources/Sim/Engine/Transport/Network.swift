@@ -1,13 +1,13 @@
 import PatinaProtocol
 import PatinaSimScenario
 
-/// All links between the machines, and what cuts them. A link costs memory from its first use on.
+/// The links between all simulated hosts, with the partitions and link faults that currently affect them. A link is allocated on first use.
 package struct Network {
     private struct Link {
         var state: LinkState
         /// Index into `models`.
         let model: Int32
-        /// Index of the connection between the two machines, in both of their links; -1 before there is one.
+        /// The index of the connection between the two hosts, stored in both directions; -1 until there is one.
         var connection: Int32 = -1
     }
 
@@ -16,19 +16,19 @@ package struct Network {
     private let rules: [LinkRule]
     private var random: Random
     private var models: [LinkModel] = []
-    /// Rule and regions to the index of the model that they make.
+    /// Caches the model for each combination of link rule and regions.
     private var modelIndex: [ModelKey: Int] = [:]
     private var links: [Link] = []
     private var index: LinkIndex
-    /// Of `latencyToFarthest`, as far as it was asked for.
+    /// Caches `latencyToFarthest`.
     private var farthest: [Duration?]
     private var partitions: [(occurrence: Int, partition: Partition)] = []
-    /// Partitions that are over, and since when.
+    /// Partitions that have healed, with the time.
     private var healed: [(at: Instant, partition: Partition)] = []
     private var disturbances: [(strike: Int, disturbance: LinkDisturbance)] = []
-    /// Clogs that are over, and since when.
+    /// Clogs that have ended, with the time.
     private var freed: [(at: Instant, disturbance: LinkDisturbance)] = []
-    /// What cuts and disturbances did to traffic.
+    /// The effects that network faults have had on traffic.
     private(set) var marks = StrikeMarks()
 
     private struct ModelKey: Hashable {
@@ -46,7 +46,7 @@ package struct Network {
         farthest = Array(repeating: nil, count: scenario.topology.nodes)
     }
 
-    /// All links draw from other streams.
+    /// Switches all links to new random streams.
     package mutating func reseed(_ random: Random) {
         self.random = random
         for index in links.indices { links[index].state.reseed(random.fork("known link", UInt64(index))) }
@@ -61,25 +61,25 @@ package struct Network {
         partitions.removeAll { $0.occurrence == occurrence }
     }
 
-    /// False spares each message the questions below, for which the network would be copied.
+    /// A fast path for each message: calling the methods below would copy the network.
     var hasCuts: Bool { !partitions.isEmpty }
 
-    /// True when what `from` sends does not reach `to`.
+    /// True if traffic from `from` does not reach `to`.
     package func isCut(from: Int, to: Int) -> Bool {
         for (_, partition) in partitions where partition.cuts(from: from, to: to) { return true }
         return false
     }
 
-    /// True when nothing acknowledged can travel between the two.
+    /// True if either direction is cut, so that no reliable transfer can succeed.
     func isCut(between left: Int, and right: Int) -> Bool { isCut(from: left, to: right) || isCut(from: right, to: left) }
 
-    /// True when one of the two does not accept the other: an attempt to connect is answered with a refusal.
+    /// True if a handshake between the two hosts is actively refused.
     func isRefused(between left: Int, and right: Int) -> Bool {
         for (_, partition) in partitions where partition.refuses && partition.cuts(from: left, to: right) { return true }
         return false
     }
 
-    /// True when the two have heard each other all the time since `start`.
+    /// True if the two hosts have been able to reach each other continuously since `start`.
     package func wasWhole(between left: Int, and right: Int, since start: Instant) -> Bool {
         if isCut(between: left, and: right) { return false }
         for (at, partition) in healed where at > start && (partition.cuts(from: left, to: right) || partition.cuts(from: right, to: left)) {
@@ -108,7 +108,7 @@ package struct Network {
         }
     }
 
-    /// When a datagram of now gets through the clogs: now where there are none, nil when it never does.
+    /// The time at which a datagram sent now passes all clogs, or nil if it never does.
     private func release(from: Int, to: Int, at now: Instant) -> Instant? {
         var release = now
         for (_, disturbance) in disturbances {
@@ -119,9 +119,9 @@ package struct Network {
         return release
     }
 
-    /// True when so many bytes do not get through because the path is too narrow.
+    /// True if a packet of this size exceeds a reduced MTU.
     ///
-    /// - Parameter now: for a connection, which sends smaller packets once it knows; nil for a datagram, which stays as large as it is.
+    /// - Parameter now: the time, for a connection, which adapts once it discovers the MTU. Nil for a datagram, which cannot adapt.
     private func isTooLarge(_ bytes: Int, from: Int, to: Int, at now: Instant? = nil) -> Bool {
         disturbances.contains { entry in
             guard case .narrow(let limit, let known) = entry.disturbance.change, bytes > limit else { return false }
@@ -129,7 +129,7 @@ package struct Network {
         }
     }
 
-    /// - Parameter left: the strike that is left out.
+    /// - Parameter left: a firing to leave out.
     private func disturbed(_ model: LinkModel, from: Int, to: Int, without left: Int? = nil) -> LinkModel {
         var model = model
         for (strike, disturbance) in disturbances where strike != left && disturbance.touches(from: from, to: to) {
@@ -140,7 +140,7 @@ package struct Network {
 
     // MARK: Sending
 
-    /// - Parameter isHeard: somebody is there to receive it, so that it counts for the faults on its way.
+    /// - Parameter isHeard: the receiver is running, so that an affected datagram counts as an effect of the fault.
     package mutating func sendDatagram(_ bytes: Int, from: Int, to: Int, at now: Instant, isHeard: Bool = false) -> DatagramFate {
         let link = link(from: from, to: to)
         guard !disturbances.isEmpty else { return models[Int(links[link].model)].sendDatagram(bytes, at: now, over: &links[link].state) }
@@ -162,14 +162,14 @@ package struct Network {
         return fate
     }
 
-    /// When a transfer has arrived; nil when it must be tried again.
+    /// The arrival time of a reliable transfer, or nil if it must be retried.
     mutating func transfer(_ bytes: Int, from: Int, to: Int, at now: Instant) -> Instant? {
         let link = link(from: from, to: to)
         guard !disturbances.isEmpty else { return models[Int(links[link].model)].transfer(bytes, at: now, over: &links[link].state) }
         let model = models[Int(links[link].model)]
         let before = links[link].state
         var arrival: Instant?
-        // Nothing is acknowledged through a clog in either direction: the sender tries again, as behind a cut.
+        // A clog in either direction blocks acknowledgements, so the sender retries as it does in a partition.
         if !isClogged(from: from, to: to), !isClogged(from: to, to: from), !isTooLarge(bytes, from: from, to: to, at: now) {
             arrival = disturbed(model, from: from, to: to).transfer(bytes, at: now, over: &links[link].state)
         }
@@ -191,27 +191,27 @@ package struct Network {
 
     // MARK: What partitions did
 
-    /// A datagram did not reach a running process.
+    /// Records that a partition stopped a datagram to a running process.
     mutating func noteCut(from: Int, to: Int) {
         for (strike, partition) in partitions where partition.cuts(from: from, to: to) { marks.mark(strike, datagrams: 1) }
     }
 
-    /// Something reliable could not be brought to a running process.
+    /// Records that a partition delayed a reliable transfer to a running process.
     mutating func noteWait(between left: Int, and right: Int) {
         for (strike, partition) in partitions where partition.cuts(from: left, to: right) || partition.cuts(from: right, to: left) {
             marks.mark(strike)
         }
     }
 
-    /// The latency that half of the datagrams of a link stay under.
+    /// The median latency of a link.
     package mutating func typicalLatency(from: Int, to: Int) -> Duration {
         models[Int(links[link(from: from, to: to)].model)].latency.typical
     }
 
-    /// The typical latency of the slowest link from a machine, whatever faults do and whoever is down.
+    /// The median latency of a host's slowest link, ignoring faults and crashed hosts.
     mutating func latencyToFarthest(from: Int) -> Duration {
         if let known = farthest[from] { return known }
-        // Between the borders of regions and of rules all links are alike. The one behind the sender stands in for it.
+        // Links differ only across region and rule boundaries, so test one receiver per range. The next host stands in for the sender.
         var borders = [0, from + 1] + placement.indices.dropFirst().filter { placement[$0] != placement[$0 - 1] }
         for case .nodes(let range) in rules.flatMap({ [$0.from, $0.to] }) { borders += [range.lowerBound, range.upperBound + 1] }
         var longest = Duration.zero
@@ -227,7 +227,7 @@ package struct Network {
         models[Int(links[link(from: from, to: to)].model)].retransmissionTimeout
     }
 
-    /// The connection between two machines; -1 when there was none yet.
+    /// The index of the connection between two hosts, or -1 if there has been none.
     package mutating func connection(between left: Int, and right: Int) -> Int { Int(links[link(from: left, to: right)].connection) }
 
     mutating func setConnection(_ connection: Int, between left: Int, and right: Int) {

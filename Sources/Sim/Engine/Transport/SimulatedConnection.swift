@@ -1,32 +1,32 @@
 import PatinaProtocol
 
-/// The reliable connection between two machines: what QUIC's is between two processes, as far as its users can tell.
+/// The state of the reliable connection between two hosts, as far as a user of QUIC could observe it.
 ///
-/// A thousand machines have half a million of them, each of which is touched with every message: so one fits a line of a processor's cache.
+/// A thousand hosts have half a million connections and every message touches one, so the struct fits in a cache line.
 struct SimulatedConnection {
-    /// Places in the session table, in the order in which they were opened.
+    /// Indexes into the session table, in the order in which the sessions were opened.
     var sessions: [Int] = []
-    /// When the handshake is over.
+    /// When the handshake completes.
     var readyAt = Instant.zero
     private let ends: (left: Int32, right: Int32)
     private var processes: (left: Int32, right: Int32) = (0, 0)
     private var losses: UInt32 = 0
     var isEstablished = false
-    /// Since when nothing has got through; nil while things do.
+    /// Since when no data has got through; nil while the connection works.
     var blockedSince: Instant?
 
     init(left: Int, right: Int) { ends = (Int32(left), Int32(right)) }
 
-    /// The two machines; `left` has the smaller number.
+    /// The two hosts; `left` has the smaller number.
     var left: Int { Int(ends.left) }
     var right: Int { Int(ends.right) }
 
-    /// Counts the losses; what belongs to an earlier epoch is gone.
+    /// Increases each time the connection is lost. Data from an earlier epoch is dropped.
     var epoch: UInt64 { UInt64(losses) }
 
     mutating func beginEpoch() { losses += 1 }
 
-    /// The processes that the connection is between, once it is established.
+    /// The process IDs at both ends of an established connection.
     var lives: (left: Int, right: Int) {
         get { (Int(processes.left), Int(processes.right)) }
         set { processes = (Int32(newValue.left), Int32(newValue.right)) }
@@ -35,7 +35,7 @@ struct SimulatedConnection {
     func life(of host: Int) -> Int { Int(host == left ? processes.left : processes.right) }
 }
 
-/// Handshakes in a row that were refused, of the ends that have had any.
+/// Counts consecutive refused handshakes for each end of a connection, for exponential backoff.
 struct Refusals {
     struct End: Hashable {
         let connection: Int
@@ -44,7 +44,7 @@ struct Refusals {
 
     struct Row {
         var count = 0
-        /// When the next attempt may be.
+        /// The earliest time of the next attempt.
         var notBefore = Instant.zero
     }
 
@@ -56,34 +56,34 @@ struct Refusals {
     }
 }
 
-/// A session between two processes. The end that opened it is number 0; direction 0 is what that end sends.
+/// A simulated bidirectional stream between two processes. End 0 opened it, and direction 0 is what that end sends.
 package struct Session {
-    /// Never used again, so that a late arrival does not meet another session in the same place.
+    /// Never reused, so that a late arrival is not delivered to another session in the same slot.
     package let serial: UInt64
     package let connection: Int
     let epoch: UInt64
     package var ends: [End]
-    /// Draws where bytes are cut.
+    /// Chooses where bytes are split.
     package var random: Random
 
     package struct End {
         package let host: Int
-        /// 0 for the accepting end until the opening has arrived.
+        /// The process ID. At the accepting end it is 0 until the opening arrives.
         package var life: Int
         package var id: SessionID?
-        /// The process has lost, reset or finished the session, or is gone.
+        /// True once the process has lost, reset or finished the session, or has ended.
         var isClosed = false
-        /// What this end sends and could not send yet.
+        /// Items that this end could not send yet.
         var outbox: [SessionItem] = []
-        /// A retry of the outbox is in the heap.
+        /// True if a retry of the outbox is scheduled.
         var isRetrying = false
-        /// When the last thing that this end sent arrives: nothing overtakes it.
+        /// The arrival time of the last item sent. Later items must not overtake it.
         var lastArrival = Instant.zero
         var finishArrived = false
     }
 }
 
-/// All sessions of a run; places are used again.
+/// All open sessions of a run, in reusable slots.
 package struct SessionTable {
     private var entries: [Session?] = []
     private var free: [Int] = []
@@ -106,7 +106,7 @@ package struct SessionTable {
         free.append(place)
     }
 
-    /// True while the session that had this serial is still there.
+    /// True if the slot still holds the session with this serial number.
     package func holds(_ place: Int, serial: UInt64) -> Bool { entries[place]?.serial == serial }
 
     package subscript(place: Int) -> Session {

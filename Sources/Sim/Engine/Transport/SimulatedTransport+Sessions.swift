@@ -1,6 +1,6 @@
 import PatinaProtocol
 
-/// Sessions: two ordered streams of bytes between two processes.
+/// Sessions: ordered byte streams in both directions between two processes.
 extension SimulatedTransport {
     func openSession(_ id: SessionID, from host: Host, to address: Address) {
         guard let to = SimulatedAddress.index(of: address, among: hosts.count), to != host.index else {
@@ -21,9 +21,9 @@ extension SimulatedTransport {
         send(.open, on: place, from: 0)
     }
 
-    /// Bytes, or the end of what a process writes.
+    /// Sends bytes or the end of the stream.
     func writeSession(_ id: SessionID, _ item: SessionItem, at host: Host) {
-        // A node may write in the same instant in which the session is lost: it has not heard of it yet.
+        // A node may write to a session that was just lost, before it is notified.
         guard let end = host.sessions[id] else { return }
         send(item, on: end.session, from: end.end)
     }
@@ -32,7 +32,7 @@ extension SimulatedTransport {
         guard let own = host.sessions[id] else { return }
         closeEnd(own.end, of: own.session, tell: false)
         guard !removeIfOver(own.session) else { return }
-        // What waits is dropped. A session that the peer has not heard of yet just never comes.
+        // Drop unsent items. If the opening is among them, the peer never sees the session.
         let outbox = sessions[own.session].ends[own.end].outbox
         sessions[own.session].ends[own.end].outbox = []
         if case .open? = outbox.first {
@@ -48,7 +48,7 @@ extension SimulatedTransport {
         if !sessions[place].ends[end].isRetrying { pump(place, serial: sessions[place].serial, direction: end, attempt: 0) }
     }
 
-    /// Sends what the outbox of one end holds, as far as the network takes it.
+    /// Sends as much of one end's outbox as the network accepts.
     func pump(_ place: Int, serial: UInt64, direction: Int, attempt: Int) {
         guard sessions.holds(place, serial: serial) else { return }
         let sender = sessions[place].ends[direction]
@@ -77,7 +77,7 @@ extension SimulatedTransport {
                     .sessionRetry(session: place, serial: serial, direction: direction, attempt: attempt + 1), at: at.nanoseconds)
                 return
             case .lost:
-                // The connection took the session with it.
+                // Losing the connection also closed the session.
                 return
             }
         }
@@ -122,7 +122,7 @@ extension SimulatedTransport {
         }
     }
 
-    /// Delivers bytes, one time in four in two or three pieces: a stream keeps the order of bytes, not the borders of writes.
+    /// Delivers bytes, split into two or three pieces one time in four, because a stream does not preserve write boundaries.
     private func receive(
         _ bytes: [UInt8], of id: SessionID, place: Int, serial: UInt64, receiver: Int, at host: Host, deliver: (Event, Host) -> Void
     ) {
@@ -149,7 +149,7 @@ extension SimulatedTransport {
 
     // MARK: Ends
 
-    /// Closes one end, unless it is closed, and tells its process that the session is lost when asked to.
+    /// Closes one end if it is open. If `tell` is true, its process is notified that the session was lost.
     func closeEnd(_ end: Int, of place: Int, tell: Bool) {
         let closing = sessions[place].ends[end]
         guard !closing.isClosed else { return }
@@ -160,7 +160,7 @@ extension SimulatedTransport {
         if tell { timeline.heap.push(.transportEvent(host: host.index, life: host.life, .sessionLost(id)), at: clock.now.nanoseconds) }
     }
 
-    /// Forgets a session of which both ends are closed.
+    /// Removes a session once both ends are closed. Returns true if it did.
     private func removeIfOver(_ place: Int) -> Bool {
         guard sessions[place].ends.allSatisfy(\.isClosed) else { return false }
         let connection = sessions[place].connection
@@ -169,7 +169,7 @@ extension SimulatedTransport {
         return true
     }
 
-    /// The process of a host is gone; the other ends find out by themselves.
+    /// Closes a dead process's ends of its sessions, without notifying the peers.
     func abandonSessions(of host: Host) {
         for index in host.connections {
             for place in connections[index].sessions {

@@ -109,7 +109,7 @@ package final class SimulatedTransport {
         if host.settings.machine.isCold, Envelope.isBroadcast(bytes) { coldConnections.keep(between: host, and: hosts[to]) }
     }
 
-    /// Sends a message, or puts it off.
+    /// Sends a message, or schedules a retry.
     func attempt(_ message: consuming Happening.Message) {
         let host = hosts[message.from]
         guard host.life == message.fromLife, host.isUp else { return }
@@ -131,8 +131,8 @@ package final class SimulatedTransport {
 
     // MARK: Connections
 
-    /// The connection between two machines, made known to both when it is new. One that an earlier process of `host` left behind is
-    /// lost first.
+    /// Returns the connection between two hosts, creating it if necessary. A connection left by an earlier process of `host` is closed
+    /// first.
     func connection(from host: Host, to: Int) -> Int {
         let known = network.connection(between: host.index, and: to)
         if known >= 0 {
@@ -153,11 +153,11 @@ package final class SimulatedTransport {
         case lost
     }
 
-    /// Tries to get bytes through a connection, making it first where needed.
+    /// Tries to send bytes over a connection, performing the handshake first if necessary.
     func attempt(bytes: Int, on index: Int, from host: Host, to: Int, attempt: Int) -> Attempt {
         let peer = hosts[to]
         let now = clock.now
-        // The earliest next try, where a refusal says so.
+        // The earliest retry after a refused handshake.
         var next: Instant?
         if !connections[index].isEstablished, let refused = refusals[.init(connection: index, host: host.index)], refused.notBefore > now {
             next = refused.notBefore
@@ -165,7 +165,7 @@ package final class SimulatedTransport {
             next = refuse(index, from: host, to: peer)
         } else if peer.isUp, peer.pausedBy == 0, !network.hasCuts || !network.isCut(between: host.index, and: to) {
             if connections[index].isEstablished, connections[index].life(of: to) != peer.life {
-                // The new process knows nothing of this connection and says so.
+                // The peer's new process does not know the connection and resets it.
                 lose(index, initiator: nil)
                 return .lost
             }
@@ -186,16 +186,16 @@ package final class SimulatedTransport {
             lose(index, initiator: host.index)
             return .lost
         }
-        // Exponential backoff, bounded so that a healed cut is noticed soon, and not beyond the timeout.
+        // Exponential backoff, capped so that a healed partition is noticed soon, and never beyond the timeout.
         let timeout = network.retransmissionTimeout(from: host.index, to: to)
         let pause = min(timeout * (1 << min(attempt, 5)), .seconds(2))
         return .retry(min(next ?? now + pause, since + patience))
     }
 
-    /// How long an end waits after a handshake that was refused; doubled with each, as the agent does.
+    /// The backoff after a refused handshake. It doubles with each refusal, as in the agent.
     private static let backoff: (minimum: Duration, maximum: Duration) = (.milliseconds(100), .seconds(10))
 
-    /// A handshake that fails after a round trip. Returns when the next one may be tried.
+    /// Simulates a handshake that is refused after a round trip. Returns the earliest time of the next attempt.
     private func refuse(_ index: Int, from host: Host, to peer: Host) -> Instant {
         let now = clock.now
         let end = Refusals.End(connection: index, host: host.index)
@@ -222,9 +222,9 @@ package final class SimulatedTransport {
         connections[index].lives = host.index < peer.index ? (host.life, peer.life) : (peer.life, host.life)
     }
 
-    /// Ends a connection: its sessions are lost, messages that wait are gone, and both processes are told.
+    /// Closes a connection. Its sessions and pending messages are lost, and both processes are notified.
     ///
-    /// - Parameter initiator: who is told when there never was a connection.
+    /// - Parameter initiator: the host to notify if the connection was never established.
     func lose(_ index: Int, initiator: Int?) {
         let connection = connections[index]
         connections[index].beginEpoch()
@@ -244,7 +244,7 @@ package final class SimulatedTransport {
         }
     }
 
-    /// When something of now can leave `host`; nil when there is no connection for it, and none can be made.
+    /// The time at which data can leave `host`, or nil if there is no connection and none can be made.
     @inline(__always)
     private func departure(from host: Host, to: Int) -> Instant? {
         guard host.settings.machine.isCold, hosts[to].settings.machine.isCold, hosts[to].isUp else { return clock.now }
@@ -253,7 +253,7 @@ package final class SimulatedTransport {
 
     // MARK: Recording
 
-    /// A message left, and will arrive at `arrival`; nil: the network lost it.
+    /// Records a sent message. `arrival` is nil if the network lost it.
     @inline(__always)
     func recordSent(_ bytes: [UInt8], _ transport: RecordedMessage.Transport, from: Int, to: Int, arrival: Instant?) {
         if let recorder = referee.recorder { recordSent(bytes, transport, from: from, to: to, arrival: arrival, by: recorder) }

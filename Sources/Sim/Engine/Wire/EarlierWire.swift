@@ -1,9 +1,9 @@
 import PatinaProtocol
 
-/// Makes of what this build writes what an earlier one did, which knew no attributes of members. What such a build is sent, it reads as if
-/// it had been written so.
+/// Converts membership packets to those of an older release that has no member attributes. It is applied to both what such a node sends and
+/// what it receives.
 enum EarlierWire {
-    /// An envelope and a body; anything but membership, and what does not look as the document says, is left as it is.
+    /// Converts an envelope and its body. Other message kinds, and bytes that do not match the documented format, are returned unchanged.
     static func shrunk(_ bytes: [UInt8]) -> [UInt8] {
         guard bytes.count > Envelope.overhead, MessageKind(rawValue: bytes[3]) == .membership else { return bytes }
         var reader = ByteReader(bytes[Envelope.overhead...])
@@ -11,7 +11,7 @@ enum EarlierWire {
         writer.write(contentsOf: bytes.prefix(Envelope.overhead))
         do throws(MalformedInput) {
             let kind = try reader.readByte()
-            // The machines behind the border would understand what such a build skips.
+            // Hide newer packet kinds, which the node's real code would understand but the older release skips.
             writer.write(kind <= MembershipLayout.lastKind ? kind : .max)
             let head = try reader.readBytes()
             writer.writeBytes(head.prefix(try MembershipLayout.headBytes(head)))

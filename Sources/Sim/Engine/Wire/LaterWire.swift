@@ -1,29 +1,30 @@
 import PatinaProtocol
 
-/// Makes of what this build writes what a later one might: fields behind the known ones of every record, and records, items and frames
-/// of kinds that this build does not know. Written from `docs/reference/wire-format.md`, not with the code that reads it.
+/// Converts this build's messages to what a newer release might send: extra fields at the end of every record, and records, items and
+/// frames of unknown kinds.
 ///
-/// Whatever does not look as the document says is left as it is: it is not for this type to find that out.
+/// It is written from `docs/reference/wire-format.md` and does not use the real decoder. Bytes that do not match the documented format are
+/// returned unchanged.
 struct LaterWire {
-    /// Kinds that no build of today knows.
+    /// Kinds that no current release knows.
     static let messageKind: UInt8 = 9
     private static let recordKind: UInt8 = 99
     private static let frameKind: UInt8 = 99
     private static let itemKind: UInt8 = 9
     private static let memberState: UInt8 = 9
-    /// What stands behind the fields that are known.
+    /// The bytes appended after the known fields.
     private static let field: [UInt8] = [0xEE, 0x01, 0x7F]
-    /// A field of a chunk's rows: a number and its content.
+    /// An unknown field for a chunk's rows: a field number and its content.
     private static let rowField: [UInt8] = [0xC8, 0x01, 0x02, 0xEE, 0xEE]
 
-    /// Bytes that a datagram may have.
+    /// The maximum size of a datagram.
     let datagramBytes: Int
-    /// Bytes that a message or frame may have.
+    /// The maximum size of a message or frame.
     let messageBytes: Int
 
     // MARK: Datagrams and messages
 
-    /// An envelope and a body.
+    /// Converts an envelope and its body.
     func grown(_ bytes: [UInt8], isDatagram: Bool) -> [UInt8] {
         let limit = isDatagram ? datagramBytes : messageBytes
         guard bytes.count > Envelope.overhead else { return bytes }
@@ -42,18 +43,18 @@ struct LaterWire {
         return writer.bytes.count <= limit ? writer.bytes : bytes
     }
 
-    /// A message, or datagram, of a kind that nobody knows, in the cluster of another one.
+    /// A message or datagram of an unknown kind, with the cluster ID of the given one.
     static func unknownMessage(like bytes: [UInt8]) -> [UInt8] { Array(bytes.prefix(3)) + [messageKind, 1, 2, 3] }
 
     private func membership(_ reader: inout ByteReader, _ writer: inout ByteWriter, limit: Int) throws(MalformedInput) {
         writer.write(try reader.readByte())
         let head = try reader.readBytes()
-        // A field stands behind all that a build before knew: attributes that nobody says are written as none.
+        // A new field must follow all existing ones, so absent attributes are written as an empty set.
         let attributes: [UInt8] = try MembershipLayout.headBytes(head) == head.count ? [0] : []
         writer.writeBytes(head + attributes + Self.field)
         writer.writeBytes(try reader.readBytes() + Self.field)
         writer.writeBytes([Self.itemKind] + Self.field)
-        // A claim with a state that nobody knows: too short to be anything else.
+        // A claim with an unknown state, too short to parse as anything else.
         writer.writeBytes([1, Self.memberState])
         while !reader.isAtEnd {
             let item = try reader.readBytes()
@@ -74,7 +75,7 @@ struct LaterWire {
         }
     }
 
-    /// Hops and a chunk, whose header grows where it starts its way: what comes from others is forwarded as it came.
+    /// A hop count and a chunk. The header is extended only on the first hop, because relayed chunks are forwarded unchanged.
     private func payload(_ record: ArraySlice<UInt8>) throws(MalformedInput) -> ArraySlice<UInt8> {
         var reader = ByteReader(record)
         let hops = try reader.readVarint()
@@ -88,7 +89,7 @@ struct LaterWire {
 
     // MARK: Sessions
 
-    /// What a process writes to a session at once: perhaps an envelope, then whole frames.
+    /// Converts one write to a session: an optional envelope, then whole frames.
     func grownSession(_ bytes: [UInt8]) -> [UInt8] {
         let start = Self.startsWithEnvelope(bytes) ? Envelope.overhead : 0
         var reader = ByteReader(bytes[start...])
@@ -115,7 +116,7 @@ struct LaterWire {
         return writer.bytes
     }
 
-    /// True for the beginning of a direction of a session: a frame that is one byte long, and of kind 1, cannot be.
+    /// True at the start of a session's direction. This is unambiguous because a one-byte frame of kind 1 is invalid.
     static func startsWithEnvelope(_ bytes: [UInt8]) -> Bool {
         bytes.count >= Envelope.overhead && bytes[0] == Envelope.wireVersion && bytes[1] == 1 && bytes[2] == 0
             && bytes[3] == MessageKind.sync.rawValue
@@ -145,7 +146,7 @@ struct LaterWire {
 
     // MARK: Rows
 
-    /// A chunk whose rows carry a field that nobody knows.
+    /// Appends an unknown field to a chunk's rows.
     static func grown(_ chunk: Chunk) -> Chunk { Chunk(id: chunk.id, timestamp: chunk.timestamp, body: chunk.body + rowField) }
 
     /// Grows the chunks that a store read for a peer.

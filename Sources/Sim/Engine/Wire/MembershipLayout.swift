@@ -1,9 +1,9 @@
 import PatinaProtocol
 
-/// Where the fields that the first build knew end in the records of a membership packet, and those of members' attributes begin. Written
-/// from `docs/reference/wire-format.md`, not with the code that reads it.
+/// Locates the member attributes in the records of a membership packet, which follow the fields of the first release. It is written from
+/// `docs/reference/wire-format.md` and does not use the real decoder.
 enum MembershipLayout {
-    /// The last kind of packet that the first build knew.
+    /// The highest packet kind of the first release.
     static let lastKind: UInt8 = 8
 
     /// Bytes of the sender's record before its attributes.
@@ -13,7 +13,7 @@ enum MembershipLayout {
         return record.count - reader.remaining
     }
 
-    /// Bytes of an item before the attributes; nil for one that is no claim that the first build knew.
+    /// The size of an item before its attributes, or nil if it is not a claim that the first release knew.
     static func claimBytes(_ item: ArraySlice<UInt8>) throws(MalformedInput) -> Int? {
         var reader = ByteReader(item)
         guard try reader.readByte() == 1 else { return nil }
@@ -24,7 +24,7 @@ enum MembershipLayout {
         return item.count - reader.remaining
     }
 
-    /// Bytes that the first build wrote into the body of a kind with attributes; nil for other kinds.
+    /// The body size in the first release, for packet kinds that now carry attributes; otherwise nil.
     static func bodyBytes(kind: UInt8) -> Int? {
         switch kind {
         case 7: 16

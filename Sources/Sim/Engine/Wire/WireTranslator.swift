@@ -13,10 +13,10 @@ struct WireTranslator {
 
     init(random: Random) { self.random = random }
 
-    /// Bytes that a later build keeps free in its datagrams for what only it knows.
+    /// The space that a newer release reserves in each datagram for its own fields.
     static let laterFieldBytes = 48
 
-    /// Gives a machine another wire version. Its next process speaks it.
+    /// Sets the wire version of a host's next process.
     mutating func change(_ host: Host, to wire: WireVersion) {
         host.nextWire = wire
         if wire != .own { isActive = true }
@@ -24,7 +24,7 @@ struct WireTranslator {
 
     // MARK: Out
 
-    /// What leaves the border for an effect of a node that speaks another version.
+    /// Translates an outgoing effect to the host's wire version.
     mutating func translated(_ effect: Effect, of host: Host) -> [Effect] {
         switch host.wire {
         case .own: return [effect]
@@ -63,7 +63,7 @@ struct WireTranslator {
         }
     }
 
-    /// With the other number of the two wire versions.
+    /// Swaps the major version number between this build's and the next.
     private static func relabelled(_ bytes: [UInt8]) -> [UInt8] {
         guard let version = bytes.first else { return bytes }
         var bytes = bytes

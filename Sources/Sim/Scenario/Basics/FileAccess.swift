@@ -8,16 +8,16 @@ import PatinaTOML
     import Glibc
 #endif
 
-/// Reads and writes whole files with the C library: the few that scenarios and reports are.
+/// Minimal file access for scenarios and reports, using the C library.
 package enum FileAccess {
-    /// Scenario and schema files larger than this are refused.
+    /// The maximum size of a scenario or schema file.
     static let sizeLimit = 16 * 1_024 * 1_024
 
     package struct Failure: Error {
         package let reason: String
     }
 
-    /// The text of a file, however an editor saved it.
+    /// Reads a text file in any encoding that `SavedText` accepts.
     package static func read(_ path: String) throws(Failure) -> String {
         let bytes = try readBytes(path)
         do throws(SavedText.Mistake) { return try SavedText.decode(bytes) } catch { throw Failure(reason: error.description) }
@@ -57,7 +57,7 @@ package enum FileAccess {
         return true
     }
 
-    /// What is in a directory, in ascending order; hidden files are left out.
+    /// The sorted names in a directory, excluding hidden files.
     package static func names(in path: String) -> [String] {
         guard let directory = opendir(path) else { return [] }
         defer { closedir(directory) }
@@ -71,7 +71,7 @@ package enum FileAccess {
         return names.sorted()
     }
 
-    /// Makes a directory and those above it. One that exists is fine.
+    /// Creates a directory and its parents, if they do not exist.
     package static func makeDirectory(_ path: String) throws(Failure) {
         var prefix = path.hasPrefix("/") ? "/" : ""
         for part in path.split(separator: "/") {
@@ -80,7 +80,7 @@ package enum FileAccess {
         }
     }
 
-    /// `path` as seen from the directory of `file`, unless it is absolute.
+    /// Resolves a relative `path` against the directory of `file`.
     package static func resolve(_ path: String, besides file: String) -> String {
         guard !path.hasPrefix("/"), let slash = file.utf8.lastIndex(of: UInt8(ascii: "/")) else { return path }
         return String(file[...slash]) + path
@@ -89,7 +89,7 @@ package enum FileAccess {
     fileprivate static var lastError: String { String(cString: strerror(errno)) }
 }
 
-/// Reads a file of any size from its beginning, piece by piece.
+/// Reads a file of any size sequentially, in pieces of bounded size.
 package final class FilePieces {
     private static let pieceBytes = 1_024 * 1_024
 

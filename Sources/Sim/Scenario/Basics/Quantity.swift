@@ -1,8 +1,9 @@
 import PatinaProtocol
 
-/// Reads and prints the quantities of scenario files. Every one carries its unit; all arithmetic is exact.
+/// Parses and prints the quantities in scenario files, such as `250ms` and `1Gbit/s`. Every quantity has a unit, and all arithmetic is
+/// exact.
 ///
-/// Each reader returns nil for what it does not understand; the caller knows the place and makes the sentence.
+/// The parsers return nil for invalid text. The caller knows the location and reports the error.
 package enum Quantity {
     // MARK: Time
 
@@ -10,7 +11,7 @@ package enum Quantity {
         ("ns", 1), ("us", 1_000), ("ms", 1_000_000), ("s", 1_000_000_000), ("m", 60_000_000_000), ("h", 3_600_000_000_000),
     ]
 
-    /// Longer times are refused, so that sums of them fit a clock of 292 years.
+    /// The maximum duration. It keeps sums of durations within the 292-year range of the clock.
     static let durationMaximum: Duration = .seconds(1_000 * 3_600)
 
     /// `250ms`, `1.5s`, `2m`; never negative. Units: ns, us, ms, s, m, h.
@@ -67,7 +68,7 @@ package enum Quantity {
         ("B", 1), ("kB", 1_000), ("KiB", 1_024), ("MB", 1_000_000), ("MiB", 1_048_576), ("GB", 1_000_000_000), ("GiB", 1_073_741_824),
     ]
 
-    /// Larger sizes are refused, so that sums and multiples of them fit 64 bits.
+    /// The maximum size. It keeps sums and multiples of sizes within 64 bits.
     private static let bytesMaximum: Int64 = 1 << 50
 
     /// `256KiB`, `100B`, `5MB`.
@@ -77,7 +78,7 @@ package enum Quantity {
     }
 
     package static func print(bytes: Int) -> String {
-        // Not a loop over pairs: the compiler unrolls that into other instructions from run to run.
+        // Do not loop over pairs here: the compiler unrolls that differently from build to build.
         guard bytes > 0, bytes % 1_024 == 0 else { return "\(bytes)B" }
         return bytes % 1_048_576 == 0 ? "\(bytes / 1_048_576)MiB" : "\(bytes / 1_024)KiB"
     }
@@ -86,7 +87,7 @@ package enum Quantity {
         ("bit/s", 1), ("kbit/s", 1_000), ("Mbit/s", 1_000_000), ("Gbit/s", 1_000_000_000),
     ]
 
-    /// `100Mbit/s` in bits a second; more than none.
+    /// Parses `100Mbit/s` as a positive number of bits per second.
     package static func bandwidth(_ text: some StringProtocol) -> UInt64? {
         guard let (digits, unit) = split(text), let scale = bandwidthUnits.first(where: { $0.name == unit })?.bits,
             let bits = decimal(digits, times: scale), bits > 0
@@ -101,11 +102,11 @@ package enum Quantity {
 
     private static let rateUnits: [(name: String, seconds: Int64)] = [("/s", 1), ("/m", 60), ("/h", 3_600)]
 
-    /// The shortest mean time between two transactions of a workload. A shorter one makes a run that practically never ends.
+    /// The minimum mean interval between a workload's transactions. A shorter one would make a run practically endless.
     static let intervalMinimum: Duration = .microseconds(10)
     static let rateLimit = "a rate is from one a day to 100000/s, which is one every 10us"
 
-    /// `200/s`, `12/m`: the mean time between two of them. Nil beyond `rateLimit`.
+    /// Parses a rate such as `200/s` or `12/m` as a mean interval. Returns nil outside `rateLimit`.
     package static func interval(rate text: some StringProtocol) -> Duration? {
         guard let (digits, unit) = split(text), let seconds = rateUnits.first(where: { $0.name == unit })?.seconds,
             let thousandths = decimal(digits, times: 1_000), thousandths > 0
@@ -128,7 +129,7 @@ package enum Quantity {
 
     // MARK: Limits
 
-    /// The limit that a quantity in a refused text exceeds, as a sentence; nil when the text was refused for another reason.
+    /// Describes the limit that a quantity in an invalid text exceeds. Returns nil if the text is invalid for another reason.
     static func exceededLimit(in text: String) -> String? {
         let words = text.replacing("..", with: " ").split { " \t(),+-".contains($0) }
         for (word, following) in zip(words, words.dropFirst() + [""]) {
@@ -148,19 +149,19 @@ package enum Quantity {
             }
             if rateUnits.contains(where: { $0.name == unit }), interval(rate: digits + unit) == nil { return rateLimit }
             if unit == "ppm", exceeds(100_000, scale: 1) { return "a drift is at most 100000ppm" }
-            if unit == "%", exceeds(1_000_000, scale: 10_000) { return "a share is at most 100%, and a jitter at most 10000%" }
+            if unit == "%", exceeds(1_000_000, scale: 10_000) { return "a percentage is at most 100%, and a jitter at most 10000%" }
         }
         return nil
     }
 
-    /// Why a text was refused: the limit that it exceeds, or else the given words.
+    /// Explains why a text is invalid: the limit that it exceeds, or else `otherwise`.
     static func refusal(of text: String, otherwise: String) -> String {
         exceededLimit(in: text).map { "is beyond a limit: \($0)" } ?? otherwise
     }
 
     // MARK: Parts
 
-    /// Digits (with at most one point) and the unit behind them.
+    /// Splits a text into its number and its unit.
     private static func split(_ text: some StringProtocol) -> (digits: String, unit: String)? {
         let text = String(text)
         let end = text.utf8.firstIndex { !(48...57 ~= $0 || $0 == UInt8(ascii: ".")) } ?? text.utf8.endIndex
@@ -169,7 +170,7 @@ package enum Quantity {
         return (digits, trim(text[end...]))
     }
 
-    /// `digits` times `scale`; nil when it is no decimal number, not whole, or too large.
+    /// Multiplies a decimal number by `scale`. Returns nil if the text is invalid, or the result is fractional or overflows.
     static func decimal(_ digits: String, times scale: Int64) -> Int64? {
         let parts = digits.split(separator: ".", omittingEmptySubsequences: false)
         guard (1...2).contains(parts.count), !parts[0].isEmpty, let whole = Int64(parts[0]) else { return nil }

@@ -1,4 +1,4 @@
-/// SHA-256 (FIPS 180-4), for the names of things: it takes no care of secrets.
+/// SHA-256 (FIPS 180-4), for scenario hashes. It is not hardened for use with secrets.
 enum SHA256 {
     private static let blockBytes = 64
 
@@ -13,7 +13,7 @@ enum SHA256 {
         return state.flatMap(bigEndian)
     }
 
-    /// What is left of a message, a one bit, zeros, and the length of the message in bits: one block or two.
+    /// Pads the remainder of a message to one or two blocks: a one bit, zeros, and the message length in bits.
     private static func padded(_ rest: ArraySlice<UInt8>, messageBytes: Int) -> [UInt8] {
         var tail = Array(rest)
         tail.append(0x80)

@@ -1,12 +1,12 @@
-/// Why a scenario cannot be judged: where, what is wrong, and what was probably meant. Exit code 2.
+/// An error that prevents a scenario from running, with its location and an optional suggestion. Commands exit with code 2 on it.
 public struct ScenarioError: Error, Hashable, Sendable, CustomStringConvertible {
-    /// The file as it was named, or the override (`--set run.duration=5`) that the mistake is in.
+    /// The path as given, or the override that contains the error, such as `--set run.duration=5`.
     public let file: String
-    /// Counted from 1; nil when the mistake has no line (a missing file, an override).
+    /// The line number, from 1. Nil for a missing file or an override.
     public let line: Int?
     /// What is wrong, as a sentence without its full stop.
     public let message: String
-    /// The nearest spelling that would be right, when there is a near one.
+    /// The closest valid spelling, if there is a close one.
     public let suggestion: String?
 
     public init(file: String, line: Int?, message: String, suggestion: String? = nil) {

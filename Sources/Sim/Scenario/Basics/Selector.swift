@@ -1,6 +1,6 @@
 import PatinaProtocol
 
-/// Which nodes are meant. Nodes are numbered from 0.
+/// Selects nodes in a scenario: by number (from 0), by region or at random.
 public enum Selector: Hashable, Sendable {
     /// `*`
     case all
@@ -8,14 +8,14 @@ public enum Selector: Hashable, Sendable {
     case nodes(ClosedRange<Int>)
     /// `region:iad`
     case region(String)
-    /// `3 random`, or `3`: drawn anew for each occurrence.
+    /// `3 random` or `3`: chosen again each time the selector is used.
     case random(Int)
-    /// `10%`, in millionths: drawn anew, rounded to the nearest node, at least one unless it is `0%`.
+    /// `10%`, in millionths: chosen at random, rounded to the nearest node, and at least one node unless it is `0%`.
     case share(UInt32)
-    /// `rest`: those that earlier selectors of the same list have not taken.
+    /// `rest`: the nodes that earlier selectors in the same list did not select.
     case rest
 
-    /// Parses one selector; nil for what is none.
+    /// Parses a selector, or returns nil.
     package static func parse(_ text: String) -> Selector? {
         let text = Quantity.trim(text)
         if text == "*" { return .all }
@@ -45,7 +45,7 @@ public enum Selector: Hashable, Sendable {
         }
     }
 
-    /// The nodes, in ascending order, among those that `taken` does not hold.
+    /// Chooses the nodes, in ascending order, from those that are not `taken`.
     package func choose(from topology: Topology, taken: [Bool], using random: inout Random) -> [Int] {
         let free = (0..<topology.nodes).filter { !taken[$0] }
         switch self {
@@ -82,7 +82,7 @@ public enum Selector: Hashable, Sendable {
     }
 }
 
-/// A point in time that a scenario names: a base and a distance from it.
+/// A point in time in a scenario, such as `30s`, `heal` or `cut.end + 5s`: a base and an offset.
 public struct TimeAnchor: Hashable, Sendable {
     public enum Base: Hashable, Sendable {
         /// The beginning of the run.
@@ -91,7 +91,7 @@ public struct TimeAnchor: Hashable, Sendable {
         case end
         /// The end of the warm-up.
         case warmup
-        /// The guaranteed heal: `drain` before the end.
+        /// The time at which all temporary faults end: `drain` before the end.
         case heal
         /// The start of the first occurrence of a fault.
         case start(String)
@@ -117,7 +117,7 @@ public struct TimeAnchor: Hashable, Sendable {
         if text.hasPrefix("-") { return Quantity.duration(text.dropFirst()).map { TimeAnchor(.end, offset: .zero - $0) } }
         var name = text
         var offset: Duration = .zero
-        // A sign between spaces, because ids may contain hyphens.
+        // The sign needs spaces around it, because IDs may contain hyphens.
         for (sign, factor) in [(" + ", 1), (" - ", -1)] {
             guard let place = text.firstRange(of: sign) else { continue }
             guard let distance = Quantity.duration(Quantity.trim(text[place.upperBound...])) else { return nil }
@@ -155,7 +155,7 @@ public struct TimeAnchor: Hashable, Sendable {
         return offset > .zero ? "\(name) + \(Quantity.print(offset))" : "\(name) - \(Quantity.print(.zero - offset))"
     }
 
-    /// The id of the fault that the anchor hangs on.
+    /// The ID of the fault that the anchor refers to, if any.
     package var faultID: String? {
         switch base {
         case .start(let id), .finish(let id): id

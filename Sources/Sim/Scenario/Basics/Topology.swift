@@ -1,16 +1,16 @@
 import PatinaProtocol
 
-/// The nodes of a scenario and where they stand.
+/// The `[topology]` section: the number of nodes, their regions, and how they join the cluster.
 public struct Topology: Hashable, Sendable {
     public var nodes: Int
     /// Empty: all nodes are in one place.
     public var regions: [Region] = []
     public var place = Place.weighted
     public var join = Join()
-    /// So many nodes keep their rows in SQLite, and the others are light: they hold sets of versions. Nil: all keep rows.
+    /// The number of nodes that use SQLite. The others are light nodes, which store only sets of versions. Nil means that all use SQLite.
     package var realStores: Int?
 
-    /// How nodes are dealt out to regions; those of one region follow each other.
+    /// How nodes are assigned to regions. The nodes of a region have consecutive numbers.
     public enum Place: String, Hashable, Sendable, CaseIterable {
         /// By the regions' weights.
         case weighted
@@ -25,7 +25,7 @@ public struct Topology: Hashable, Sendable {
         /// Thousandths of degrees, north and east positive.
         public var latitude: Int
         public var longitude: Int
-        /// The region's part of the nodes, in relation to the other regions' weights.
+        /// The region's share of the nodes, relative to the weights of the other regions.
         public var weight: Int
 
         public init(name: String, latitude: Int, longitude: Int, weight: Int) {
@@ -41,18 +41,18 @@ public struct Topology: Hashable, Sendable {
         public var via = Via.random(3)
         /// The nodes start one after the other, evenly spread over this time.
         public var over: Duration = .seconds(1)
-        /// All start at once and know each other; `via` is for those that are started again.
+        /// If true, all nodes start at once with complete membership lists, and `via` applies only to restarts.
         package var isFormed = false
 
         public enum Via: Hashable, Sendable {
-            /// Everybody knows node 0.
+            /// Every node bootstraps from node 0.
             case first
-            /// Everybody knows this many others, drawn for each.
+            /// Every node bootstraps from this many random nodes.
             case random(Int)
         }
     }
 
-    /// The nodes that a node knows when it starts.
+    /// The bootstrap nodes of a node.
     package func contacts(of index: Int, using random: inout Random) -> [Int] {
         switch join.via {
         case .first: return index == 0 ? [] : [0]
@@ -67,7 +67,7 @@ public struct Topology: Hashable, Sendable {
         }
     }
 
-    /// How many nodes each region has: by weight, remainders to those that are owed most, then by order.
+    /// The number of nodes in each region, by the largest remainder method. Ties go to the earlier region.
     var populations: [Int] {
         let weights = regions.map { place == .weighted ? $0.weight : 1 }
         let total = weights.reduce(0, +)
@@ -99,9 +99,9 @@ public struct Topology: Hashable, Sendable {
     }
 }
 
-/// Distances on the globe.
+/// Computes distances between regions, for the latency model `geo`.
 ///
-/// Made of the four operations and the square root, which IEEE 754 defines exactly, so that every machine gets the same kilometres.
+/// It uses only the basic operations and the square root, which IEEE 754 defines exactly, so every machine gets the same result.
 package enum Geography {
     /// The mean radius of the earth in kilometres.
     private static let radius = 6_371.0

@@ -1,11 +1,11 @@
-/// The wire format that a simulated process speaks.
+/// The wire format version of a simulated process, for testing mixed-version clusters.
 package enum WireVersion: String, CaseIterable, Sendable {
-    /// An earlier build of the same format, which knows nothing of what members say about themselves.
+    /// An older release with the same format, but without member attributes.
     case earlier
-    /// That of this build.
+    /// This build's version.
     case own = "1.0"
-    /// A later build of the same format: it writes fields and kinds that this one does not know.
+    /// A newer release with the same format, which sends fields and kinds that this build does not know.
     case laterMinor = "1.1"
-    /// Another format, that 1.x cannot read and that does not read 1.x.
+    /// An incompatible format. It cannot read 1.x, and 1.x cannot read it.
     case otherMajor = "2.0"
 }

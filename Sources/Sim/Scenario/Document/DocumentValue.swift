@@ -1,6 +1,6 @@
 import PatinaTOML
 
-/// A TOML document as a plain value. Tables keep their keys in ascending order.
+/// A parsed TOML value that `--set` can modify. The keys of a table are sorted.
 package enum DocumentValue: Hashable, Sendable {
     case string(String)
     case integer(Int)
@@ -19,7 +19,7 @@ package enum DocumentValue: Hashable, Sendable {
         }
     }
 
-    /// What a person calls it.
+    /// The name of the value's type, for error messages.
     package var kind: String {
         switch self {
         case .string: "a string"
@@ -31,7 +31,7 @@ package enum DocumentValue: Hashable, Sendable {
         }
     }
 
-    /// Parses a document. Throws with the line when the text is not TOML.
+    /// Parses a TOML document. A syntax error is thrown with its line.
     package static func parse(_ text: String, file: String) throws(ScenarioError) -> DocumentValue {
         let table: TOMLTable
         do throws(TOMLError) {
@@ -58,7 +58,7 @@ package enum DocumentValue: Hashable, Sendable {
         case .float(let number): return .number(number)
         case .boolean(let truth): return .boolean(truth)
         case .dateTime(let text):
-            throw ScenarioError(file: file, line: line, message: "dates and times have no meaning in a scenario: \(text)")
+            throw ScenarioError(file: file, line: line, message: "dates and times are not supported in a scenario: \(text)")
         case .array(let elements):
             var values: [DocumentValue] = []
             values.reserveCapacity(elements.count)
@@ -69,7 +69,7 @@ package enum DocumentValue: Hashable, Sendable {
     }
 }
 
-/// A step on the way to a value: a key of a table or an index of an array.
+/// One component of the path to a value in a document: a table key or an array index.
 package enum PathStep: Hashable, Sendable {
     case key(String)
     case index(Int)

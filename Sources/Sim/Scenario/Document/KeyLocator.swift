@@ -1,8 +1,7 @@
-/// Finds the line on which a key of a TOML document stands.
+/// Finds the line number of a key in a TOML document, for error messages.
 ///
-/// The TOML library reports positions of syntax errors only, but most mistakes in a scenario are words in the right syntax. This scans
-/// a document that is known to be valid and notes, for each table header and each key in front of an equals sign, the line.
-/// What stands inside of inline tables and arrays is found through the key that they belong to.
+/// Most errors in a scenario are valid TOML, and `DocumentValue` keeps no positions. This type scans a valid document and records the line
+/// of each table header and key. Values inside inline tables and arrays get the line of their enclosing key.
 package struct KeyLocator {
     private var lines: [[PathStep]: Int] = [:]
 
@@ -79,7 +78,7 @@ package struct KeyLocator {
             while let byte = current, byte != UInt8(ascii: "\n") { advance() }
         }
 
-        /// Moves to the next header or key; false at the end of the document.
+        /// Advances to the next header or key. Returns false at the end of the document.
         mutating func skipToStatement() -> Bool {
             while let byte = current {
                 switch byte {
@@ -91,7 +90,7 @@ package struct KeyLocator {
             return false
         }
 
-        /// `a.b."c d"`, up to the first byte that belongs to no key.
+        /// Reads a dotted key such as `a.b."c d"`.
         mutating func keyPath() -> [String] {
             var keys: [String] = []
             while true {
@@ -111,7 +110,7 @@ package struct KeyLocator {
             }
         }
 
-        /// Moves behind the value: to the end of the line on which its last bracket closes.
+        /// Skips a value, up to the end of the line on which its last bracket closes.
         mutating func skipValue() {
             var depth = 0
             while let byte = current {
@@ -130,7 +129,7 @@ package struct KeyLocator {
             }
         }
 
-        /// Moves behind a string of any of the four forms.
+        /// Skips a string in any of TOML's four forms.
         mutating func skipString() {
             guard let quote = current else { return }
             let literal = quote == UInt8(ascii: "'")

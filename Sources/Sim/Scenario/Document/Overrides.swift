@@ -1,12 +1,12 @@
 import PatinaTOML
 
-/// `--set path=value`: replaces or adds one value of a scenario before it is read.
+/// Implements `--set path=value`, which replaces or adds one value in a scenario document before it is validated.
 ///
-/// A path names keys with points between them: `run.duration`, `node.swim.period`. An element of an array is named by its
-/// index or its id, or `*` for all: `link.0.loss`, `fault.cut.for`, `link.*.loss`. The value is TOML; what is no TOML
-/// is taken as a string, so that `--set run.duration=90s` needs no quotes.
+/// A path is a dotted key, such as `run.duration` or `node.swim.period`. An array element is selected by index, by ID or with `*`, as in
+/// `link.0.loss`, `fault.cut.for` and `link.*.loss`. A value that is not valid TOML is treated as a string, so `--set run.duration=90s`
+/// needs no quotes.
 package enum Overrides {
-    /// Applies the overrides in order, and notes in `source` where they went.
+    /// Applies the overrides in order, and records their paths in `source` for error messages.
     package static func apply(_ arguments: [String], to document: inout DocumentValue, source: inout DocumentSource) throws(ScenarioError) {
         for argument in arguments {
             guard let equals = argument.utf8.firstIndex(of: UInt8(ascii: "=")) else {
@@ -68,7 +68,7 @@ package enum Overrides {
             document = .array(values)
         case .string, .integer, .number, .boolean:
             throw ScenarioError(
-                file: "--set \(argument)", line: nil, message: "\(PathStep.text(path)) is \(document.kind) and has nothing inside")
+                file: "--set \(argument)", line: nil, message: "\(PathStep.text(path)) is \(document.kind) and has no keys or elements")
         }
     }
 

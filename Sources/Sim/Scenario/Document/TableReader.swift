@@ -1,7 +1,7 @@
 import PatinaProtocol
 import PatinaTOML
 
-/// Where the values of a scenario come from: the file, and overrides from the command line.
+/// Maps a value in a scenario to its origin, a line of the file or a `--set` argument, for error messages.
 package struct DocumentSource {
     package var file: String
     package var locator: KeyLocator
@@ -23,13 +23,13 @@ package struct DocumentSource {
     }
 }
 
-/// One table of a scenario while it is read: every access is typed, and what is wrong names its place.
+/// Typed access to one TOML table of a scenario. Every error names the location of the offending value.
 package struct TableReader {
     package let source: DocumentSource
     package let path: [PathStep]
     private let entries: [DocumentValue.Entry]
 
-    /// Opens a table, and refuses keys that are not among `allowed`.
+    /// Opens a table, and rejects keys that are not in `allowed`.
     package init(_ value: DocumentValue, at path: [PathStep], in source: DocumentSource, allowed: [String]) throws(ScenarioError) {
         guard case .table(let entries) = value else {
             throw source.error(at: path, "\(PathStep.text(path)) must be a table, not \(value.kind)")
@@ -103,7 +103,7 @@ package struct TableReader {
 
     // MARK: Quantities
 
-    /// A string that `parse` understands. `example` shows in the error what is expected.
+    /// Parses a string value with `parse`. The error message shows `example`.
     func quantity<T>(_ key: String, like example: String, _ parse: (String) -> T?) throws(ScenarioError) -> T? {
         guard let value = self[key] else { return nil }
         guard case .string(let text) = value else {
@@ -128,13 +128,13 @@ package struct TableReader {
 
     package func bytes(_ key: String) throws(ScenarioError) -> Int? { try quantity(key, like: "\"256KiB\"") { Quantity.bytes($0) } }
 
-    /// One of a few words.
+    /// Parses one of the cases of an enum.
     func choice<T: CaseIterable & RawRepresentable<String>>(_ key: String, _ type: T.Type) throws(ScenarioError) -> T? {
         guard let text = try string(key) else { return nil }
         let words = T.allCases.map(\.rawValue)
         guard let choice = T(rawValue: text) else {
             throw error(
-                key, "\(key) = \"\(text)\" is none of \(words.map { "\"\($0)\"" }.joined(separator: ", "))",
+                key, "\(key) = \"\(text)\" is not one of \(words.map { "\"\($0)\"" }.joined(separator: ", "))",
                 suggestion: Spelling.nearest(to: text, among: words))
         }
         return choice

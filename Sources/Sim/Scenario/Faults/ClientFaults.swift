@@ -1,27 +1,27 @@
 import PatinaProtocol
 
-/// The clients that follow queries at some nodes go away, and come back where they were.
+/// Disconnects the subscription clients of some nodes. They resume from their last change when the fault ends.
 package struct ClientAwayAction: FaultAction {
     package let nodes: [Int]
 }
 
-/// They take nothing of what they are sent.
+/// Stops the subscription clients of some nodes from reading their events.
 package struct ClientSlowAction: FaultAction {
     package let nodes: [Int]
 }
 
 extension FaultKind {
-    /// Clients of subscriptions.
+    /// Faults of subscription clients.
     package static let clients: [FaultKind] = [
         FaultKind(
-            "client-away", "the clients that follow queries at the nodes go away, and go on from their last change when they come back",
-            keys: [.select], notLive: "agents of a live run have no such clients"
+            "client-away", "the subscription clients of the nodes disconnect, and resume from their last change when they return",
+            keys: [.select], notLive: "live runs have no subscription clients"
         ) { planning in
             planning.whole(ClientAwayAction(nodes: planning.nodes()))
         },
         FaultKind(
-            "client-slow", "the clients that follow queries at the nodes take nothing of what they are sent", keys: [.select],
-            notLive: "agents of a live run have no such clients"
+            "client-slow", "the subscription clients of the nodes stop reading their events", keys: [.select],
+            notLive: "live runs have no subscription clients"
         ) { planning in
             planning.whole(ClientSlowAction(nodes: planning.nodes()))
         },

@@ -1,30 +1,30 @@
 import PatinaProtocol
 
-/// Wall clocks that are off by something while the fault lasts, or for good.
+/// Offsets the wall clocks of some nodes, either while the fault lasts or permanently.
 package struct ClockAction: FaultAction {
     package let steps: [(node: Int, by: Duration)]
     package let isReverted: Bool
 }
 
-/// Wall clocks that run at a wrong speed.
+/// Makes the wall clocks of some nodes run fast or slow.
 package struct DriftAction: FaultAction {
     package let nodes: [Int]
     package let partsPerMillion: Int
 }
 
 extension FaultKind {
-    /// Wall clocks. The clock that deadlines are measured by is never wrong.
+    /// Wall clock faults. The monotonic clock, which measures deadlines, is never affected.
     package static let clocks: [FaultKind] = [
-        FaultKind("clock-skew", "wall clocks are off while it lasts", keys: clockKeys, engines: [.sim, .live]) { planning in
+        FaultKind("clock-skew", "wall clocks are offset while the fault lasts", keys: clockKeys, engines: [.sim, .live]) { planning in
             planning.whole(ClockAction(steps: planning.steps(), isReverted: true))
         },
-        FaultKind("clock-step", "wall clocks jump, and stay there", keys: clockKeys, lasts: false, engines: [.sim, .live]) { planning in
+        FaultKind("clock-step", "wall clocks jump and keep the offset", keys: clockKeys, lasts: false, engines: [.sim, .live]) { planning in
             planning.whole(ClockAction(steps: planning.steps(), isReverted: false))
         },
         FaultKind(
-            "clock-drift", "wall clocks run too fast or too slow while it lasts; at its end they are set right",
+            "clock-drift", "wall clocks run fast or slow while the fault lasts, and are corrected when it ends",
             keys: [
-                .select, FaultKey("rate", .partsPerMillion, nil, "such as `\"200ppm\"`: microseconds a second"),
+                .select, FaultKey("rate", .partsPerMillion, nil, "in microseconds per second, such as `\"200ppm\"`"),
                 FaultKey("direction", .word(["ahead", "behind"]), .word("ahead"), "`ahead`: too fast"),
             ], engines: [.sim, .live]
         ) { planning in
@@ -34,8 +34,8 @@ extension FaultKind {
     ]
 
     private static let clockKeys = [
-        FaultKey.select, FaultKey("by", .durations, nil, "how far, drawn for each node"),
-        FaultKey("direction", .word(["ahead", "behind", "either"]), .word("either"), "`either`: drawn for each node"),
+        FaultKey.select, FaultKey("by", .durations, nil, "the offset, chosen at random for each node"),
+        FaultKey("direction", .word(["ahead", "behind", "either"]), .word("either"), "`either`: chosen at random for each node"),
     ]
 }
 

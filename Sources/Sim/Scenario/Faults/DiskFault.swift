@@ -1,37 +1,37 @@
 import PatinaProtocol
 
-/// What can happen to the disk of a node.
+/// The ways in which a node's disk can fail or be replaced.
 package enum DiskFault: Hashable, Sendable {
-    /// The machine is off, and of what was not synced only a part is there when it comes back.
+    /// The host loses power, and only part of the unsynced data survives.
     ///
-    /// `takesReservation`: the reservation of version numbers is not, although it was synced.
+    /// With `takesReservation`, the version reservation file is lost too, although it was synced.
     case powerLoss(takesReservation: Bool)
-    /// The power goes in the middle of the next write: some sectors of it are there, some are not.
+    /// The power fails in the middle of a write, so that only some of its sectors are stored.
     case tornWrite
-    /// The machine is off, and some bits of a file are turned over when it comes back.
+    /// The host stops, and bits of a file are flipped before it restarts.
     case bitFlip(File, bits: Int)
-    /// A share of the operations, in parts per million, fails with EIO.
+    /// A fraction of the operations, in parts per million, fails with EIO.
     case errors(Operation, share: UInt32)
     /// No file can grow: ENOSPC.
     case full
     /// Each sync takes this long.
     case slow(sync: ClosedRange<Duration>)
-    /// The machine comes back with an empty disk. What opens its database is somebody new: with another identity.
+    /// The host restarts with an empty disk, and therefore with a new actor ID.
     case wipe
-    /// The machine comes back with its database as a copy has it.
+    /// The host restarts with its database restored from a backup.
     case restoreBackup(Reservation)
-    /// The machine comes back with the database that another one has when it begins, and with its identity.
+    /// The host restarts with a copy of another host's database, including its actor ID.
     case clone(of: Int)
 
-    /// Why real agents do not suffer it: `FaultKind.notLive`.
+    /// Why live runs do not support these faults. See `FaultKind.notLive`.
     package static let needsOwnDisk =
-        "the disk of this machine loses nothing when a process is killed, and to make it fail takes a file system of one's own, and root"
+        "a real disk loses nothing when a process is killed, and making it fail would need a custom file system and root"
 
-    /// A file of a database.
+    /// One of the files of a database.
     package enum File: String, Hashable, Sendable, CaseIterable {
         case database, log, reservation
 
-        /// What its name has behind that of the database.
+        /// The suffix appended to the database's file name.
         package var suffix: String {
             switch self {
             case .database: ""
@@ -43,37 +43,37 @@ package enum DiskFault: Hashable, Sendable {
 
     package enum Operation: String, Hashable, Sendable, CaseIterable { case read, write, sync }
 
-    /// What becomes of the reservation of version numbers when a backup is put back.
+    /// What happens to the version reservation file when a backup is restored.
     package enum Reservation: String, Hashable, Sendable, CaseIterable {
-        /// It is there as it was: somebody copied the database over the old one.
+        /// It is unchanged: only the database file was overwritten.
         case kept
-        /// It is not there: the machine is a new one.
+        /// It is missing: the backup was restored to a new machine.
         case lost
-        /// It is as old as the database: somebody put the whole directory back, the one way that Patina cannot notice.
+        /// It is as old as the database: the whole directory was restored. This is the one case that Patina cannot detect.
         case old
     }
 }
 
-/// Disks that break, or machines that come back with another disk.
+/// Applies a `DiskFault` to some nodes.
 package struct DiskAction: FaultAction {
     package let fault: DiskFault
     /// In ascending order.
     package let nodes: [Int]
-    /// Tells the copies that this fault puts back from all others.
+    /// Identifies the `BackupAction` whose backups this fault restores.
     package var mark: UInt64 = 0
-    /// The disk is left alone where it holds something that no other node has.
+    /// If true, a disk that holds the only copy of some data is left unchanged.
     package var losesNothing = false
 
     package var isClone: Bool { if case .clone = fault { true } else { false } }
 }
 
-/// The disks of some machines are copied, to be put back later.
+/// Backs up the disks of some nodes, for a later `restore-backup`.
 package struct BackupAction: FaultAction {
     package let nodes: [Int]
     package let mark: UInt64
 }
 
-/// Another program writes rows of the first workload's table past the store, at some machines.
+/// Makes another program modify rows of the first workload's table on some nodes, bypassing the store.
 package struct ForeignWriteAction: FaultAction {
     package let nodes: [Int]
     package let deletes: Bool
@@ -83,59 +83,60 @@ package struct ForeignWriteAction: FaultAction {
 extension FaultKey {
     fileprivate static let loses = FaultKey(
         "loses", .word(["anything", "nothing"]), .word("anything"),
-        "`nothing`: a disk with something that no other running node has is left as it is, and its machine is off, no more")
+        "`nothing`: if the disk holds data that no other running node has, only stop the node and leave the disk unchanged")
 }
 
 extension FaultKind {
-    /// Disks. A scenario that has one of these gives every node a disk of its own.
+    /// Disk faults. If a scenario has any of them, every node gets a simulated disk.
     package static let disks: [FaultKind] = [
         FaultKind(
-            "power-loss", "the machine is off; of what was not synced, all, nothing or any part of the sectors is there afterwards",
+            "power-loss", "the machine loses power; all, none or any subset of the unsynced sectors survives",
             keys: [
                 .select,
                 FaultKey(
                     "reservation", .word(["kept", "lost"]), .word("kept"),
-                    "of version numbers: `kept` as it was synced, or `lost` as well, so that only the clock is left to go by"),
+                    "the version reservation file: `kept` as it was synced, or `lost`, so that the node must rely on its clock"),
             ], notLive: DiskFault.needsOwnDisk
         ) { planning in
             let takesReservation = planning.word("reservation") == "lost"
             return planning.whole(DiskAction(fault: .powerLoss(takesReservation: takesReservation), nodes: planning.nodes()))
         },
         FaultKind(
-            "torn-write", "the power goes within the next few writes and cuts the last one at a sector; the machine is off until the end",
+            "torn-write", "the power fails during one of the next few writes, which is cut at a sector boundary; the machine stays off until "
+                + "the fault ends",
             keys: [.select], notLive: DiskFault.needsOwnDisk
         ) { planning in
             planning.whole(DiskAction(fault: .tornWrite, nodes: planning.nodes()))
         },
         FaultKind(
-            "bit-flip", "the machine is off, and random bits of a file are turned over when it comes back",
+            "bit-flip", "the machine stops, and random bits of a file are flipped before it restarts",
             keys: [
                 .select,
                 FaultKey("file", .word(DiskFault.File.allCases.map(\.rawValue)), .word("log"), "`log`, `database` or `reservation`"),
-                FaultKey("bits", .count(1...1_000_000), .count(1), "how many"),
+                FaultKey("bits", .count(1...1_000_000), .count(1), "the number of bits"),
             ], engines: [.sim, .live]
         ) { planning in
             let file = DiskFault.File(rawValue: planning.word("file")) ?? .log
             return planning.whole(DiskAction(fault: .bitFlip(file, bits: planning.count("bits")), nodes: planning.nodes()))
         },
         FaultKind(
-            "disk-error", "operations fail with EIO; a process ends with the first that does, and is started again a second later",
+            "disk-error", "disk operations fail with EIO; the process exits at the first error and restarts a second later",
             keys: [
                 .select,
                 FaultKey("operation", .word(DiskFault.Operation.allCases.map(\.rawValue)), .word("write"), "`read`, `write` or `sync`"),
-                FaultKey("share", .share, .share(1_000_000), "of the operations"),
+                FaultKey("share", .share, .share(1_000_000), "the percentage of operations that fail"),
             ], notLive: DiskFault.needsOwnDisk
         ) { planning in
             let operation = DiskFault.Operation(rawValue: planning.word("operation")) ?? .write
             return planning.whole(DiskAction(fault: .errors(operation, share: planning.share("share")), nodes: planning.nodes()))
         },
         FaultKind(
-            "disk-full", "no file can grow: writes fail with ENOSPC, and the node goes on", keys: [.select], notLive: DiskFault.needsOwnDisk
+            "disk-full", "no file can grow: writes fail with ENOSPC, and the node keeps running", keys: [.select], notLive: DiskFault.needsOwnDisk
         ) { planning in
             planning.whole(DiskAction(fault: .full, nodes: planning.nodes()))
         },
         FaultKind(
-            "slow-disk", "the disk is busy for some time with each sync, and later writes wait",
+            "slow-disk", "each sync takes a long time, and later writes wait for it",
             keys: [
                 .select,
                 FaultKey("sync", .durations, .durations(.milliseconds(200)...(.milliseconds(300))), "how long a sync takes; at most 10s"),
@@ -146,15 +147,15 @@ extension FaultKind {
             return planning.whole(DiskAction(fault: .slow(sync: bounded), nodes: planning.nodes()))
         },
         FaultKind(
-            "wipe", "the machine comes back with an empty disk, and so with another identity at the same address",
+            "wipe", "the machine restarts with an empty disk, and so with a new actor ID at the same address",
             keys: [.select, .loses], engines: [.sim, .live]
         ) { planning in
             planning.whole(DiskAction(fault: .wipe, nodes: planning.nodes(), losesNothing: planning.word("loses") == "nothing"))
         },
         FaultKind(
-            "clone", "the machine comes back as a copy of another one, which goes on: with its database and its identity",
-            keys: [.select, FaultKey("of", .selector, .selector(.all), "one of these is copied, and none that is selected"), .loses],
-            notLive: "the judge tells agents apart by their identities"
+            "clone", "the machine restarts as a clone of another running machine, with its database and actor ID",
+            keys: [.select, FaultKey("of", .selector, .selector(.all), "the candidates to clone from, excluding the selected nodes"), .loses],
+            notLive: "the checks of a live run identify agents by their actor IDs"
         ) { planning in
             let nodes = planning.nodes()
             let others = planning.nodes("of").filter { !nodes.contains($0) }
@@ -163,22 +164,22 @@ extension FaultKind {
                 DiskAction(fault: .clone(of: source), nodes: nodes, losesNothing: planning.word("loses") == "nothing"))
         },
         FaultKind(
-            "foreign-write", "another program changes rows in the database of the nodes past all guards, and tells nobody",
+            "foreign-write", "another program changes rows in the nodes' databases directly, bypassing the guard triggers",
             keys: [
-                .select, FaultKey("does", .word(["change", "delete"]), .word("change"), "`change`: one value of each row; or `delete`"),
-                FaultKey("rows", .count(1...1_000), .count(1), "how many, at each node others"),
-            ], lasts: false, notLive: "a real agent's tables have guards that other programs should not get past"
+                .select, FaultKey("does", .word(["change", "delete"]), .word("change"), "`change` one value in each row, or `delete` the row"),
+                FaultKey("rows", .count(1...1_000), .count(1), "the number of rows, chosen separately on each node"),
+            ], lasts: false, notLive: "a real agent's guard triggers block other programs"
         ) { planning in
             let deletes = planning.word("does") == "delete"
             return planning.whole(ForeignWriteAction(nodes: planning.nodes(), deletes: deletes, rows: planning.count("rows")))
         },
         FaultKind(
-            "restore-backup", "the machine comes back with its database as it was some time before",
+            "restore-backup", "the machine restarts with its database restored from a backup",
             keys: [
-                .select, FaultKey("age", .duration, .duration(.seconds(5)), "how long before"),
+                .select, FaultKey("age", .duration, .duration(.seconds(5)), "the age of the backup"),
                 FaultKey(
                     "reservation", .word(DiskFault.Reservation.allCases.map(\.rawValue)), .word("kept"),
-                    "of version numbers: `kept` as it is, `lost`, or `old` like the database, which nobody can notice"),
+                    "the version reservation file: `kept`, `lost`, or as `old` as the database, which the node cannot detect"),
                 .loses,
             ], engines: [.sim, .live]
         ) { planning in

@@ -1,29 +1,29 @@
 import PatinaProtocol
 
-/// What a fault of the file came to in one run.
+/// Summarises what one fault of the scenario did in a run, for the report.
 package struct FaultAccount: Hashable, Sendable {
     package let id: String
     package let kind: String
     package private(set) var strikes = 0
-    /// Those that it struck, in ascending order; nil for a kind that does not choose nodes.
+    /// The affected nodes in ascending order, or nil if the kind does not select nodes.
     package private(set) var nodes: [Int]?
-    /// Of partitions: who did not hear whom, for each strike; at most `cutsMaximum`.
+    /// For a partition, the sides of each of its first `cutsMaximum` firings.
     package private(set) var cuts: [[[Int]]] = []
-    /// Datagrams that it stopped, changed or held up on their way to a running process; nil where nobody counted, and for faults of
-    /// other things.
+    /// The number of datagrams to running processes that it dropped, changed or delayed. Nil if they were not counted or this is not a
+    /// network fault.
     package private(set) var datagrams: UInt64?
-    /// All strikes together.
+    /// The total duration of all firings.
     package private(set) var lasted = Duration.zero
-    /// What is less than the file says; nil when nothing is.
+    /// How the fault fell short of what the scenario specifies, if it did.
     package private(set) var shortfall: String?
-    /// The file asks for it, and it did nothing that it could have done with another seed.
+    /// True if the fault had no effect, and another seed would not have changed that.
     package private(set) var isIdle = false
 
     static let cutsMaximum = 16
 
     fileprivate init(_ fault: Fault) { (id, kind) = (fault.id, fault.kind) }
 
-    /// - Parameter end: of the last that it does.
+    /// - Parameter end: the end of the firing's last action.
     fileprivate mutating func add(_ whole: FaultPlan.Whole, until end: Instant, nodeCount: Int) {
         strikes += 1
         lasted = lasted + (end - min(whole.start, end))
@@ -40,14 +40,14 @@ package struct FaultAccount: Hashable, Sendable {
 
     fileprivate mutating func find(_ finding: Finding) { (shortfall, isIdle) = (shortfall ?? finding.words, isIdle || finding.isIdle) }
 
-    /// Why a fault did less than the file says, and whether that was nothing at all.
+    /// Why a fault did less than the scenario specifies, and whether it had no effect at all.
     fileprivate struct Finding {
         let words: String
         var isIdle = true
     }
 }
 
-/// Judges what the faults of a run did.
+/// Finds the faults of a run that had no effect, or less than the scenario specifies.
 private struct FaultJudge {
     let plan: FaultPlan
     let scenario: Scenario
@@ -56,12 +56,12 @@ private struct FaultJudge {
     typealias Finding = FaultAccount.Finding
 
     private var heal: Duration { scenario.duration - scenario.drain }
-    private var tooLate: String { "it would begin when everything has been repaired (at \(Quantity.print(heal)): run.drain)" }
+    private var tooLate: String { "it would begin after all faults have healed (at \(Quantity.print(heal)); see run.drain)" }
 
-    /// What comes of draws may miss in one run and not in the next.
+    /// If any fault is random, a fault may have an effect with one seed and none with another.
     private var isDrawn: Bool { scenario.faults.contains(where: \.isDrawn) }
 
-    /// - Parameter own: the numbers of the fault's strikes.
+    /// - Parameter own: the indexes of the fault's firings.
     func findings(_ fault: Fault, _ own: [Int]) -> [Finding] {
         if own.isEmpty { return [absence(of: fault)] }
         var findings: [Finding] = []
@@ -69,7 +69,7 @@ private struct FaultJudge {
             findings.append(finding)
         }
         if let node = fault.sharedNode {
-            findings.append(Finding(words: "node:\(node) is named on two sides, and is on the first", isIdle: false))
+            findings.append(Finding(words: "node:\(node) is listed on two sides, and was placed on the first", isIdle: false))
         }
         if own.allSatisfy({ plan.occurrences[$0].action.isVoid(in: scenario) }) {
             findings.append(Finding(words: "with these values it changes nothing"))
@@ -79,30 +79,30 @@ private struct FaultJudge {
         return findings
     }
 
-    /// Why a fault did not strike at all.
+    /// Explains why a fault never fired.
     private func absence(of fault: Fault) -> Finding {
         switch fault.timing {
         case .once(let anchor):
             guard let time = plan.time(of: anchor) else {
-                return Finding(words: "\(anchor.text) does not come", isIdle: plan.neverEnds(anchor))
+                return Finding(words: "\(anchor.text) is never reached", isIdle: plan.neverEnds(anchor))
             }
-            return Finding(words: time >= .zero + heal ? tooLate : "no node is left for it", isIdle: !isDrawn)
+            return Finding(words: time >= .zero + heal ? tooLate : "no node is left to select", isIdle: !isDrawn)
         case .every(let pause, let from, let to):
             guard let start = plan.time(of: from), let end = plan.time(of: to) else {
-                return Finding(words: "its time does not come in this run", isIdle: plan.neverEnds(from) || plan.neverEnds(to))
+                return Finding(words: "its time is not reached in this run", isIdle: plan.neverEnds(from) || plan.neverEnds(to))
             }
             if case .uniform(let range) = pause, start + range.lowerBound >= end, from.faultID == nil, to.faultID == nil {
-                return Finding(words: "the first pause does not end before \(end)")
+                return Finding(words: "its first interval does not end before \(end)")
             }
-            return Finding(words: "it did not strike in this run", isIdle: start >= end && from.faultID == nil && to.faultID == nil)
+            return Finding(words: "it did not fire in this run", isIdle: start >= end && from.faultID == nil && to.faultID == nil)
         }
     }
 
-    /// Compares the one strike that the file asks for with what it says.
+    /// Compares the only firing of a fault with its specification.
     private func shortfall(of fault: Fault, _ strike: FaultPlan.Occurrence) -> Finding? {
         let whole = strike.whole
         if whole.start >= .zero + scenario.duration { return Finding(words: "it would begin after the end of the run") }
-        if whole.nodes?.isEmpty ?? false { return Finding(words: "no node is left for it") }
+        if whole.nodes?.isEmpty ?? false { return Finding(words: "no node is left to select") }
         if let cut = strike.action as? PartitionAction, !cut.partition.isSplit { return Finding(words: "all nodes are on one side") }
         guard let end = whole.end, FaultKind.named(fault.kind)?.lasts ?? false else { return nil }
         switch fault.length {
@@ -113,20 +113,20 @@ private struct FaultJudge {
             if end == whole.start, strike.action.needsTime { return Finding(words: tooLate) }
             let length = Quantity.print(end - whole.start)
             return .init(
-                words: "it ended after \(length), because everything is repaired at \(Quantity.print(heal)) (run.drain)", isIdle: false)
+                words: "it ended after \(length), because all faults heal at \(Quantity.print(heal)) (see run.drain)", isIdle: false)
         }
     }
 }
 
 extension FaultPlan {
-    /// What came of each fault, in the order of the file.
+    /// Summarises each fault, in scenario order.
     ///
-    /// - Parameter marks: what the strikes changed; nil where nobody knows, so that the plan alone is judged.
+    /// - Parameter marks: the observed effects of the firings. If nil, only the plan is evaluated.
     package func accounts(of scenario: Scenario, marks: StrikeMarks? = nil) -> [FaultAccount] {
         let last = Instant.zero + scenario.duration
         var accounts = scenario.faults.map { FaultAccount($0) }
         var own = [[Int]](repeating: [], count: accounts.count)
-        // One time that a fault strikes may be many occurrences; those of other faults stand between them.
+        // One firing may consist of many occurrences, interleaved with those of other faults.
         var open: [(whole: Whole, end: Instant)?] = .init(repeating: nil, count: accounts.count)
         func close(_ fault: Int) {
             if let (whole, end) = open[fault] { accounts[fault].add(whole, until: end, nodeCount: scenario.topology.nodes) }
@@ -154,7 +154,7 @@ extension FaultPlan {
 }
 
 extension Fault {
-    /// When, how long or where it strikes differs from seed to seed.
+    /// True if its time, duration or nodes depend on the seed.
     fileprivate var isDrawn: Bool {
         if case .every = timing { return true }
         if case .uniform(let range) = length, range.lowerBound < range.upperBound { return true }
@@ -167,7 +167,7 @@ extension Fault {
         }
     }
 
-    /// The first node that two sides of a partition name; nil when there is none.
+    /// The first node that is listed on two sides of a partition, if any.
     fileprivate var sharedNode: Int? {
         guard case .sides(let sides)? = values["sides"] else { return nil }
         var seen: [ClosedRange<Int>] = []
@@ -183,12 +183,12 @@ extension Fault {
 }
 
 extension FaultAction {
-    /// It does nothing when it ends as it begins; a process that ends and comes back at once has lost its memory all the same.
+    /// True if the action has no effect when its duration is zero. A crash, in contrast, always loses the process's memory.
     fileprivate var needsTime: Bool { self is PartitionAction || self is LinkAction || self is PauseAction || self is SlowAction }
 
     fileprivate var isOfNetwork: Bool { self is PartitionAction || self is LinkAction || self is CertificateAction }
 
-    /// Nothing would change in any run.
+    /// True if the action cannot have an effect in any run.
     fileprivate func isVoid(in scenario: Scenario) -> Bool {
         switch self {
         case let link as LinkAction: link.disturbance.change.isVoid
@@ -220,13 +220,13 @@ extension LinkDisturbance.Change {
 }
 
 extension Partition {
-    /// False when nobody is apart from anybody.
+    /// False if all nodes are on the same side.
     fileprivate var isSplit: Bool {
         guard case .sides(let sides, _) = shape else { return true }
         return sides.contains { $0 != Partition.noSide && $0 != sides.first { $0 != Partition.noSide } }
     }
 
-    /// The nodes of each side, in ascending order; of a ring all nodes, in the order in which they stand.
+    /// The nodes of each side in ascending order. For a ring, all nodes in ring order.
     fileprivate var groups: [[Int]] {
         switch shape {
         case .sides(let sideOf, _):

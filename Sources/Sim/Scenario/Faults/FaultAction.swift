@@ -1,27 +1,27 @@
 import PatinaProtocol
 
-/// What a fault does when it strikes. Made by its kind's plan before the run, so it holds the nodes that were drawn, not how to draw them.
+/// A concrete effect of a fault, with all random choices already made by the `FaultPlan`.
 ///
-/// A value alone: each engine brings it about in its own way, the simulator as a `SimulatedFault`.
+/// It is only a description. Each engine implements it separately; the simulator does so through `SimulatedFault`.
 package protocol FaultAction: Sendable {}
 
-/// One thing that one occurrence of a fault does. Most faults do one; flapping and rolling ones do several.
+/// An action with its start and end time. Most faults plan one each time they fire, and flapping or rolling faults plan several.
 package struct Strike {
     package var start: Instant
-    /// Nil: never repaired.
+    /// Nil if it never heals.
     package var end: Instant?
     package var action: any FaultAction
 }
 
-/// What a kind's plan is given: the fault, when it strikes, and the stream of randomness of that fault.
+/// The input from which a `FaultKind` plans one firing: the fault's keys, its start and end, and its random stream.
 package struct FaultPlanning {
     package let fault: Fault
     package let scenario: Scenario
     package let start: Instant
-    /// Nil: never repaired. Equal to the start for faults that have no length.
+    /// Nil if the fault never heals. Equal to `start` for an instantaneous fault.
     package let end: Instant?
     package var random: Random
-    /// The nodes that `select` drew; nil for a kind that does not ask.
+    /// The nodes chosen for `select`, or nil if the kind has not asked for them.
     private(set) var selected: [Int]?
 
     package init(fault: Fault, scenario: Scenario, start: Instant, end: Instant?, random: Random) {
@@ -33,13 +33,13 @@ package struct FaultPlanning {
     }
 
     package var nodeCount: Int { scenario.topology.nodes }
-    /// When an occurrence that is never repaired stops doing new things.
+    /// The end of the firing, or the end of the run if it never heals.
     package var last: Instant { end ?? .zero + scenario.duration }
 
-    /// One strike for the whole time of the occurrence.
+    /// Plans a single action for the whole duration.
     package func whole(_ action: any FaultAction) -> [Strike] { [Strike(start: start, end: end, action: action)] }
 
-    /// The nodes of a selector, ascending; drawn now.
+    /// Chooses the nodes for a selector, in ascending order.
     package mutating func nodes(_ key: String = "select") -> [Int] {
         guard case .selector(let selector) = value(key) else { wrongForm(key) }
         let nodes = selector.choose(from: scenario.topology, taken: [Bool](repeating: false, count: nodeCount), using: &random)
@@ -47,7 +47,7 @@ package struct FaultPlanning {
         return nodes
     }
 
-    /// The side of each node, drawn now; `Partition.noSide` for those on none.
+    /// Chooses the side of each node. Unselected nodes get `Partition.noSide`.
     package mutating func sides(_ key: String = "sides") -> [UInt8] {
         guard case .sides(let sides) = value(key) else { wrongForm(key) }
         var taken = [Bool](repeating: false, count: nodeCount)
@@ -79,7 +79,7 @@ package struct FaultPlanning {
         return duration
     }
 
-    /// A time drawn from a range.
+    /// Chooses a random duration from a key's range.
     package mutating func drawn(_ key: String) -> Duration {
         guard case .durations(let range) = value(key) else { wrongForm(key) }
         return random.duration(in: range)
@@ -100,7 +100,7 @@ package struct FaultPlanning {
         return bytes
     }
 
-    /// Bits a second.
+    /// In bits per second.
     package func bandwidth(_ key: String) -> UInt64 {
         guard case .bandwidth(let bandwidth) = value(key) else { wrongForm(key) }
         return bandwidth

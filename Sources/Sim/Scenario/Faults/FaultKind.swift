@@ -1,24 +1,24 @@
 import PatinaProtocol
 
-/// A kind of fault: what a scenario calls it, which keys it has besides those of all faults, and what it does to a run.
+/// Defines a kind of fault: its name in scenarios, its specific keys, and how it is planned.
 ///
-/// A new kind is one entry in one of the lists that `all` is made of, and one `FaultAction`. Reading, the canonical form, the messages
-/// about mistakes, `patina sim faults --list` and the table in `docs/reference/scenarios.md` follow from the entry.
+/// To add a kind, add an entry to one of the lists in `all`, and a `FaultAction`. Parsing, the canonical form, error messages, `patina sim
+/// faults --list` and the table in `docs/reference/scenarios.md` are derived from the entry.
 public struct FaultKind: Sendable {
     public let name: String
-    /// What it does, in a few words: a line of a table.
+    /// A one-line description.
     public let summary: String
     public let keys: [FaultKey]
-    /// False: it happens at one instant, so it has no `for`.
+    /// False for an instantaneous fault, which has no `for` key.
     public let lasts: Bool
-    /// What can bring it about.
+    /// The engines that support it.
     public let engines: [Engine]
-    /// Why real agents cannot be made to suffer it, as the end of a sentence; nil when they can.
+    /// Why live runs do not support it, as a clause; nil if they do.
     public let notLive: String?
-    /// Works out one occurrence. Random choices are drawn here, before the run starts.
+    /// Plans one firing. All random choices are made here, before the run starts.
     package let plan: @Sendable (inout FaultPlanning) -> [Strike]
 
-    /// What runs a scenario.
+    /// The simulator, or a live run on real agents.
     public enum Engine: String, Hashable, Sendable, CaseIterable { case sim, live }
 
     package init(
@@ -40,19 +40,19 @@ public struct FaultKind: Sendable {
     /// The kind of that name; nil when there is none.
     public static func named(_ name: String) -> FaultKind? { all.first { $0.name == name } }
 
-    /// The value that a fault of this kind has for a key when the scenario gives none.
+    /// The default value of a key.
     package func fallback(_ key: String) -> FaultValue? { keys.first { $0.name == key }?.fallback }
 }
 
-/// A key of a kind of fault.
+/// Describes one key of a `FaultKind`: its name, type, default and documentation.
 public struct FaultKey: Sendable {
     public let name: String
     public let form: Form
-    /// Nil: the key is required.
+    /// The default, or nil if the key is required.
     public let fallback: FaultValue?
     public let summary: String
 
-    /// What stands behind the key.
+    /// The type of the value.
     public enum Form: Hashable, Sendable {
         case selector
         /// Lists of selectors, 2 to 16 of them.
@@ -64,7 +64,7 @@ public struct FaultKey: Sendable {
         case count(ClosedRange<Int>)
         case bytes(ClosedRange<Int>)
         case bandwidth
-        /// A list of texts of SQL, statements or names, at least one.
+        /// A non-empty list of SQL statements or names.
         case statements
         /// Millionths, written as `50ppm`.
         case partsPerMillion

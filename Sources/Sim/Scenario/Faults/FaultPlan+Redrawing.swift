@@ -1,11 +1,11 @@
 import PatinaProtocol
 
-/// Another future for the faults of a run that is under way.
+/// Replans the faults of a forked run.
 extension FaultPlan {
-    /// Draws anew what has not begun: when it strikes, whom, and for how long. A fault on whose times a check, a workload or another fault
-    /// hangs keeps these times, because what hangs on them is under way or waits already.
+    /// Redraws the time, nodes and duration of all firings that have not begun. A fault keeps its times if a check, workload or other fault
+    /// refers to them, because those are already scheduled.
     ///
-    /// - Parameter begun: so many of `occurrences` have begun; they keep their places.
+    /// - Parameter begun: the number of `occurrences` that have begun. They keep their indexes.
     package mutating func redraw(after begun: Int, at now: Instant, random: Random) {
         let anchored = scenario.anchors.compactMap(\.faultID)
         var coming: [Occurrence] = []
@@ -13,10 +13,10 @@ extension FaultPlan {
             var random = random.fork("fault \(fault.id)")
             let last = occurrences[..<begun].filter { $0.fault == index }.map(\.whole.start).max()
             let waiting = occurrences[begun...].filter { $0.fault == index }
-            // What rolls or flaps goes on as it began.
+            // A rolling or flapping fault that has begun continues as planned.
             let open = waiting.filter { strike in last.map { strike.whole.start > $0 } ?? true }
             coming += waiting.filter { strike in last.map { strike.whole.start <= $0 } ?? false }
-            // Whether there will be clones is decided when a run begins.
+            // Whether there are clones is decided at the start of a run.
             let keepsTimes = anchored.contains(fault.id) || fault.kind == "clone"
             let kept = Set(open.map(\.whole.start)).sorted()
             let starts = keepsTimes ? kept : starts(of: fault, after: last, now: now, random: &random) ?? kept
@@ -29,7 +29,7 @@ extension FaultPlan {
                 drawn += Self.strikes(of: fault, index, at: start, scenario: scenario, random: &random)
             }
             let hasSameTimes = drawn.map(\.start).min() == open.map(\.start).min() && Self.end(of: drawn) == Self.end(of: open)
-            // A backup is taken before its fault strikes, which may be in the past.
+            // A backup precedes its restore, and may already be in the past.
             coming += drawn.allSatisfy { $0.start >= now } && (hasSameTimes || !keepsTimes) ? drawn : open
         }
         let sorted = coming.enumerated().sorted {
@@ -40,7 +40,7 @@ extension FaultPlan {
 
     private static func end(of strikes: [Occurrence]) -> Instant? { strikes.compactMap(\.end).max() }
 
-    /// When a fault strikes from now on that has not since `last`. Nil for one whose time is not drawn.
+    /// The future start times of a fault that last fired at `last`, or nil if its time is not random.
     private func starts(of fault: Fault, after last: Instant?, now: Instant, random: inout Random) -> [Instant]? {
         guard case .every(let pause, let from, let to) = fault.timing, let from = time(of: from), let end = time(of: to) else { return nil }
         let since = last ?? from
@@ -61,7 +61,7 @@ extension FaultPlan {
 }
 
 extension Scenario {
-    /// The times that its workloads, faults and checks name.
+    /// All times that the workloads, faults and checks refer to.
     fileprivate var anchors: [TimeAnchor] {
         var anchors = workloads.flatMap { [$0.from, $0.to] } + rules.compactMap(\.timing.after)
         for fault in faults {

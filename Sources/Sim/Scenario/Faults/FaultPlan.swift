@@ -1,40 +1,40 @@
 import PatinaProtocol
 
-/// Everything that will break in one run, worked out before it starts: a function of the scenario and the seed alone.
+/// The schedule of all faults of a run. It is computed before the run from the scenario and the seed alone.
 package struct FaultPlan {
-    /// One strike of a fault.
+    /// One scheduled action of a fault.
     package struct Occurrence {
         /// Index into the scenario's faults.
         package let fault: Int
         package let start: Instant
-        /// Nil: never repaired.
+        /// Nil if it never heals.
         package let end: Instant?
         package let action: any FaultAction
-        /// What the strike is a part of.
+        /// The firing that this action belongs to.
         package let whole: Whole
     }
 
-    /// One time that a fault strikes, with all that it does then: flapping and rolling ones do more than one thing.
+    /// One firing of a fault. For flapping and rolling faults it spans several occurrences.
     package struct Whole: Hashable {
         package let start: Instant
-        /// Nil: never repaired.
+        /// Nil if it never heals.
         package let end: Instant?
-        /// The nodes that its `select` drew; nil where it has none.
+        /// The nodes chosen for `select`, if the kind has that key.
         package let nodes: [Int]?
     }
 
-    /// By start, then by the order of the file.
+    /// Sorted by start time, then in scenario order.
     package internal(set) var occurrences: [Occurrence]
     let scenario: Scenario
 
-    /// More strikes of one fault than this are not planned.
+    /// The maximum number of occurrences planned for one fault.
     static let strikesMaximum = 100_000
 
     package init(scenario: Scenario, random: Random) {
         self.scenario = scenario
         var planned: [Occurrence] = []
         for (index, fault) in scenario.faults.enumerated() {
-            // By id, not by index: another fault in front of this one does not change it.
+            // Fork by ID rather than index, so that adding another fault does not change this one.
             var random = random.fork("fault \(fault.id)")
             var own: [Occurrence] = []
             for start in Self.starts(of: fault, scenario: scenario, planned: planned, random: &random) {
@@ -47,10 +47,10 @@ package struct FaultPlan {
         }.map(\.element)
     }
 
-    /// When an anchor is in this run; nil when it hangs on a fault that does not strike, or never ends, in this run.
+    /// The time of an anchor in this run. Nil if it refers to a fault that does not fire, or to the end of one that never ends.
     package func time(of anchor: TimeAnchor) -> Instant? { Self.time(of: anchor, scenario: scenario, planned: occurrences) }
 
-    /// True when an anchor is the end of a fault that strikes in this run and never ends.
+    /// True if the anchor is the end of a fault that fires in this run and never ends.
     package func neverEnds(_ anchor: TimeAnchor) -> Bool {
         guard case .finish(let id) = anchor.base else { return false }
         return occurrences.contains { scenario.faults[$0.fault].id == id && $0.end == nil }
@@ -65,7 +65,7 @@ package struct FaultPlan {
             let ends = own.map(\.end)
             guard !ends.isEmpty, !ends.contains(nil) else { return nil }
             return ends.compactMap(\.self).max().map { $0 + anchor.offset }
-        case .beginning, .end, .warmup, .heal: preconditionFailure("anchor \(anchor.text) hangs on no fault")
+        case .beginning, .end, .warmup, .heal: preconditionFailure("anchor \(anchor.text) does not refer to a fault")
         }
     }
 
@@ -90,7 +90,7 @@ package struct FaultPlan {
     static func length(of pause: Fault.Pause, random: inout Random) -> Duration {
         switch pause {
         case .uniform(let range): random.duration(in: range)
-        // A bounded pause, so that no two strikes share an instant.
+        // Enforce a minimum, so that two firings never start at the same instant.
         case .exponential(let mean): max(.milliseconds(1), random.exponential(mean: mean))
         }
     }

@@ -1,6 +1,6 @@
 import PatinaProtocol
 
-/// What a fault does to the links of some nodes while it lasts.
+/// A temporary degradation of the links of some nodes, such as loss, delay or a bandwidth limit.
 package struct LinkDisturbance: Sendable {
     package enum Change: Sendable {
         case loss(UInt32)
@@ -10,15 +10,15 @@ package struct LinkDisturbance: Sendable {
         case corrupt(UInt32)
         case bandwidth(UInt64, queueBytes: Int)
         case latency(ClosedRange<Duration>)
-        /// Nothing gets through until then, and nothing is lost; nil: it never does.
+        /// Holds all traffic until the given time, or forever if nil, without losing any.
         case clog(until: Instant?)
-        /// Packets of more bytes are lost. Connections know it from then on, and send smaller ones.
+        /// Drops larger packets. Connections discover the limit at `known` and then send smaller ones.
         case narrow(bytes: Int, known: Instant)
     }
 
     package enum Direction: String, Sendable, CaseIterable { case both, out, `in` }
 
-    /// By node.
+    /// Whether each node is affected.
     package let nodes: [Bool]
     package let direction: Direction
     package let change: Change
@@ -37,7 +37,7 @@ package struct LinkDisturbance: Sendable {
         }
     }
 
-    /// Whether it had a part in what became of a datagram; nil where only a look at the same link without it can tell.
+    /// Whether this disturbance contributed to a datagram's fate. Nil if that can be determined only by simulating the link without it.
     package func explains(_ fate: DatagramFate, of bytes: Int) -> Bool? {
         switch change {
         case .loss(let share): share > 0 && fate == .lost
@@ -51,7 +51,7 @@ package struct LinkDisturbance: Sendable {
         }
     }
 
-    /// Makes a link worse: what is bad already stays at least as bad.
+    /// Degrades a link model, in addition to its existing impairments.
     package func apply(to model: inout LinkModel) {
         switch change {
         case .loss(let share): model.loss = Self.either(model.loss, share)
@@ -70,13 +70,13 @@ package struct LinkDisturbance: Sendable {
         }
     }
 
-    /// The share of what one of two independent causes hits, in millionths.
+    /// The probability that at least one of two independent events occurs, in millionths.
     private static func either(_ left: UInt32, _ right: UInt32) -> UInt32 {
         UInt32((UInt64(left) + UInt64(right)) - UInt64(left) * UInt64(right) / 1_000_000)
     }
 }
 
-/// A disturbance of links while it lasts.
+/// Applies a `LinkDisturbance` while the fault lasts.
 package struct LinkAction: FaultAction {
     package let disturbance: LinkDisturbance
 

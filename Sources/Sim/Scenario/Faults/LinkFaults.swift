@@ -1,62 +1,62 @@
 import PatinaProtocol
 
 extension FaultKind {
-    /// Links that get worse. They add to what the link rules say.
+    /// Link faults. They add to the impairments in the `[[link]]` rules.
     package static let links: [FaultKind] = [
-        link("loss", "datagrams are lost", keys: [FaultKey("share", .share, nil, "of the datagrams")]) { .loss($0.share("share")) },
+        link("loss", "datagrams are lost", keys: [FaultKey("share", .share, nil, "the percentage of datagrams affected")]) { .loss($0.share("share")) },
         link(
-            "burst-loss", "datagrams are lost in bursts (Gilbert and Elliott's two states)",
+            "burst-loss", "datagrams are lost in bursts (the two-state Gilbert-Elliott model)",
             keys: [
-                FaultKey("good_to_bad", .share, .share(2_000), "chance, at each datagram, that a burst begins"),
-                FaultKey("bad_to_good", .share, .share(200_000), "chance, at each datagram, that it ends"),
-                FaultKey("bad_loss", .share, .share(500_000), "of the datagrams in a burst"),
+                FaultKey("good_to_bad", .share, .share(2_000), "the probability, per datagram, that a burst begins"),
+                FaultKey("bad_to_good", .share, .share(200_000), "the probability, per datagram, that a burst ends"),
+                FaultKey("bad_loss", .share, .share(500_000), "the percentage of datagrams lost during a burst"),
             ]
         ) { planning in
             .bursts(
                 LinkModel.Bursts(
                     goodToBad: planning.share("good_to_bad"), badToGood: planning.share("bad_to_good"), loss: planning.share("bad_loss")))
         },
-        link("duplicate", "datagrams arrive twice", keys: [FaultKey("share", .share, nil, "of the datagrams")]) {
+        link("duplicate", "datagrams arrive twice", keys: [FaultKey("share", .share, nil, "the percentage of datagrams affected")]) {
             .duplicate($0.share("share"))
         },
         link(
-            "reorder", "datagrams are held back, and later ones overtake them",
+            "reorder", "datagrams are delayed, so that later ones overtake them",
             keys: [
-                FaultKey("share", .share, nil, "of the datagrams"),
-                FaultKey("delay", .duration, .duration(.milliseconds(50)), "for how long at most"),
+                FaultKey("share", .share, nil, "the percentage of datagrams affected"),
+                FaultKey("delay", .duration, .duration(.milliseconds(50)), "the maximum delay"),
             ]
         ) { .reorder($0.share("share"), delay: $0.duration("delay")) },
         link(
-            "corrupt", "bits of datagrams are turned over on the way; QUIC's authentication refuses them",
-            keys: [FaultKey("share", .share, nil, "of the datagrams")]
+            "corrupt", "bits of datagrams are flipped in transit, and QUIC's authentication rejects them",
+            keys: [FaultKey("share", .share, nil, "the percentage of datagrams affected")]
         ) { .corrupt($0.share("share")) },
         link(
-            "bandwidth", "the wires are slow",
+            "bandwidth", "bandwidth is limited",
             keys: [
                 FaultKey("rate", .bandwidth, nil, "such as `\"1Mbit/s\"`"),
-                FaultKey("queue", .bytes(2_048...1_073_741_824), .bytes(65_536), "bytes that wait before datagrams are dropped"),
+                FaultKey("queue", .bytes(2_048...1_073_741_824), .bytes(65_536), "the number of bytes that can queue before datagrams are dropped"),
             ]
         ) { .bandwidth($0.bandwidth("rate"), queueBytes: $0.bytes("queue")) },
-        link("latency", "the way takes longer", keys: [FaultKey("added", .durations, nil, "drawn for each datagram and transfer")]) {
+        link("latency", "latency increases", keys: [FaultKey("added", .durations, nil, "chosen at random for each datagram and transfer")]) {
             .latency($0.durations("added"))
         },
-        link("clog", "nothing gets through and nothing is lost: datagrams come out at the end", keys: []) { .clog(until: $0.end) },
+        link("clog", "all traffic is held, and delivered when the fault ends", keys: []) { .clog(until: $0.end) },
         link(
-            "mtu", "packets above a size are lost without a word, as where a path's MTU shrinks",
+            "mtu", "packets above a size are silently dropped, as when the path MTU shrinks",
             keys: [
                 FaultKey(
-                    "size", .bytes(1_200...65_507), .bytes(1_300), "bytes that a packet may still have, headers of UDP and IP left out"),
-                FaultKey("notice", .duration, .duration(.seconds(3)), "until connections send smaller ones; agents find out by themselves"),
+                    "size", .bytes(1_200...65_507), .bytes(1_300), "the maximum packet size, excluding UDP and IP headers"),
+                FaultKey("notice", .duration, .duration(.seconds(3)), "the time until simulated connections send smaller packets; real agents discover the MTU themselves"),
             ]
         ) { .narrow(bytes: $0.bytes("size"), known: $0.start + $0.duration("notice")) },
         FaultKind(
-            "swizzle-clog", "links of the nodes are clogged one node after the other, and freed in another order",
+            "swizzle-clog", "the nodes' links are clogged one node at a time, and released in a different order",
             keys: [.select], engines: [.sim, .live]
         ) { planning in
             let nodes = planning.nodes()
             var order = nodes
             planning.random.shuffle(&order)
-            // The first half of the time closes them, the second half opens them.
+            // Links clog during the first half of the fault and are released during the second.
             let half = Duration.nanoseconds((planning.last - planning.start).nanoseconds / 2)
             var starts: [Instant] = []
             var ends: [Instant] = []
@@ -79,10 +79,10 @@ extension FaultKind {
         _ name: String, _ summary: String, keys: [FaultKey], change: @escaping @Sendable (FaultPlanning) -> LinkDisturbance.Change
     ) -> FaultKind {
         let own = [
-            FaultKey("select", .selector, .selector(.all), "the nodes whose links it is about"),
+            FaultKey("select", .selector, .selector(.all), "the nodes whose links are affected"),
             FaultKey(
                 "direction", .word(LinkDisturbance.Direction.allCases.map(\.rawValue)), .word("both"),
-                "`out`: what they send; `in`: what is sent to them"),
+                "`out`: traffic from the nodes; `in`: traffic to them"),
         ]
         return FaultKind(name, summary, keys: own + keys, engines: [.sim, .live]) { planning in
             let direction = LinkDisturbance.Direction(rawValue: planning.word("direction")) ?? .both
@@ -94,7 +94,7 @@ extension FaultKind {
 }
 
 extension FaultPlanning {
-    /// True at the places of the nodes.
+    /// An array with one element per node, true for the given nodes.
     package func mask(_ nodes: [Int]) -> [Bool] {
         var mask = [Bool](repeating: false, count: nodeCount)
         for node in nodes { mask[node] = true }

@@ -1,13 +1,13 @@
 import PatinaProtocol
 
-/// What faults do to the network, in the order in which they do it. The relay of a live run follows it while the
-/// agents run, and the judge follows it again when it reads what they recorded.
+/// The network faults of a plan as a chronological list of changes. A live run's relay applies it while the agents run, and the checks
+/// replay it when they read the recordings.
 package struct NetworkTimeline: Sendable {
-    /// One fault begins or ends.
+    /// The start or end of one fault.
     package struct Change: Sendable {
-        /// Since the run began.
+        /// The time since the run began.
         package let at: Instant
-        /// Tells the occurrence from all others of the run.
+        /// The index of the occurrence in the plan.
         package let strike: Int
         package let kind: Kind
     }
@@ -21,7 +21,7 @@ package struct NetworkTimeline: Sendable {
 
     package private(set) var changes: [Change] = []
 
-    /// - Parameter plan: of which only what the network is about matters here.
+    /// Extracts the network faults from a plan.
     package init(_ plan: FaultPlan) {
         for (strike, occurrence) in plan.occurrences.enumerated() {
             switch occurrence.action {
@@ -33,7 +33,7 @@ package struct NetworkTimeline: Sendable {
         changes = changes.enumerated().sorted { ($0.element.at, $0.offset) < ($1.element.at, $1.offset) }.map(\.element)
     }
 
-    /// Whether the network is all that an occurrence is about.
+    /// True if the occurrence affects only the network.
     package static func covers(_ occurrence: FaultPlan.Occurrence) -> Bool {
         occurrence.action is PartitionAction || occurrence.action is LinkAction
     }
@@ -53,7 +53,7 @@ extension NetworkTimeline {
 }
 
 extension NetworkTimeline {
-    /// Whether a partition or a clog is over with a change: there may be something to catch up on.
+    /// True if the change ends a partition or a clog, after which nodes may have to catch up.
     package func ends(_ number: Int) -> Bool {
         switch changes[number].kind {
         case .heal: true

@@ -1,21 +1,21 @@
 import PatinaProtocol
 
-/// Who does not hear whom.
+/// A network partition: which nodes cannot reach which others.
 package struct Partition: Sendable {
     package static let noSide = UInt8.max
 
     package enum Shape: Sendable {
-        /// Nodes on different sides are apart; one on no side hears everybody.
+        /// Nodes on different sides cannot reach each other. A node on no side reaches all nodes.
         case sides([UInt8], Fault.Direction)
-        /// All nodes stand in a ring, each at its place, and hear those that are at most `reach` places away. With a
-        /// quarter of the ring each node hears a majority, and no two hear the same one.
+        /// Nodes form a ring and reach those at most `reach` positions away. If `reach` is a quarter of the ring, each node sees a
+        /// different majority.
         case ring(places: [Int], reach: Int)
-        /// Each of these nodes is alone.
+        /// Each marked node is isolated.
         case alone([Bool])
     }
 
     package let shape: Shape
-    /// Whoever tries to connect is refused, rather than left without an answer.
+    /// If true, handshakes are refused instead of timing out.
     package var refuses = false
 
     package init(shape: Shape, refuses: Bool = false) {
@@ -42,7 +42,7 @@ package struct Partition: Sendable {
     }
 }
 
-/// A partition while it lasts.
+/// Applies a `Partition` while the fault lasts.
 package struct PartitionAction: FaultAction {
     package let partition: Partition
 
@@ -52,30 +52,30 @@ package struct PartitionAction: FaultAction {
 }
 
 extension FaultKind {
-    /// Cuts of the network. Datagrams are lost; what is reliable waits, and is lost with its connection.
+    /// Network partitions. Datagrams are lost. Reliable traffic waits, and is lost if its connection times out.
     package static let partitions: [FaultKind] = [
         FaultKind(
-            "partition", "nodes on different sides do not hear each other; one on no side hears everybody",
+            "partition", "nodes on different sides cannot reach each other; a node on no side reaches all nodes",
             keys: [
                 FaultKey("sides", .sides, nil, "such as `[[\"region:ams\"], [\"rest\"]]`"),
                 FaultKey(
                     "direction", .word(Fault.Direction.allCases.map(\.rawValue)), .word("both"),
-                    "`a->b`: what the first side sends is lost; two sides only"),
+                    "`a->b`: only traffic from the first side is lost; requires exactly two sides"),
             ], engines: [.sim, .live]
         ) { planning in
             let direction = Fault.Direction(rawValue: planning.word("direction")) ?? .both
             return planning.whole(PartitionAction(partition: Partition(shape: .sides(planning.sides(), direction))))
         },
-        FaultKind("partition-halves", "two halves, drawn anew each time", keys: [], engines: [.sim, .live]) { planning in
+        FaultKind("partition-halves", "the cluster splits into two random halves", keys: [], engines: [.sim, .live]) { planning in
             let half = Set(planning.draw(planning.nodeCount / 2))
             return planning.sides(both: (0..<planning.nodeCount).map { half.contains($0) ? 0 : 1 })
         },
-        FaultKind("partition-one", "one node, drawn anew each time, alone", keys: [], engines: [.sim, .live]) { planning in
+        FaultKind("partition-one", "one random node is isolated", keys: [], engines: [.sim, .live]) { planning in
             let alone = planning.draw(1)
             return planning.sides(both: (0..<planning.nodeCount).map { alone.contains($0) ? 0 : 1 })
         },
         FaultKind(
-            "partition-bridge", "two halves, and one node between them that hears both", keys: [], engines: [.sim, .live]
+            "partition-bridge", "the cluster splits into two halves, with one node that reaches both", keys: [], engines: [.sim, .live]
         ) { planning in
             let drawn = planning.draw((planning.nodeCount + 1) / 2)
             let bridge = drawn[0]
@@ -84,16 +84,16 @@ extension FaultKind {
                 both: (0..<planning.nodeCount).map { $0 == bridge ? Partition.noSide : first.contains($0) ? 0 : 1 })
         },
         FaultKind(
-            "partition-ring", "each node hears a majority, and no two of them the same one", keys: [], engines: [.sim, .live]
+            "partition-ring", "each node reaches a different majority", keys: [], engines: [.sim, .live]
         ) { planning in
             var places = Array(0..<planning.nodeCount)
             planning.random.shuffle(&places)
-            // 2 reach + 1 nodes, itself included, are more than half of all.
+            // A node reaches 2 * reach + 1 nodes including itself, which is a majority.
             return planning.whole(PartitionAction(partition: Partition(shape: .ring(places: places, reach: (planning.nodeCount + 2) / 4))))
         },
         FaultKind(
-            "partition-one-way", "what some nodes send does not reach the others, which they hear",
-            keys: [FaultKey("select", .selector, nil, "the nodes that are not heard")], engines: [.sim, .live]
+            "partition-one-way", "traffic from some nodes is lost, but traffic to them arrives",
+            keys: [FaultKey("select", .selector, nil, "the nodes whose traffic is lost")], engines: [.sim, .live]
         ) { planning in
             let mute = Set(planning.nodes())
             let sides = (0..<planning.nodeCount).map { mute.contains($0) ? 0 : 1 as UInt8 }
@@ -103,7 +103,7 @@ extension FaultKind {
 }
 
 extension FaultPlanning {
-    /// Different nodes, in the order in which they were drawn.
+    /// Chooses distinct nodes in random order.
     package mutating func draw(_ count: Int) -> [Int] {
         var nodes = Array(0..<nodeCount)
         random.shuffle(&nodes)

@@ -1,26 +1,26 @@
 import PatinaProtocol
 
-/// An operator pauses tables at one node, and resumes them at the end.
+/// Makes an operator pause tables on one node, and resume them when the fault ends.
 package struct TablePauseAction: FaultAction {
     package let tables: [String]
-    /// Where that is done, in the order in which the operator tries them.
+    /// The nodes that the operator tries, in order, to pause and to resume.
     package let pausers: [Int]
     package let resumers: [Int]
-    /// What is written later than so long after the beginning must not be merged before the end.
+    /// The time that the pause has to spread. Later writes must not be merged until the fault ends.
     package let within: Duration
 }
 
 extension FaultKind {
-    /// What operators do.
+    /// Operator actions.
     static let operators: [FaultKind] = [
         FaultKind(
-            "table-pause", "an operator pauses tables, and resumes them at the end; `tables.merged_while_paused` says whether that held",
+            "table-pause", "an operator pauses tables and resumes them when the fault ends; `tables.merged_while_paused` counts violations",
             keys: [
-                FaultKey("select", .selector, nil, "they are paused at the first of these nodes that runs"),
-                FaultKey("resume", .selector, .selector(.all), "and resumed at the first of these that knows of the pause, or at another"),
-                FaultKey("tables", .statements, .statements(["items"]), "a list of names of tables that workloads write"),
-                FaultKey("within", .duration, .duration(.seconds(1)), "what is written earlier in the pause is not counted"),
-            ], notLive: "a live run is judged by the writes of its workloads, and a pause is none of them"
+                FaultKey("select", .selector, nil, "the tables are paused on the first of these nodes that is running"),
+                FaultKey("resume", .selector, .selector(.all), "they are resumed on the first of these nodes that has received the pause, or else on any other"),
+                FaultKey("tables", .statements, .statements(["items"]), "the names of tables that workloads write"),
+                FaultKey("within", .duration, .duration(.seconds(1)), "writes within this time after the pause begins are not counted"),
+            ], notLive: "the checks of a live run know only the writes of its workloads, and a pause is not one of them"
         ) { planning in
             planning.whole(
                 TablePauseAction(
@@ -31,7 +31,7 @@ extension FaultKind {
 }
 
 extension Fault {
-    /// The tables of a table-pause.
+    /// The tables of a `table-pause` fault.
     var pausedTables: [String] {
         guard case .statements(let names)? = values["tables"] else { return [] }
         return names

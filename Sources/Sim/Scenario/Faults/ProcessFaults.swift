@@ -1,6 +1,6 @@
 import PatinaProtocol
 
-/// Processes that end. What was committed stays.
+/// Kills the processes of some nodes, and restarts them when the fault ends. Committed data survives.
 package struct CrashAction: FaultAction {
     /// In ascending order.
     package let nodes: [Int]
@@ -10,7 +10,7 @@ package struct CrashAction: FaultAction {
     }
 }
 
-/// Processes are asked to take their leave, as by SIGTERM.
+/// Makes some nodes leave the cluster gracefully, as SIGTERM does.
 package struct LeaveAction: FaultAction {
     package let nodes: [Int]
 
@@ -19,7 +19,7 @@ package struct LeaveAction: FaultAction {
     }
 }
 
-/// Machines stand still, as a process does under SIGSTOP. What arrives meanwhile waits.
+/// Pauses some nodes, as SIGSTOP does. Incoming events are queued.
 package struct PauseAction: FaultAction {
     package let nodes: [Int]
 
@@ -28,7 +28,7 @@ package struct PauseAction: FaultAction {
     }
 }
 
-/// Every event that a process handles takes some time, and the next one waits for it.
+/// Adds a processing time to every event on some nodes.
 package struct SlowAction: FaultAction {
     package let nodes: [Int]
     package let eventCost: Duration
@@ -39,7 +39,7 @@ package struct SlowAction: FaultAction {
     }
 }
 
-/// Connections end at once, at both ends.
+/// Closes all connections of some nodes at both ends.
 package struct ResetAction: FaultAction {
     package let nodes: [Int]
 
@@ -48,26 +48,26 @@ package struct ResetAction: FaultAction {
     }
 }
 
-/// Nodes whose certificates nobody accepts. What their users see of QUIC: connections end, and handshakes are refused.
+/// Makes the certificates of some nodes invalid. Their connections close, and new handshakes are refused.
 package struct CertificateAction: FaultAction {
     package let nodes: [Int]
     package let partition: Partition
 }
 
 extension FaultKind {
-    /// Processes and their machines.
+    /// Process faults.
     package static let processes: [FaultKind] = [
-        FaultKind("crash", "the process ends at once; what was committed stays", keys: [.select], engines: [.sim, .live]) { planning in
+        FaultKind("crash", "the process is killed; committed data survives", keys: [.select], engines: [.sim, .live]) { planning in
             planning.whole(CrashAction(nodes: planning.nodes()))
         },
         FaultKind(
-            "permanent-crash", "the process ends at once and never comes back", keys: [.select], lasts: false, engines: [.sim, .live]
+            "permanent-crash", "the process is killed and never restarts", keys: [.select], lasts: false, engines: [.sim, .live]
         ) { planning in
             [Strike(start: planning.start, end: nil, action: CrashAction(nodes: planning.nodes()))]
         },
         FaultKind(
-            "restart", "the process takes its leave, ends a second later, and is started again",
-            keys: [.select, FaultKey("down", .durations, .durations(.seconds(1)...(.seconds(1))), "how long there is no process")],
+            "restart", "the process leaves gracefully, exits a second later, and restarts",
+            keys: [.select, FaultKey("down", .durations, .durations(.seconds(1)...(.seconds(1))), "how long the process stays down")],
             lasts: false, engines: [.sim, .live]
         ) { planning in
             let nodes = planning.nodes()
@@ -78,7 +78,7 @@ extension FaultKind {
             ]
         },
         FaultKind(
-            "flap", "each of the nodes crashes and comes back, again and again, by itself",
+            "flap", "each node crashes and restarts repeatedly, independently of the others",
             keys: [
                 .select, FaultKey("up", .durations, .durations(.seconds(2)...(.seconds(6))), "how long it stays up"),
                 FaultKey("down", .durations, .durations(.milliseconds(500)...(.seconds(3))), "how long it stays down"),
@@ -96,12 +96,12 @@ extension FaultKind {
             return strikes
         },
         FaultKind(
-            "pause", "the machine stands still, as under SIGSTOP; what arrives waits", keys: [.select], engines: [.sim, .live]
+            "pause", "the machine is paused, as by SIGSTOP; incoming traffic is queued", keys: [.select], engines: [.sim, .live]
         ) { planning in
             planning.whole(PauseAction(nodes: planning.nodes()))
         },
         FaultKind(
-            "slow-cpu", "every event that a node handles takes some time",
+            "slow-cpu", "every event that a node handles takes extra time",
             keys: [.select, FaultKey("event", .duration, .duration(.milliseconds(2)), "how long one event takes; at most 10s")],
             engines: [.sim, .live]
         ) { planning in
@@ -109,7 +109,7 @@ extension FaultKind {
         },
         FaultKind(
             "certificate-expiry",
-            "nobody accepts the certificates of the nodes: connections end, each new handshake is refused after a round trip",
+            "the nodes' certificates are rejected: connections close, and each new handshake is refused after a round trip",
             keys: [FaultKey("select", .selector, .selector(.all), "the nodes")], engines: [.sim, .live]
         ) { planning in
             let nodes = planning.nodes()

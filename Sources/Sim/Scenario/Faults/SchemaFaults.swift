@@ -1,14 +1,14 @@
 import PatinaProtocol
 import PatinaStore
 
-/// Schema files that nodes get in the middle of a run.
+/// A set of schema files that nodes apply during a run.
 package struct SchemaChange: Hashable, Sendable {
     package var files: [SchemaFile]
-    /// They may drop columns and tables, and change columns.
+    /// True if the change may drop tables, and drop or alter columns.
     package var allowDestructive: Bool
 }
 
-/// Nodes get other schema files, which they keep over restarts.
+/// Applies a `SchemaChange` to some nodes. They keep it across restarts.
 package struct SchemaAction: FaultAction {
     /// In ascending order.
     package let nodes: [Int]
@@ -16,14 +16,14 @@ package struct SchemaAction: FaultAction {
 }
 
 extension FaultKind {
-    /// The schema.
+    /// Schema changes.
     static let schemas: [FaultKind] = [
         FaultKind(
-            "schema-change", "nodes have these schema files from then on, until the next schema-change",
+            "schema-change", "the nodes apply these schema files, and keep them until the next schema-change",
             keys: [
-                .select, FaultKey("sql", .statements, nil, "the files, as a list of texts"),
+                .select, FaultKey("sql", .statements, nil, "the contents of the schema files, as a list of strings"),
                 FaultKey(
-                    "destructive", .word(["no", "yes"]), .word("no"), "whether columns and tables may be dropped, and columns changed"),
+                    "destructive", .word(["no", "yes"]), .word("no"), "whether tables may be dropped, and columns dropped or altered"),
             ], lasts: false, engines: [.sim, .live]
         ) { planning in
             let change = SchemaChange(files: planning.fault.schemaFiles, allowDestructive: planning.word("destructive") == "yes")
@@ -33,7 +33,7 @@ extension FaultKind {
 }
 
 extension Fault {
-    /// The files of a schema-change.
+    /// The files of a `schema-change` fault.
     package var schemaFiles: [SchemaFile] {
         guard case .statements(let texts)? = values["sql"] else { return [] }
         return texts.enumerated().map { SchemaFile(path: "\(id).sql[\($0)]", text: $1) }

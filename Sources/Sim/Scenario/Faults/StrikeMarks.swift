@@ -1,6 +1,7 @@
-/// What the strikes of faults did to a run, by their numbers in the plan. A strike that is not among them changed nothing.
+/// Records which fault occurrences had an effect in a run, by their index in the `FaultPlan`. The report uses it to flag faults that did
+/// nothing.
 package struct StrikeMarks {
-    /// How many datagrams each stopped, changed or held up; nil for one that did nothing yet.
+    /// The number of datagrams that each occurrence dropped, changed or delayed; nil if it has had no effect yet.
     private var datagrams: [UInt64?] = []
 
     package init() {}

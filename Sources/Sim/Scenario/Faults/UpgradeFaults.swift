@@ -1,33 +1,33 @@
 import PatinaProtocol
 
-/// The next process of each machine speaks another wire version.
+/// Sets the wire version that some nodes use after their next restart.
 package struct UpgradeAction: FaultAction {
     package let nodes: [Int]
     package let wire: WireVersion
 }
 
 extension FaultKind {
-    /// Releases.
+    /// Upgrades.
     static let upgrades: [FaultKind] = [
         FaultKind(
             "rolling-upgrade",
-            "the nodes take their leave one after the other and come back with another wire version, and stay with it; "
-                + "those whose turn would come after the guaranteed heal keep theirs",
+            "the nodes restart gracefully one after another with a different wire version, and keep it; nodes whose turn would "
+                + "come after `heal` are not upgraded",
             keys: [
-                FaultKey("select", .selector, nil, "the nodes, in an order that is drawn"),
+                FaultKey("select", .selector, nil, "the nodes, which are upgraded in random order"),
                 FaultKey(
                     "wire", .word(WireVersion.allCases.map(\.rawValue)), .word(WireVersion.laterMinor.rawValue),
-                    "`1.1`: a later build, with fields and kinds that this one does not know; `2.0`: one that 1.x cannot read; "
-                        + "`1.0`: back to this one; `earlier`: one that knows no attributes of members"),
-                FaultKey("step", .durations, .durations(.seconds(2)...(.seconds(3))), "from one node to the next"),
-                FaultKey("batch", .count(1...1_000), .count(1), "nodes that go together"),
-                FaultKey("down", .durations, .durations(.milliseconds(500)...(.seconds(1))), "how long there is no process"),
+                    "`1.1`: a newer release with unknown fields and kinds; `2.0`: a release that 1.x cannot read; `1.0`: this "
+                        + "build; `earlier`: a release without member attributes"),
+                FaultKey("step", .durations, .durations(.seconds(2)...(.seconds(3))), "the time between batches"),
+                FaultKey("batch", .count(1...1_000), .count(1), "the number of nodes per batch"),
+                FaultKey("down", .durations, .durations(.milliseconds(500)...(.seconds(1))), "how long each process stays down"),
             ], lasts: false,
-            notLive: "an executable speaks one wire version, and the later ones are only modelled, at the border of a simulated node"
+            notLive: "an executable has one wire version; the others exist only in the simulator"
         ) { planning in
             var nodes = planning.nodes()
             planning.random.shuffle(&nodes)
-            guard let wire = WireVersion(rawValue: planning.word("wire")) else { preconditionFailure("the word was read a moment ago") }
+            guard let wire = WireVersion(rawValue: planning.word("wire")) else { preconditionFailure("the scenario reader has validated the wire version") }
             let heal = Instant.zero + (planning.scenario.duration - planning.scenario.drain)
             var strikes: [Strike] = []
             var now = planning.start

@@ -1,9 +1,9 @@
 import PatinaProtocol
 
-/// Logarithms and powers in integers.
+/// Logarithms and powers in fixed-point arithmetic.
 ///
-/// Latencies and key distributions are decisions of a run, so they must come out the same on every machine and in
-/// every build; the functions of the C library promise neither. Numbers are unsigned with 32 fractional bits.
+/// Random latencies and keys must be identical on every machine and in every build, which the C library's floating-point functions do not
+/// guarantee. Numbers are unsigned with 32 fractional bits.
 package enum FixedPoint {
     static let fractionalBits: UInt64 = 32
     package static let one: UInt64 = 1 << 32

@@ -1,47 +1,44 @@
 import PatinaProtocol
 
-/// What the network does to bytes on their way from one node to another, in one direction.
+/// Models one direction of a network link: latency, loss, duplication, reordering and bandwidth.
 ///
-/// The rule is a value without state: it is shared by all links that it is for, and `LinkState` is what one link keeps.
-/// It knows neither a clock nor a queue of events: the caller says what time it is and is told when the bytes arrive.
-/// So the simulator applies it in virtual time, and a relay between real processes applies the same to real datagrams.
+/// The model is stateless and shared between links, and each link has its own `LinkState`. The caller passes the current time and gets the
+/// arrival time, so the simulator and the relay of a live run can use the same model.
 ///
-/// - Datagrams are lost, doubled, held back and dropped at the tail of a full queue.
-/// - Reliable transfers (messages, session bytes) arrive whole: what loss does to them is delay. Each round of losses costs
-///   a retransmission timeout, twice as long each time (RFC 9002, section 6.2, without its congestion window).
-/// - Both share the wire. A reliable sender slows itself down, so it never fills more than half of the queue in
-///   front of datagrams, however much it has to send.
+/// - Datagrams can be lost, duplicated, delayed, or dropped when the queue is full.
+/// - Reliable transfers (messages and session bytes) arrive intact, and loss only delays them. Each round of losses costs a retransmission
+///   timeout, which doubles each time (RFC 9002, section 6.2, without the congestion window).
+/// - Both share the bandwidth. A reliable sender throttles itself, so it never occupies more than half of the queue ahead of a datagram.
 public struct LinkModel: Hashable, Sendable {
-    /// One-way latency, drawn for each datagram and each transfer; what it varies by is the jitter.
+    /// The one-way latency, sampled for each datagram and transfer.
     public var latency: Latency = .constant(.milliseconds(1))
-    /// Datagrams, and packets of transfers, that are lost, in millionths.
+    /// The loss rate of datagrams and of the packets of transfers, in millionths.
     public var loss: UInt32 = 0
-    /// Datagrams that arrive twice, in millionths.
+    /// The rate of duplicated datagrams, in millionths.
     public var duplicate: UInt32 = 0
-    /// Datagrams that are held back so that later ones overtake them, in millionths.
+    /// The rate of datagrams that are delayed so that later ones overtake them, in millionths.
     public var reorder: UInt32 = 0
-    /// How long a datagram is held back at most.
+    /// The maximum delay of a reordered datagram.
     public var reorderDelay: Duration = .milliseconds(50)
-    /// Datagrams of which bits are turned over on the way, in millionths. QUIC's authentication refuses what is damaged, so nothing
-    /// of it reaches a node.
+    /// The rate of corrupted datagrams, in millionths. QUIC's authentication rejects them, so they never reach a node.
     public var corrupt: UInt32 = 0
-    /// Losses that come in bursts, besides `loss`.
+    /// Burst losses, in addition to `loss`.
     public var bursts: Bursts?
-    /// Drawn for each datagram and each transfer, besides `latency`.
+    /// Extra latency, sampled for each datagram and transfer.
     public var addedLatency: ClosedRange<Duration> = .zero...(.zero)
-    /// Bits a second; nil: no limit.
+    /// In bits per second; nil means unlimited.
     public var bandwidth: UInt64?
-    /// Bytes that wait for the wire before further datagrams are dropped.
+    /// The number of bytes that can queue before datagrams are dropped.
     public var queueBytes = 256 * 1_024
 
     public init() {}
 
-    /// The model of Gilbert and Elliott: a link is in a good or in a bad state, and changes between them at random. All in millionths.
+    /// The Gilbert-Elliott model: a link switches at random between a good and a bad state. All rates are in millionths.
     public struct Bursts: Hashable, Sendable {
-        /// The chance, at each packet in the good state, that the bad one begins.
+        /// The probability per packet of switching to the bad state.
         public var goodToBad: UInt32
         public var badToGood: UInt32
-        /// Packets that are lost in the bad state.
+        /// The loss rate in the bad state.
         public var loss: UInt32
 
         public init(goodToBad: UInt32, badToGood: UInt32, loss: UInt32) {
@@ -56,10 +53,10 @@ public struct LinkModel: Hashable, Sendable {
         case uniform(ClosedRange<Duration>)
         /// A fixed part, and an exponentially distributed part with the given mean.
         case exponential(minimum: Duration, mean: Duration)
-        /// A measured distribution: points of its cumulative function, shares ascending from 0 to all, with straight lines between them.
+        /// A measured distribution, as points of its CDF from 0 to 100% with linear interpolation.
         case empirical([Point])
 
-        /// So many of the latencies, in millionths, are at most this one.
+        /// A point of the CDF: `share` millionths of the latencies are at most `latency`.
         public struct Point: Hashable, Sendable {
             public var share: UInt32
             public var latency: Duration
@@ -70,7 +67,7 @@ public struct LinkModel: Hashable, Sendable {
             }
         }
 
-        /// One latency.
+        /// Samples one latency.
         public func sample(_ random: inout Random) -> Duration {
             switch self {
             case .constant(let duration): duration
@@ -87,7 +84,7 @@ public struct LinkModel: Hashable, Sendable {
             return low.latency + .nanoseconds(way)
         }
 
-        /// The latency that half of the draws stay under, for timeouts that are derived from it.
+        /// The median latency, from which timeouts are derived.
         public var typical: Duration {
             switch self {
             case .constant(let duration): duration
@@ -99,37 +96,37 @@ public struct LinkModel: Hashable, Sendable {
     }
 }
 
-/// What one direction of one link remembers: its stream of randomness and when its wire is free again.
+/// The mutable state of one direction of a link: its random stream, its transmit queue and its burst state.
 public struct LinkState: Sendable {
     fileprivate var random: Random
-    /// When the datagrams that were accepted are all on the wire.
+    /// When the queued datagrams finish transmitting.
     fileprivate var datagramsDone: Instant = .zero
-    /// When the transfers that were accepted are all on the wire.
+    /// When the queued transfers finish transmitting.
     fileprivate var transfersDone: Instant = .zero
-    /// A burst of losses is going on.
+    /// True during a burst of losses.
     fileprivate var isBad = false
 
-    /// - Parameter random: a stream of this link's own, so that traffic elsewhere does not change its draws.
+    /// - Parameter random: a stream for this link alone, so that traffic on other links does not affect it.
     public init(random: Random) { self.random = random }
 
     package mutating func reseed(_ random: Random) { self.random = random }
 }
 
-/// What becomes of a datagram.
+/// The outcome of sending a datagram over a `LinkModel`.
 public enum DatagramFate: Hashable, Sendable {
     case delivered(at: Instant)
     case deliveredTwice(Instant, Instant)
     case lost
-    /// It arrives, but its bits are not what they were.
+    /// It arrives damaged.
     case corrupted
-    /// The queue in front of the wire was full.
+    /// It was dropped because the transmit queue was full.
     case queueFull
 }
 
 extension LinkModel {
     /// Bytes of a transfer that travel in one packet.
     private static let packetBytes = 1_200
-    /// Rounds of retransmission before a transfer is handed back to the caller.
+    /// The number of retransmission rounds after which `transfer` gives up.
     private static let rounds = 8
     /// How long a receiver may hold back an acknowledgement (RFC 9000, `max_ack_delay`).
     private static let acknowledgementDelay: Duration = .milliseconds(25)
@@ -146,7 +143,7 @@ extension LinkModel {
             departure = now + ahead + own
             state.datagramsDone = max(now, state.datagramsDone) + own
         }
-        // Every draw happens only where the rule asks for one: an unused feature costs nothing and shifts nothing.
+        // Draw random numbers only for enabled features, so that an unused feature costs nothing and does not shift the stream.
         if loss > 0, state.random.chance(partsPerMillion: loss) { return .lost }
         if bursts != nil, isLostInBurst(&state) { return .lost }
         if corrupt > 0, state.random.chance(partsPerMillion: corrupt) { return .corrupted }
@@ -160,8 +157,8 @@ extension LinkModel {
         return .delivered(at: arrival)
     }
 
-    /// Sends a message, or bytes of a session, and says when all of them have arrived. Nil when the link lost some of them in
-    /// every round: the sender keeps trying, and may ask again after `retransmissionTimeout`.
+    /// Sends a message or session bytes, and returns when the last byte arrives. Returns nil if packets were lost in every round. The
+    /// sender may then try again after `retransmissionTimeout`.
     public func transfer(_ bytes: Int, at now: Instant, over state: inout LinkState) -> Instant? {
         var departure = now
         if let bandwidth {
@@ -196,7 +193,7 @@ extension LinkModel {
         return addedLatency.upperBound == .zero ? own : own + state.random.duration(in: addedLatency)
     }
 
-    /// A packet of a transfer that must be sent again.
+    /// Decides whether a packet of a transfer must be retransmitted.
     private func isPacketLost(_ state: inout LinkState) -> Bool {
         if loss > 0, state.random.chance(partsPerMillion: loss) { return true }
         if bursts != nil, isLostInBurst(&state) { return true }
@@ -209,7 +206,7 @@ extension LinkModel {
         return state.isBad && state.random.chance(partsPerMillion: bursts.loss)
     }
 
-    /// How long `bytes` occupy a wire of `bandwidth` bits a second.
+    /// The time to transmit `bytes` at `bandwidth` bits per second.
     private static func time(_ bytes: Int, at bandwidth: UInt64) -> Duration {
         let product = (UInt64(bytes) * 8).multipliedFullWidth(by: 1_000_000_000)
         guard product.high < bandwidth else { return .seconds(3_600) }

@@ -1,17 +1,18 @@
 import PatinaProtocol
 
-/// `[chaos]`: the points in the code at which something legal and unlucky happens now and then. `docs/reference/scenarios.md` lists them.
+/// The `[chaos]` section: which chaos points are enabled and how often they fire. At a chaos point the code takes a legal but unlucky path.
+/// `docs/reference/scenarios.md` lists them.
 package struct ChaosSettings: Hashable, Sendable {
-    /// Those that are on, in the order of the list.
+    /// The enabled points, in the order of `ChaosPoint.allCases`.
     package var points: [ChaosPoint] = []
-    /// How often one of them strikes when the code comes by, in millionths.
+    /// The probability that an enabled point fires when it is reached, in millionths.
     package var fire: UInt32 = 100_000
-    /// Those that strike every second time, if they are on and `fire` is less.
+    /// Points that fire at least half of the time when they are enabled.
     package var often: [ChaosPoint] = []
 
     package var configuration: ChaosConfiguration { ChaosConfiguration(points: points, fire: fire, often: often) }
 
-    /// Names, and `*` or the part before the point with `.*`; nil when one means nothing.
+    /// The points that match a name or a prefix pattern such as `store.*`, or nil if none does.
     package static func points(_ pattern: String) -> [ChaosPoint]? {
         if let point = ChaosPoint(name: pattern) { return [point] }
         guard pattern.hasSuffix("*") else { return nil }
@@ -21,6 +22,6 @@ package struct ChaosSettings: Hashable, Sendable {
 }
 
 extension Scenario {
-    /// Whether any chaos point may strike.
+    /// True if any chaos point can fire.
     package var hasChaos: Bool { chaos.configuration.isOn }
 }

@@ -1,7 +1,7 @@
 import PatinaProtocol
 import PatinaTOML
 
-/// `where` of a check: of which occurrences, or measured versions, it speaks. Terms that must all be true.
+/// The `where` clause of a check. It restricts the check to the occurrences or versions for which all terms are true.
 public struct Condition: Hashable, Sendable {
     package var terms: [Term]
 
@@ -11,25 +11,25 @@ public struct Condition: Hashable, Sendable {
     }
 
     package enum Test: Hashable, Sendable {
-        /// A fault is active, or was until so long ago.
+        /// The fault is active, or ended at most `margin` ago.
         case during(String, margin: Duration)
-        /// A node of an occurrence is among these.
+        /// The node in this role matches the selector.
         case among(Role, Selector)
-        /// The node's process runs.
+        /// The node in this role is running.
         case up(Role)
-        /// Nothing acknowledged can travel between observer and target.
+        /// The observer and the target cannot reach each other.
         case partitioned
     }
 
-    /// Who takes part in what a check is about.
+    /// The role of a node in an occurrence.
     package enum Role: String, CaseIterable, Sendable {
-        /// Who says it; for `propagation`, where a version becomes visible.
+        /// The node that reports it. For `propagation`, the node on which a version becomes visible.
         case observer
-        /// About whom it is said; for `propagation`, where the version was written.
+        /// The node that it is about. For `propagation`, the node that wrote the version.
         case target
     }
 
-    /// What is wrong with a text, and what somebody may have meant.
+    /// A syntax error, with an optional suggested correction.
     package struct Mistake: Error {
         package let message: String
         package var suggestion: String?
@@ -38,10 +38,10 @@ public struct Condition: Hashable, Sendable {
     static let example = "\"not during(cut)\", \"observer in region:ams and target in node:0-3\" or \"not partitioned(observer, target)\""
     private static let words = ["not", "during", "partitioned", "observer in", "target in", "target.up", "observer.up"]
 
-    /// The metrics that a condition can be put on.
+    /// The metrics that support a condition.
     package static let metrics = ["propagation.count", "propagation.p50_ms", "propagation.p99_ms", "propagation.max_ms"]
 
-    /// Reads terms that are joined by "and".
+    /// Parses terms joined by "and".
     package static func parse(_ text: String) throws(Mistake) -> Condition {
         var terms: [Term] = []
         for part in text.split(separator: " and ", omittingEmptySubsequences: false) { terms.append(try term(Quantity.trim(part))) }
@@ -50,18 +50,18 @@ public struct Condition: Hashable, Sendable {
 
     private static func term(_ text: String) throws(Mistake) -> Term {
         if text.hasPrefix("not ") {
-            // A loop, because a long row of negations would overflow the stack.
+            // Iterate, because recursing over a long chain of negations would overflow the stack.
             var (rest, isNegated) = (text[...], false)
             while rest.hasPrefix("not ") { (rest, isNegated) = (rest.dropFirst(4).drop { $0 == " " || $0 == "\t" }, !isNegated) }
             return Term(isNegated: isNegated, test: try term(String(rest)).test)
         }
         if let arguments = arguments(of: "during", text) {
             guard (1...2).contains(arguments.count), !arguments[0].isEmpty else {
-                throw Mistake(message: "\"\(text)\": during needs a fault and perhaps a time after it, such as during(cut, 5s)")
+                throw Mistake(message: "\"\(text)\": during needs a fault and optionally a time after it, such as during(cut, 5s)")
             }
             guard arguments.count == 2 else { return Term(isNegated: false, test: .during(arguments[0], margin: .zero)) }
             guard let margin = Quantity.duration(arguments[1]) else {
-                let reason = Quantity.refusal(of: arguments[1], otherwise: "is no time; expected something like during(cut, 5s)")
+                let reason = Quantity.refusal(of: arguments[1], otherwise: "is not a duration; expected something like during(cut, 5s)")
                 throw Mistake(message: "\"\(text)\": \"\(arguments[1])\" \(reason)")
             }
             return Term(isNegated: false, test: .during(arguments[0], margin: margin))
@@ -77,17 +77,17 @@ public struct Condition: Hashable, Sendable {
             guard text.hasPrefix("\(role.rawValue) in ") else { continue }
             let word = Quantity.trim(text.dropFirst(role.rawValue.utf8.count + 4))
             guard let selector = Selector.parse(word), selector.isFixed else {
-                throw Mistake(message: "\"\(word)\" in \"\(text)\" is no fixed selection; expected \"*\", \"node:3-7\" or \"region:ams\"")
+                throw Mistake(message: "\"\(word)\" in \"\(text)\" is not a fixed selection; expected \"*\", \"node:3-7\" or \"region:ams\"")
             }
             return Term(isNegated: false, test: .among(role, selector))
         }
         let head = String(text.prefix { $0 != "(" })
         throw Mistake(
-            message: "\"\(text)\" is no condition; expected terms like \(example), joined by \"and\"",
+            message: "\"\(text)\" is not a condition; expected terms like \(example), joined by \"and\"",
             suggestion: Spelling.nearest(to: head, among: words))
     }
 
-    /// What stands in brackets after a word, at the commas; nil for another text.
+    /// The comma-separated arguments of `word(...)`, or nil if the text has another form.
     private static func arguments(of word: String, _ text: String) -> [String]? {
         guard text.hasPrefix("\(word)("), text.hasSuffix(")") else { return nil }
         return text.dropFirst(word.utf8.count + 1).dropLast().split(separator: ",", omittingEmptySubsequences: false).map {
@@ -109,7 +109,7 @@ public struct Condition: Hashable, Sendable {
         }.joined(separator: " and ")
     }
 
-    /// True when some term is about the target of an occurrence.
+    /// True if any term refers to the target.
     var needsTarget: Bool {
         terms.contains { term in
             switch term.test {
@@ -122,7 +122,7 @@ public struct Condition: Hashable, Sendable {
     /// The faults that terms name.
     package var faults: [String] { terms.compactMap { if case .during(let id, _) = $0.test { id } else { nil } } }
 
-    /// Without the terms that say "not during" a fault that is not there.
+    /// Drops the `not during` terms for faults that no longer exist.
     package func keeping(faults: [String]) -> Condition {
         Condition(
             terms: terms.filter { term in
@@ -131,7 +131,7 @@ public struct Condition: Hashable, Sendable {
             })
     }
 
-    /// True when `id` means the fault `other`: itself, or one of the strikes that shrinking has made of it.
+    /// True if `other` is the fault `id`, or one of the single firings into which shrinking has split it.
     package static func names(_ id: String, _ other: String) -> Bool {
         if other == id { return true }
         guard other.hasPrefix(id + "-") else { return false }
@@ -140,6 +140,6 @@ public struct Condition: Hashable, Sendable {
 }
 
 extension Check.Occasion {
-    /// True when it is about a node beside the one that says it.
+    /// True if the occasion concerns a second node besides the one that reports it.
     var hasTarget: Bool { self == .declaredDown || self == .suspected }
 }

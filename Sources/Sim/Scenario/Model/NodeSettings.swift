@@ -2,7 +2,7 @@ import PatinaProtocol
 import PatinaStore
 import PatinaTOML
 
-/// What a scenario says of its nodes: the protocol's own configuration, and what the simulated machine is like.
+/// The `[node]` section of a scenario: the protocol configuration, and the properties of the simulated machine.
 public struct NodeSettings: Hashable, Sendable {
     public var membership = MembershipConfiguration()
     public var broadcast = BroadcastConfiguration()
@@ -12,7 +12,7 @@ public struct NodeSettings: Hashable, Sendable {
 
     public init() {}
 
-    /// Those that are the protocol's own.
+    /// The protocol configuration alone.
     package var protocolSettings: ProtocolSettings {
         var settings = ProtocolSettings()
         settings.membership = membership
@@ -22,47 +22,46 @@ public struct NodeSettings: Hashable, Sendable {
         return settings
     }
 
-    /// The parts of a simulated machine that are not its network.
+    /// The disk, clock, CPU and transport of a simulated machine.
     public struct Machine: Hashable, Sendable {
         /// How long the writer is busy with one operation.
         public var diskWrite: ClosedRange<Duration> = .microseconds(300)...(.microseconds(900))
-        /// How long a read takes; reads do not wait for each other.
+        /// How long a read takes. Reads run concurrently.
         public var diskRead: ClosedRange<Duration> = .microseconds(100)...(.microseconds(400))
-        /// How durable a store makes an acknowledged transaction. Matters where disks can lose data.
+        /// The durability of acknowledged transactions. It matters only with simulated disks.
         public var synchronous = Synchronous.normal
-        /// The machine has a disk that can lose data although no fault breaks it.
+        /// Use a simulated disk even if the scenario has no disk fault.
         public var hasDisk = false
-        /// How often the store does what nobody asks for. Matters where machines have disks.
+        /// The store's maintenance intervals. They matter only with simulated disks.
         public var maintenance = MaintenanceConfiguration()
-        /// How old a deletion must be before its tombstone is removed; zero: tombstones are kept for ever.
+        /// The tombstone retention. Zero keeps tombstones forever.
         public var tombstones = Duration.zero
-        /// How far a wall clock may be off in either direction. Each machine draws its own error.
+        /// The maximum wall clock offset in either direction. Each machine gets a random offset.
         public var clockSkew: Duration = .zero
-        /// How fast a wall clock may gain or lose, in millionths, either way. Each machine draws its own rate.
+        /// The maximum wall clock drift in either direction, in parts per million. Each machine gets a random rate.
         public var clockDrift = 0
-        /// Its configuration says in which region it is. Otherwise the node has to find that out.
+        /// True if the node's region is configured. Otherwise the node has to discover it.
         public var knowsRegion = true
-        /// It gives and takes copies of the database, as `sync.copy_above` asks.
+        /// True if the node sends and receives snapshots, according to `sync.copy_above`.
         package var copies = false
-        /// It tells the others how it is, as an agent does.
+        /// True if the node sends health reports, as an agent does.
         package var tellsCondition = false
         /// How long a process is busy with one event.
         public var eventTime: Duration = .zero
-        /// How long a datagram or a message takes besides its link, at both ends together: encryption, system calls, waiting for a
-        /// processor.
+        /// The processing time of a datagram or message at both ends together: encryption, system calls and scheduling.
         public var transportTime: ClosedRange<Duration> = .zero...(.zero)
-        /// How long a connection over which nothing comes back is kept.
+        /// How long an unresponsive connection stays open.
         public var idleTimeout: Duration = .seconds(30)
-        /// How long a connection that was never made is tried.
+        /// How long a connection attempt lasts.
         public var connectTimeout: Duration = .seconds(5)
-        /// It keeps no connection that broadcast does not use, and datagrams wait for handshakes as all else does.
+        /// If true, only connections used by broadcast stay open, and datagrams also wait for handshakes.
         package var isCold = false
 
         public init() {}
 
         package var tombstoneRetention: Duration? { tombstones > .zero ? tombstones : nil }
 
-        /// The shortest of the times between two passes of maintenance; none is longer than in an agent.
+        /// The interval between maintenance passes. Setting it also shortens the other maintenance intervals, but never lengthens them.
         var maintenanceInterval: Duration {
             get { maintenance.passInterval }
             set {
@@ -76,9 +75,9 @@ public struct NodeSettings: Hashable, Sendable {
 }
 
 extension Scenario {
-    /// The settings of each node: those of `[node]`, and what `[[node.where]]` puts over them.
+    /// The settings of each node: `[node]` with the `[[node.where]]` overrides applied.
     ///
-    /// - Parameter random: draws the nodes of each override.
+    /// - Parameter random: chooses the nodes of each override.
     package func nodeSettings(_ random: Random) -> [NodeSettings] {
         var settings = Array(repeating: node, count: topology.nodes)
         let nobody = [Bool](repeating: false, count: topology.nodes)
@@ -90,12 +89,12 @@ extension Scenario {
     }
 }
 
-/// One key of `[node]`: how it is read and how the canonical form prints it.
+/// Defines one key of `[node]`: how it is parsed, and how the canonical form prints it.
 struct NodeKey: Sendable {
     let name: String
     /// A sample value, for messages.
     let example: String
-    /// Nil when the value is not understood.
+    /// Returns false if the value is invalid.
     let set: @Sendable (DocumentValue, inout NodeSettings) -> Bool
     let text: @Sendable (NodeSettings) -> String
 
@@ -106,7 +105,7 @@ struct NodeKey: Sendable {
     private static let conditionsKey = "swim.conditions"
     private static let coldKey = "transport.cold"
 
-    /// The canonical form leaves out a key that came later unless it is set, so that scenarios keep their hashes.
+    /// The canonical form omits newer keys unless they are set, so that existing scenarios keep their hashes.
     func isPrinted(of settings: NodeSettings) -> Bool {
         if name == Self.conditionsKey { return settings.machine.tellsCondition }
         if name == Self.coldKey { return settings.machine.isCold }
@@ -282,12 +281,12 @@ struct NodeKey: Sendable {
         }
     }
 
-    /// Reads `[node]`: nested tables are keys with points between them.
+    /// Parses `[node]`. Nested tables are treated as dotted keys.
     static func read(_ value: DocumentValue, at path: [PathStep], in source: DocumentSource) throws(ScenarioError) -> NodeSettings {
         var settings = NodeSettings()
         var written: [NodeOverride.Setting] = []
         var value = value
-        // Tables of their own; see `ScenarioReader.readNodeOverrides`.
+        // `ScenarioReader.readNodeOverrides` parses `where`.
         if case .table(let entries) = value { value = .table(entries.filter { $0.key != "where" }) }
         try read(value, at: path, prefix: "", in: source, into: &settings, written: &written)
         return settings
@@ -309,7 +308,7 @@ struct NodeKey: Sendable {
             } else if all.contains(where: { $0.name.hasPrefix(name + ".") }) {
                 try read(entry.value, at: inner, prefix: name + ".", in: source, into: &settings, written: &written)
             } else {
-                // A key of a nested table is compared with its neighbours, a group with the groups.
+                // At the top level, suggest group names as well as keys.
                 let groups = ["swim", "broadcast", "sync", "limits", "disk", "clock", "cpu", "transport", "where"]
                 let near = Spelling.nearest(to: name, among: all.map(\.name) + (prefix.isEmpty ? groups : []))
                 throw source.error(at: inner, "unknown key \"\(name)\" in [node]", suggestion: near)

@@ -1,7 +1,7 @@
 import PatinaProtocol
 import PatinaStore
 
-/// A check of a scenario's author: a query for rows that must not exist.
+/// A user-defined check: an SQL query that must return no rows.
 package struct OwnRule: Hashable, Sendable {
     package enum Timing: Hashable, Sendable {
         case always(after: TimeAnchor)
@@ -25,22 +25,22 @@ package struct OwnRule: Hashable, Sendable {
         }
     }
 
-    /// What its author calls it.
+    /// The name given in the scenario.
     package let title: String
     package var timing: Timing
-    /// The nodes that are asked.
+    /// The nodes to query.
     package var at: Selector
-    /// Of a rule about the whole: what each node is asked. `query` then reads the table `answers`.
+    /// For a cluster-wide check, the query that runs on each node. `query` then reads the combined results from the table `answers`.
     package let each: String?
     package var query: String
 
-    /// What the report calls it.
+    /// The name in the report.
     package var name: String { "\(timing.key) empty (\(title))" }
-    /// What a node is asked.
+    /// The query that runs on each node.
     package var question: Statement { Statement(each ?? query) }
     package var isOfWhole: Bool { each != nil }
 
-    /// Of a rule about the whole: its query's rows over the answers, of which there is one at least.
+    /// Runs the query of a cluster-wide check over the nodes' results, which must not be empty.
     package func rows(over answers: [(node: Int, answer: QueryAnswer)], limit: StepLimit) throws(StoreError) -> QueryAnswer {
         let columns = answers[0].answer.columns
         let connection = try Connection.beside(.file(":memory:"))
@@ -49,16 +49,16 @@ package struct OwnRule: Hashable, Sendable {
         let insertion = try connection.prepareUncached("INSERT INTO answers VALUES (?\(String(repeating: ", ?", count: columns.count)))")
         for (node, answer) in answers {
             guard answer.columns == columns else {
-                throw .parameter(message: "node:\(node) answers with other columns than node:\(answers[0].node)", sql: query)
+                throw .parameter(message: "node:\(node) returned different columns than node:\(answers[0].node)", sql: query)
             }
             for row in answer.rows {
                 for (place, value) in ([.integer(Int64(node))] + row).enumerated() { try insertion.bind(Int32(place + 1), value) }
                 try insertion.run()
             }
         }
-        // A view takes nothing but a query, and tells the names of its columns.
+        // A view accepts only a query, and exposes its column names.
         try connection.execute("CREATE VIEW offences AS \(query)")
-        // Before the names: compiling it brings the functions that this SQLite lacks.
+        // Prepare this before reading the names, because compiling it registers the functions that this SQLite lacks.
         let rows = try connection.prepareUncached("SELECT * FROM offences")
         let names = try connection.prepareUncached("SELECT name FROM pragma_table_info('offences') ORDER BY cid")
         var result = QueryAnswer(columns: [])
@@ -70,36 +70,34 @@ package struct OwnRule: Hashable, Sendable {
     }
 }
 
-/// How many of SQLite's instructions one statement of a scenario's author may take. Without it a query that never ends would be a run that
-/// never does.
+/// Limits the number of SQLite VM instructions in a user's statement, so that an endless query cannot hang a run.
 package struct StepLimit: Hashable, Sendable {
-    /// A second or two.
+    /// About one or two seconds.
     package static let standard = StepLimit(steps: 50_000_000)
 
     let steps: Int
 
     package func makeBound() -> StepBound { StepBound(maximum: steps) }
 
-    /// What an error of a bounded statement says to its author.
+    /// Formats the error of a limited statement for the user.
     package func reason(_ error: StoreError) -> String {
         guard error == .interrupted else { return "\(error)" }
-        return "it takes more than \(steps) steps of SQLite; see that a recursion ends, and give large joins an index"
+        return "it takes more than \(steps) steps of SQLite; check that recursive queries terminate and that large joins have an index"
     }
 }
 
-/// The rows of a query.
+/// The result of a user's query, truncated to `rowsMaximum` rows.
 package struct QueryAnswer: Hashable, Sendable {
-    /// Rows that are taken of one answer.
     package static let rowsMaximum = 10_000
 
     package var columns: [String]
     package private(set) var rows: [[Value]] = []
-    /// There were more.
+    /// True if the result was truncated.
     package private(set) var isCut = false
 
     package init(columns: [String]) { self.columns = columns }
 
-    /// - Parameter isFirstEnough: no more than one row is taken.
+    /// - Parameter isFirstEnough: read at most one row.
     package init(to query: Statement, from reader: StoreReader, isFirstEnough: Bool = false) throws(StoreError) {
         let cursor = try reader.prepare(query)
         defer { cursor.finish() }
@@ -113,9 +111,9 @@ package struct QueryAnswer: Hashable, Sendable {
 }
 
 extension Scenario {
-    /// It has workloads or checks in SQL.
+    /// True if the scenario has SQL workloads or SQL checks.
     package var hasOwnSQL: Bool { !rules.isEmpty || workloads.contains { $0.own != nil } }
 
-    /// All tables that are written: `tables`, and behind them those that only SQL of one's own writes.
+    /// All tables that are written: `tables`, followed by those that only `sql` workloads write.
     package var writtenTables: [WorkloadTable] { tables + ownTables.filter { !tables.contains($0) } }
 }

@@ -1,16 +1,16 @@
 import PatinaProtocol
 import PatinaStore
 
-/// What a client of a workload of kind `sql` sent, for people.
+/// Describes the transactions of a `sql` workload for reports.
 extension OwnWorkload {
     /// The statements as they were written, on one line.
     package var text: String {
         statements.map { $0.text.split(whereSeparator: \.isWhitespace).joined(separator: " ") }.joined(separator: "; ")
     }
 
-    /// What stood for the braces, each name once.
+    /// The parameter values of a transaction, with each name listed once.
     ///
-    /// - Parameter sent: what a client has made of the statements.
+    /// - Parameter sent: the bound statements that the client sent.
     package func parameters(of sent: [Statement]) -> [Statement.NamedValue] {
         var parameters: [Statement.NamedValue] = []
         for (template, statement) in zip(statements, sent) {

@@ -1,36 +1,36 @@
 import PatinaProtocol
 
-/// What the clients of a workload of kind `sql` do: perhaps a query, and after it one transaction.
+/// A workload of kind `sql`: each client runs an optional query and then one transaction, both written by the user.
 package struct OwnWorkload: Hashable, Sendable {
     package static let kind = "sql"
 
-    /// Its first row goes into the statements; without one the client writes nothing.
+    /// The query. Its first row supplies parameters to the statements, and if it returns none the client writes nothing.
     package let read: SQLTemplate?
-    /// From the answer to the transaction.
+    /// The delay between the query and the transaction.
     let think: ClosedRange<Duration>
     package let statements: [SQLTemplate]
-    /// There is one transaction, at the workload's `from`.
+    /// True if there is only one transaction, at the workload's `from`.
     package let isOnce: Bool
-    /// For each statement the table that it writes, as the schema spells it.
+    /// The table that each statement writes, as spelled in the schema.
     package var targets: [String?] = []
 
     var templates: [SQLTemplate] { (read.map { [$0] } ?? []) + statements }
 
-    /// One for each name, in the order of their definitions.
+    /// The random parameters, in order of definition and without duplicates.
     var draws: [SQLTemplate.Draw] {
         templates.flatMap(\.draws).reduce(into: []) { if !$0.contains($1) { $0.append($1) } }
     }
 }
 
-/// One client of such a workload, with all that was drawn for it. What depends on the cluster is filled in by the engine.
+/// One transaction of a `sql` workload, with its random parameters chosen. The engine supplies those that depend on the cluster.
 package final class OwnTransaction: Sendable {
-    /// Its place among the scenario's workloads.
+    /// The index of its workload in the scenario.
     package let index: Int
     package let workload: OwnWorkload
     package let think: Duration
     private let drawn: [Statement.NamedValue]
 
-    /// When a statement is sent.
+    /// The time at which a statement is sent.
     package struct Moment {
         /// The node's wall clock, in nanoseconds since 1970.
         let wall: Int64
@@ -43,10 +43,10 @@ package final class OwnTransaction: Sendable {
         (self.index, self.workload, self.think, self.drawn) = (index, workload, think, drawn)
     }
 
-    /// Nil for a client that reads nothing.
+    /// Nil if the workload has no query.
     package func query(at moment: Moment) -> Statement? { workload.read?.bound { value(of: $0, moment, nil) } }
 
-    /// - Parameter answer: to its query.
+    /// - Parameter answer: the result of the query.
     package func statements(at moment: Moment, after answer: QueryAnswer? = nil) -> [Statement] {
         workload.statements.map { $0.bound { value(of: $0, moment, answer) } }
     }
@@ -55,7 +55,7 @@ package final class OwnTransaction: Sendable {
         if name == "now" { return .integer(moment.wall / 1_000_000) }
         if name == "elapsed" { return .integer(moment.now.nanoseconds / 1_000_000) }
         if let known = drawn.first(where: { $0.name == name }) { return known.value }
-        // A node with another schema may lack the column.
+        // A node with a different schema may lack the column.
         guard let answer, let column = answer.columns.firstIndex(where: { SQLTemplate.readPrefix + $0 == name }) else { return .null }
         return answer.rows.first?[column] ?? .null
     }

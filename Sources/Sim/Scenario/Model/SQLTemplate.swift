@@ -1,18 +1,18 @@
 import PatinaProtocol
 import PatinaStore
 
-/// One statement that a scenario's author wrote. What stands in braces becomes a parameter: values are bound, never pasted.
+/// A user's SQL statement with `{name}` placeholders. Placeholders become bound parameters and are never substituted as text.
 package struct SQLTemplate: Hashable, Sendable {
-    /// As it was written, without its semicolon.
+    /// The original text, without its semicolon.
     package let text: String
     /// With `?1`, `?2`… in place of the braces.
     let sql: String
-    /// What each parameter stands for: `key`, `amount`, `read.balance`.
+    /// The name of each parameter, such as `key`, `amount` or `read.balance`.
     let names: [String]
-    /// The parameters that it defines.
+    /// The random parameters that the statement defines.
     let draws: [Draw]
 
-    /// `{amount: 1..100}`, `{colour: red green}`.
+    /// A random parameter, such as `{amount: 1..100}` or `{colour: red green}`.
     struct Draw: Hashable, Sendable {
         enum Values: Hashable, Sendable {
             case numbers(ClosedRange<Int64>)
@@ -32,12 +32,12 @@ package struct SQLTemplate: Hashable, Sendable {
 
     /// The parameters that need no definition.
     static let builtIn = ["key", "node", "id", "now", "elapsed"]
-    /// What the names of the columns that were read begin with.
+    /// The prefix of parameters that come from the workload's query.
     static let readPrefix = "read."
-    /// Keeps the width of every range within a word.
+    /// Keeps the width of every range within 64 bits.
     private static let numbers: ClosedRange<Int64> = -1_000_000_000_000_000_000...1_000_000_000_000_000_000
 
-    /// The statements of a text, which semicolons part.
+    /// Splits a text into statements at semicolons.
     static func all(in text: String) throws(Condition.Mistake) -> [SQLTemplate] {
         let bytes = Array(text.utf8)
         var scanner = SQLScanner(bytes)
@@ -58,7 +58,7 @@ package struct SQLTemplate: Hashable, Sendable {
             }
             guard !"?:@$".utf8.contains(first) else {
                 throw Condition.Mistake(
-                    message: "parameters stand in braces here, such as {key} or {n: 1..100}, and not as ?, :name or $name")
+                    message: "write parameters in braces, such as {key} or {n: 1..100}, not as ?, :name or $name")
             }
             if let written { sql += bytes[written.upperBound..<start] }
             if first == UInt8(ascii: "{") {
@@ -68,7 +68,7 @@ package struct SQLTemplate: Hashable, Sendable {
                 let (name, draw) = try parameter(String(decoding: bytes[(start + 1)..<end], as: UTF8.self))
                 if let draw { draws.append(draw) }
                 if !names.contains(name) { names.append(name) }
-                // The blank keeps a digit that follows out of the number.
+                // The space keeps a following digit from extending the parameter number.
                 sql += "?\((names.firstIndex(of: name) ?? 0) + 1) ".utf8
                 scanner = SQLScanner(bytes, from: end + 1)
             } else {
@@ -87,19 +87,19 @@ package struct SQLTemplate: Hashable, Sendable {
         guard parts.count == 2 else { return (name, nil) }
         guard !name.isEmpty, name.allSatisfy({ $0.isLetter || $0.isNumber || $0 == "_" }), !builtIn.contains(name) else {
             throw Condition.Mistake(
-                message: "{\(text)}: what is drawn needs a name of letters, digits and _ that is none of \(builtIn.joined(separator: ", "))"
+                message: "{\(text)}: a random parameter needs a name of letters, digits and _, other than \(builtIn.joined(separator: ", "))"
             )
         }
         let words = parts[1].split(whereSeparator: \.isWhitespace)
         guard !words.isEmpty else {
-            throw Condition.Mistake(message: "{\(text)}: there is nothing to draw from; expected {\(name): 1..100} or {\(name): a b c}")
+            throw Condition.Mistake(message: "{\(text)}: there are no values to choose from; expected {\(name): 1..100} or {\(name): a b c}")
         }
-        // Whoever writes 1-100 means no word.
+        // Treat 1-100 as a mistyped range, not as a word.
         let numerals = words[0].split(separator: "-")
         let isDashed = words.count == 1 && numerals.count == 2 && numerals.allSatisfy { Int64($0) != nil }
         guard isDashed || words.contains(where: { $0.contains("..") }) else {
             guard !words.contains(where: { $0.hasSuffix(",") || $0.hasPrefix("'") || $0.hasPrefix("\"") }) else {
-                throw Condition.Mistake(message: "{\(text)}: the words to draw from have neither quotes nor commas: {\(name): a b c}")
+                throw Condition.Mistake(message: "{\(text)}: write the choices with neither quotes nor commas: {\(name): a b c}")
             }
             return (name, Draw(name: name, values: .choices(words.map { Int64($0).map(Value.integer) ?? .text(String($0)) })))
         }
@@ -110,9 +110,9 @@ package struct SQLTemplate: Hashable, Sendable {
         return (name, Draw(name: name, values: .numbers(low...high)))
     }
 
-    /// The first of its texts in quotes in which a parameter seems to stand. JSON has braces, too, and is left alone.
+    /// The first string literal that appears to contain a placeholder. Braces in JSON are ignored.
     ///
-    /// - Parameter known: the names that need no definition here.
+    /// - Parameter known: the parameter names that are already defined.
     func textWithParameter(known: [String]) -> String? {
         SQLWords(sql).strings.first { string in
             string.split(separator: "{", omittingEmptySubsequences: false).dropFirst().contains { piece in

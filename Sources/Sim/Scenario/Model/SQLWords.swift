@@ -1,11 +1,11 @@
 import PatinaStore
 
-/// What the words of a statement say before it runs.
+/// Static analysis of a user's SQL statement from its tokens: the table that it writes, and any non-deterministic functions.
 struct SQLWords {
     private let bytes: [UInt8]
     private let scanner: SQLScanner
     private let tokens: [SQLScanner.Token]
-    /// Keywords in capitals.
+    /// The text of each token, with keywords in upper case.
     private let words: [String]
 
     init(_ sql: String) {
@@ -18,14 +18,14 @@ struct SQLWords {
 
     private func word(_ index: Int) -> String { words.indices.contains(index) ? words[index] : "" }
 
-    /// What stands in single quotes.
+    /// The contents of the string literals.
     var strings: [String] { tokens.filter { $0.kind == .string }.map { scanner.name(of: $0) } }
 
-    /// It begins as a query does, unlike a PRAGMA or an EXPLAIN.
+    /// True if the statement starts like a query, unlike PRAGMA or EXPLAIN.
     var beginsAsQuery: Bool { ["SELECT", "WITH", "VALUES"].contains(word(0)) }
 
-    /// The statement with backquotes for its double quotes; nil when it has none. What names no column in double quotes is a text to
-    /// SQLite, and in backquotes an error.
+    /// The statement with double quotes replaced by backquotes, or nil if it has none. SQLite treats an unknown name in double quotes as a
+    /// string, but reports an error for one in backquotes.
     var withBackquotes: String? {
         let quoted = tokens.filter { $0.kind == .quotedName && bytes[$0.range.lowerBound] == UInt8(ascii: "\"") }
         guard !quoted.isEmpty else { return nil }
@@ -37,7 +37,7 @@ struct SQLWords {
         return String(decoding: result, as: UTF8.self)
     }
 
-    /// Where the name of the table stands that it writes.
+    /// The token index of the table that the statement writes.
     private var targetIndex: Int? {
         let verbs = ["INTO", "UPDATE", "DELETE"]
         guard let verb = words.indices.first(where: { tokens[$0].kind == .word && verbs.contains(words[$0]) }) else { return nil }
@@ -46,10 +46,10 @@ struct SQLWords {
         return index < tokens.count ? index : nil
     }
 
-    /// The table that it writes, in small letters; nil for one that only reads.
+    /// The lower-case name of the table that the statement writes, or nil if it only reads.
     var target: String? { targetIndex.map { scanner.name(of: tokens[$0]).lowercased() } }
 
-    /// The columns that an insertion names, in small letters; nil for one that gives all of them, and for other statements.
+    /// The lower-case column list of an INSERT. Nil if it has no list, or for other statements.
     var insertedColumns: [String]? {
         guard var index = targetIndex, words[..<index].contains("INTO") else { return nil }
         index += word(index + 1) == "AS" ? 3 : 1
@@ -60,7 +60,7 @@ struct SQLWords {
 
     private static let dateFunctions = ["DATE", "TIME", "DATETIME", "JULIANDAY", "UNIXEPOCH", "STRFTIME", "TIMEDIFF"]
 
-    /// What in it gives something else in each run, and what to write instead; nil when nothing does.
+    /// The first non-deterministic construct and a suggested replacement, if there is one.
     var nondeterminism: (what: String, instead: String)? {
         let clock = "{now} is the node's clock in milliseconds: datetime({now} / 1000, 'unixepoch')"
         for index in words.indices {
@@ -71,7 +71,7 @@ struct SQLWords {
             }
             guard isCall else { continue }
             if name == "RANDOM" || name == "RANDOMBLOB" {
-                return ("\(name.lowercased())()", "{n: 1..100} is drawn from the seed, and {id} is a number that never comes twice")
+                return ("\(name.lowercased())()", "{n: 1..100} is a random number derived from the seed, and {id} is a unique number")
             }
             guard Self.dateFunctions.contains(name) else { continue }
             let arguments = arguments(behind: index + 1).dropFirst(name == "STRFTIME" ? 1 : 0)
@@ -86,7 +86,7 @@ struct SQLWords {
         return nil
     }
 
-    /// The words of each argument of a call, in small letters.
+    /// The lower-case tokens of each argument of a function call.
     private func arguments(behind opening: Int) -> [[String]] {
         var (arguments, depth): ([[String]], Int) = ([[]], 0)
         for word in words[(opening + 1)...] {

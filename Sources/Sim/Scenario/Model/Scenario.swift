@@ -1,45 +1,45 @@
 import PatinaProtocol
 import PatinaStore
 
-/// An experiment: a cluster, its network, what is written, what breaks, and what must hold. Read from a TOML file;
-/// `docs/reference/scenarios.md` describes the format.
+/// The description of an experiment: a cluster, its network, the workloads, the faults and the checks. It is read from a TOML file, whose
+/// format `docs/reference/scenarios.md` describes.
 public struct Scenario: Hashable, Sendable {
     public var name: String
     /// What the experiment shows, in a sentence.
     public var about: String
     /// Length of the run in virtual time.
     public var duration: Duration
-    /// The time for the cluster to form before anything is asked of it.
+    /// The time allowed for the cluster to form before workloads and faults begin.
     public var warmup: Duration
-    /// Every fault that ends at all has ended this long before the run does.
+    /// The fault-free time at the end of the run. Only permanent faults continue into it.
     public var drain: Duration
     /// The seeds that the scenario is meant to be run with; the first one is the default.
     public var seeds: Seeds
     public var topology: Topology
-    /// The first rule that matches a pair of nodes holds for it. A last rule for all pairs is always there.
+    /// The first rule that matches a pair of nodes applies. The last rule always matches all pairs.
     public var links: [LinkRule]
     public var node: NodeSettings
-    /// Later ones are put over earlier ones.
+    /// Later overrides take precedence.
     public var nodeOverrides: [NodeOverride]
     public var schema: [SchemaFile]
     public var workloads: [Workload]
     public var faults: [Fault]
     public var checks: [Check]
-    /// The checks in SQL, which are not among `checks`.
+    /// The SQL checks. They are not included in `checks`.
     package var rules: [OwnRule] = []
-    /// Of their queries, and of the statements of workloads of kind `sql`. No file sets it.
+    /// The limit for SQL checks and `sql` workloads. Scenario files cannot set it.
     package var stepLimit = StepLimit.standard
-    /// What may go unluckily inside of the nodes.
+    /// The enabled chaos points.
     package var chaos = ChaosSettings()
-    /// What a swarm varies; a plain run takes no notice of it.
+    /// What a swarm varies. A plain run ignores it.
     public var swarm: SwarmSettings
     /// The tables that workloads write, as SQLite describes them.
     public internal(set) var tables: [WorkloadTable]
-    /// Those that workloads of kind `sql` write: their values carry no marks.
+    /// The tables that `sql` workloads write. Their values do not encode write numbers.
     package var ownTables: [WorkloadTable] = []
-    /// The file as it was named, for messages. Not part of the hash.
+    /// The path as given, for messages. It is not part of the hash.
     public var file: String
-    /// What is known of the schema from reading it; of no use once `schema` has changed.
+    /// The cached analysis of the schema. It is stale once `schema` has changed.
     package var probe: SchemaProbe?
 
     public enum Seeds: Hashable, Sendable {
@@ -54,7 +54,7 @@ public struct Scenario: Hashable, Sendable {
             }
         }
 
-        /// The seed that is used when none is asked for.
+        /// The default seed.
         public var first: UInt64 {
             switch self {
             case .range(let from, _): from
@@ -64,24 +64,24 @@ public struct Scenario: Hashable, Sendable {
     }
 }
 
-/// What the network does between two groups of nodes.
+/// A `[[link]]` section: the network model for traffic between two groups of nodes.
 public struct LinkRule: Hashable, Sendable {
     public var from = Selector.all
     public var to = Selector.all
-    /// The rule holds for traffic from `to` to `from` as well.
+    /// If true, the rule also applies in the opposite direction.
     public var both = false
     public var latency = LatencyRule.fixed(.constant(.milliseconds(1)))
-    /// Everything but the latency, which may depend on the pair.
+    /// Everything except the latency, which may depend on the pair of nodes.
     public var model = LinkModel()
 
     public init() {}
 
     public enum LatencyRule: Hashable, Sendable {
         case fixed(LinkModel.Latency)
-        /// The distance at a speed, at least `floor`, and up to `jitterPercent` more.
+        /// The distance divided by a speed, but at least `floor`, plus up to `jitterPercent` of jitter.
         case geographic(floor: Duration, kilometresPerMillisecond: Int, jitterPercent: Int)
 
-        /// The longest of the times that the rule is made of.
+        /// The longest duration in the rule.
         package var longest: Duration {
             switch self {
             case .fixed(.constant(let duration)): duration
@@ -94,49 +94,50 @@ public struct LinkRule: Hashable, Sendable {
     }
 }
 
-/// Something that is written during the run.
+/// A `[[workload]]` section: a stream of client transactions or a set of subscribers.
 public struct Workload: Hashable, Sendable {
     public var kind: Kind
     public var table: String
-    /// Mean time between two transactions; they come at random times (a Poisson process), whether or not the system keeps up.
+    /// The mean interval between transactions. They arrive as a Poisson process, whether or not the system keeps up.
     public var interval: Duration
     public var keys: Keys
-    /// The nodes that are written at; each transaction draws one of them.
+    /// The nodes that receive writes. Each transaction picks one at random.
     public var at: Selector
     public var from: TimeAnchor
     public var to: TimeAnchor
     /// Rows in one transaction.
     public var rows: Int
-    /// Bytes that one row's text and blob columns are filled up to, together.
+    /// The total size to which a row's text and blob columns are padded.
     public var rowBytes: Int
     /// Which columns an upsert writes.
     public var columns: Columns
-    /// The schema-change whose table is written, where it is not that of the beginning. Nodes that do not have it refuse.
+    /// The ID of the `schema-change` fault that defines the table, or nil for the initial schema. Nodes without that schema reject the
+    /// writes.
     public var schema: String?
-    /// What clients follow; nil: the whole table.
+    /// The query that clients subscribe to; nil selects the whole table.
     public var query: String?
-    /// How many others have to say that they have a transaction before its client is told that it is safe there; 0: nobody asks.
+    /// The number of other nodes that must confirm each transaction; 0 disables confirmations.
     public var confirmations: Int
     /// Index into the scenario's tables.
     package var shape = 0
-    /// Every service is registered before the run begins, and all nodes know.
+    /// If true, all services are registered and replicated before the run begins.
     package var isPreloaded = false
-    /// The nodes of `at` write one after the other, and are not drawn.
+    /// If true, the nodes of `at` write in round-robin order.
     package var isInTurn = false
-    /// Of kind `sql`, for which `Kind` has no case: `kind` is `upsert` then, `table` is empty, and neither they nor `shape` mean anything.
+    /// Set for kind `sql`, which the frozen `Kind` cannot express. `kind`, `table` and `shape` are then meaningless.
     package var own: OwnWorkload?
 
-    /// What its transactions do. A new kind is a case here and a `WorkloadScript`.
+    /// What the transactions do. Each kind that writes has a `WorkloadScript`.
     public enum Kind: String, Hashable, Sendable, CaseIterable {
         case upsert, delete, counter, service, large, hot
-        /// Clients that follow a query and write nothing.
+        /// Clients that subscribe to a query and write nothing.
         case subscribe
         case schemaGrowth = "schema-growth"
     }
 
     public enum Columns: String, Hashable, Sendable, CaseIterable {
         case all
-        /// One of them, drawn each time.
+        /// One random column per row.
         case one
     }
 
@@ -149,12 +150,12 @@ public struct Workload: Hashable, Sendable {
     }
 }
 
-/// Something that breaks.
+/// A `[[fault]]` section: a failure to inject, with its timing and duration.
 public struct Fault: Hashable, Sendable {
     public var id: String
     /// The name of a `FaultKind`.
     public var kind: String
-    /// What the kind's own keys say.
+    /// The values of the kind-specific keys.
     public var values: FaultValues
     public var timing: Timing
     public var length: Length
@@ -167,17 +168,17 @@ public struct Fault: Hashable, Sendable {
         self.length = length
     }
 
-    /// Of a partition.
+    /// The direction of a partition.
     public enum Direction: String, Hashable, Sendable, CaseIterable {
         case both
-        /// What the first side sends does not reach the second.
+        /// Traffic from the first side does not reach the second.
         case firstToSecond = "a->b"
         case secondToFirst = "b->a"
     }
 
     public enum Timing: Hashable, Sendable {
         case once(TimeAnchor)
-        /// Again and again, with this pause from one start to the next.
+        /// Repeatedly, with this interval between starts.
         case every(Pause, from: TimeAnchor, to: TimeAnchor)
     }
 
@@ -188,29 +189,29 @@ public struct Fault: Hashable, Sendable {
 
     public enum Length: Hashable, Sendable {
         case uniform(ClosedRange<Duration>)
-        /// Until the guaranteed heal.
+        /// Until `heal`, when all temporary faults end.
         case untilHeal
-        /// It is never repaired.
+        /// It never heals.
         case forever
     }
 }
 
-/// Something that must hold.
+/// A `[[check]]` section: a built-in property that a run must satisfy.
 public enum Check: Hashable, Sendable {
-    /// Holds at every look, and at the end.
+    /// Must hold at every periodic check and at the end.
     case always(Invariant)
-    /// Becomes true at some look between `after` and `within` later.
+    /// Must become true within `within` after `after`.
     case eventually(Goal, after: TimeAnchor, within: Duration)
-    /// Must not happen. `grace`: how long the circumstances must have been fair.
+    /// Must never happen. For `declared-down`, only nodes that were healthy and reachable for `grace` count.
     case never(Occasion, grace: Duration)
-    /// Must happen in one of the scenario's seeds, or the scenario proves nothing.
+    /// Must happen with at least one of the scenario's seeds. Otherwise the scenario does not test what it claims to.
     case sometimes(Occasion)
-    /// A number of the report, in thousandths, is within bounds.
+    /// A metric of the report must be within bounds, which are given in thousandths.
     case metric(String, atMost: Int?, atLeast: Int?)
-    /// The same for those occurrences, or versions, only of which a condition is true. Of the last three; of `eventually`, for some nodes.
+    /// Restricts a `never`, `sometimes` or `metric` check to matching occurrences or versions, or an `eventually` check to some nodes.
     indirect case only(Check, Condition)
 
-    /// What can be true of the cluster at any time.
+    /// The safety properties that `always` can check.
     public enum Invariant: String, Hashable, Sendable, CaseIterable {
         case noAcknowledgedWriteLost = "no-acked-write-lost"
         case bookkeepingMatchesRows = "bookkeeping-matches-rows"
@@ -227,7 +228,7 @@ public enum Check: Hashable, Sendable {
         case confirmedIsHeld = "confirmed-is-held"
     }
 
-    /// What the cluster must reach.
+    /// The liveness properties that `eventually` can check.
     public enum Goal: String, Hashable, Sendable, CaseIterable {
         /// All live nodes know the same versions and hold the same rows.
         case converged
@@ -237,15 +238,15 @@ public enum Check: Hashable, Sendable {
         case membersAgree = "members-agree"
     }
 
-    /// What can happen.
+    /// The events that `never` and `sometimes` can count.
     public enum Occasion: String, Hashable, Sendable, CaseIterable {
-        /// A live node that could be reached was declared down.
+        /// A live, reachable node was declared down.
         case declaredDown = "declared-down"
         case suspected
         case refuted
-        /// A chunk came in answer to a graft.
+        /// A chunk arrived in response to a graft.
         case lazyRepair = "lazy-repair"
-        /// A sync session brought something.
+        /// A sync session delivered at least one chunk.
         case syncRepair = "sync-repair"
         case datagramLost = "datagram-lost"
         /// A bound of `Limits` was reached.
@@ -255,11 +256,11 @@ public enum Check: Hashable, Sendable {
         case storeFailed = "store-failed"
         /// Two transactions were given one version number of one actor.
         case versionReused = "version-reused"
-        /// Something of a later wire version was skipped.
+        /// A node skipped data of a newer wire version.
         case laterKindSkipped = "later-kind-skipped"
     }
 
-    /// True when it is about something that must happen in one of the seeds.
+    /// True for a `sometimes` check.
     package var mustHappen: Bool {
         switch self {
         case .sometimes, .only(.sometimes, _): true
@@ -267,7 +268,7 @@ public enum Check: Hashable, Sendable {
         }
     }
 
-    /// What the report calls the check.
+    /// The name in the report.
     public var name: String {
         switch self {
         case .always(let invariant): "always \(invariant.rawValue)"

@@ -2,10 +2,10 @@ import CSQLite
 import PatinaProtocol
 import PatinaStore
 
-/// Finds out whether a store takes a schema, and what SQLite makes of its tables.
+/// Validates a scenario's schema against a real store, and reads the columns of its tables from SQLite.
 package struct SchemaProbe: Sendable {
     package let schema: [SchemaFile]
-    /// What the store made of the schema, which has rules of its own about what a replicated table may be.
+    /// An empty store with the schema. Creating it enforces the store's rules for replicated tables.
     package let template: StoreTemplate
     /// The tables of the schema, sorted.
     package let tables: [String]
@@ -21,7 +21,7 @@ package struct SchemaProbe: Sendable {
     /// Nil when there is no such table.
     package func shape(of table: String) -> WorkloadTable? { shapes.first { $0.name == table } }
 
-    /// Asks an empty database with the same tables for their columns.
+    /// Creates the tables in a scratch database and reads their columns.
     private static func examine(_ schema: [SchemaFile], _ tables: [String]) throws(StoreError) -> [WorkloadTable] {
         let connection = try Connection.scratch()
         defer { connection.close() }
@@ -56,7 +56,7 @@ package struct SchemaProbe: Sendable {
     }
 }
 
-/// Everything follows from the schema.
+/// The schema determines all other properties.
 extension SchemaProbe: Hashable {
     package static func == (left: SchemaProbe, right: SchemaProbe) -> Bool { left.schema == right.schema }
     package func hash(into hasher: inout Hasher) { hasher.combine(schema) }

@@ -1,16 +1,16 @@
 import PatinaProtocol
 
-/// `[swarm]`: what a swarm draws anew for each seed. A plain run does not look at it.
+/// The `[swarm]` section: the parameters that a swarm randomises for each seed. A plain run ignores it.
 public struct SwarmSettings: Hashable, Sendable {
     public var vary: [Variation] = []
-    /// Faults that no `[[fault]]` asks for; nil: none.
+    /// Random faults in addition to the `[[fault]]` sections, if any.
     public var faults: Faults?
-    /// Chaos points that are drawn; nil: none.
+    /// Randomly enabled chaos points, if any.
     public var chaos: Chaos?
 
     public init() {}
 
-    /// A path into the scenario, as `--set` takes it, and what its value becomes.
+    /// A path in the syntax of `--set`, and the range of its random value.
     public struct Variation: Hashable, Sendable {
         public var path: String
         public var range: Range
@@ -20,7 +20,7 @@ public struct SwarmSettings: Hashable, Sendable {
             case between(String, String)
             /// The scenario's value times a factor between the two, in thousandths: `x0.1..x10`.
             case scaled(Int, Int)
-            /// Whatever the key takes, near its value: the path stands alone.
+            /// Any valid value near the scenario's own. It is written as a path without a range.
             case any
         }
 
@@ -29,7 +29,7 @@ public struct SwarmSettings: Hashable, Sendable {
             self.range = range
         }
 
-        /// Reads `path range`; nil for what is none.
+        /// Parses `path range`, or returns nil.
         public init?(_ text: String) {
             let words = text.split(separator: " ", omittingEmptySubsequences: true).map(String.init)
             guard (1...2).contains(words.count), let path = words.first else { return nil }
@@ -68,7 +68,7 @@ public struct SwarmSettings: Hashable, Sendable {
         }
     }
 
-    /// In millionths: which share of the kinds of faults is on in a run, and how likely one that is on strikes in each second.
+    /// In millionths: the fraction of fault kinds enabled in a run, and the probability per second that an enabled kind fires.
     public struct Faults: Hashable, Sendable {
         public var kinds: UInt32
         public var strike: UInt32
@@ -79,7 +79,7 @@ public struct SwarmSettings: Hashable, Sendable {
         }
     }
 
-    /// In millionths: which share of the chaos points is on in a run, and how often one that is on strikes when the code comes by.
+    /// In millionths: the fraction of chaos points enabled in a run, and the probability that an enabled point fires when it is reached.
     public struct Chaos: Hashable, Sendable {
         public var sites: UInt32
         public var fire: UInt32
@@ -91,9 +91,9 @@ public struct SwarmSettings: Hashable, Sendable {
     }
 }
 
-/// `[[node.where]]`: settings of some nodes that differ from those of the others.
+/// A `[[node.where]]` section: settings that override `[node]` for some nodes.
 public struct NodeOverride: Hashable, Sendable {
-    /// Drawn once, before the run.
+    /// Evaluated once, before the run.
     public var select: Selector
     public var settings: [Setting]
 
@@ -103,13 +103,13 @@ public struct NodeOverride: Hashable, Sendable {
         public var value: String
     }
 
-    /// Puts the settings over those of a node.
+    /// Applies the overrides to a node's settings.
     package func apply(to node: inout NodeSettings) {
         for setting in settings {
             guard let key = NodeKey.all.first(where: { $0.name == setting.key }),
                 case .table(let entries)? = try? DocumentValue.parse("value = \(setting.value)", file: ""), let entry = entries.first,
                 key.set(entry.value, &node)
-            else { preconditionFailure("the setting \(setting.key) was read a moment ago") }
+            else { preconditionFailure("the scenario reader has validated the setting \(setting.key)") }
         }
     }
 }

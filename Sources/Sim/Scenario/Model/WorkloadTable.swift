@@ -1,18 +1,18 @@
 import PatinaProtocol
 
-/// What a workload must know of a table, asked of SQLite itself.
+/// The columns of a table that a workload writes, as reported by SQLite.
 public struct WorkloadTable: Hashable, Sendable {
     package struct Column: Hashable, Sendable {
         package var name: String
         package var content: Content
-        /// The place in the primary key, from 1; 0 for the others.
+        /// The position in the primary key, from 1; 0 for other columns.
         package var keyPosition: Int
     }
 
     /// What a column is filled with, by its declared type.
     package enum Content: Hashable, Sendable { case integer, real, text, blob }
 
-    /// Columns besides the key that a workload can mark, one bit each.
+    /// The maximum number of non-key columns, which must fit in a bit mask.
     static let valueColumnsMaximum = 63
 
     package var name: String
@@ -36,9 +36,9 @@ public struct WorkloadTable: Hashable, Sendable {
     }
 }
 
-/// Values that tell which write they come from, so that a checker can ask of every cell: who wrote this?
+/// Encodes write numbers in cell values, so that the checks can tell which write produced any cell.
 ///
-/// Every row that a workload writes has a number of its own, from 1. The cells of that row carry it.
+/// Every row write of a workload has a unique number, starting at 1.
 package enum WriteMark {
     package static func value(_ number: UInt64, as content: WorkloadTable.Content, bytes: Int) -> Value {
         switch content {
@@ -55,14 +55,14 @@ package enum WriteMark {
         }
     }
 
-    /// The number of the write that a cell comes from. 0: it holds no mark, as a column's default does.
+    /// The write number in a cell, or 0 if it has none, as with a default value.
     package static func number(of value: Value) -> UInt64 {
         switch value {
         case .null: return 0
         case .integer(let number): return UInt64(clamping: number)
         case .real(let number): return number >= 0 && number < 9e18 ? UInt64(number) : 0
         case .text(let text):
-            // A number that the column had before its type was changed to TEXT.
+            // The value was stored as a number before the column's type changed to TEXT.
             guard text.first == UInt8(ascii: "w") else {
                 let text = String(decoding: text, as: UTF8.self)
                 return UInt64(text.hasSuffix(".0") ? String(text.dropLast(2)) : text) ?? 0

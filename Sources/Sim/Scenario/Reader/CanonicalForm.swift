@@ -5,11 +5,11 @@ extension Scenario {
     /// SHA-256 of the canonical form, in hexadecimal.
     public var hash: String { hexadecimalString(SHA256.digest(of: Array(canonical.utf8))) }
 
-    /// The canonical form behind a comment with its hash: itself a scenario with that hash.
+    /// The canonical form, preceded by a comment with its hash. It is itself a scenario with that hash.
     public var shown: String { "# SHA-256 of the canonical form: \(hash)\n\(canonical)" }
 
-    /// The scenario with everything spelled out, in one fixed order and in TOML. Two files with the same canonical form are the same
-    /// experiment; reading the canonical form gives it again.
+    /// The scenario as TOML, with all defaults written out in a fixed order. Two files with the same canonical form are the same
+    /// experiment, and parsing the canonical form reproduces it.
     public var canonical: String {
         var text = Canonical()
         text.line("format", 1)
@@ -180,7 +180,7 @@ private struct Canonical {
         header("[[check]]")
         if case .only(let check, let condition) = check {
             body(of: check)
-            // Shrinking may have taken away a fault that a term is about.
+            // Shrinking may have removed a fault that a term refers to.
             let kept = condition.keeping(faults: faults)
             if !kept.terms.isEmpty { line("where", quoted: kept.text) }
         } else {

@@ -2,9 +2,9 @@ import PatinaProtocol
 import PatinaStore
 import PatinaTOML
 
-/// An empty store with one of a scenario's schemas, in which its SQL is tried before the run: a mistake is told with its line then.
+/// Runs a scenario's SQL against an empty store before the simulation, so that errors are reported with their line in the file.
 final class SQLRehearsal {
-    /// What takes longer is left to the run, which has real values for the parameters.
+    /// Longer statements are left to the real run, which has actual parameter values.
     private static let limit = StepLimit(steps: 100_000)
 
     private let probe: SchemaProbe
@@ -28,16 +28,16 @@ final class SQLRehearsal {
         store.close()
     }
 
-    /// What is wrong, and with which key.
+    /// An error in the SQL, with the scenario key that contains it.
     struct Objection: Error {
         let key: String
         let message: String
         var suggestion: String?
-        /// It holds although the SQL fits another schema of the scenario.
+        /// True if the error stands even when the SQL is valid for another schema of the scenario.
         var isFinal = false
     }
 
-    /// - Returns: for each statement the table that it writes.
+    /// - Returns: the table that each statement writes.
     func rehearse(_ workload: OwnWorkload) throws(Objection) -> [WorkloadTable?] {
         var columns: [String] = []
         if let read = workload.read { columns = try self.columns(of: read.bound { _ in .null }, "read") }
@@ -46,7 +46,7 @@ final class SQLRehearsal {
         for template in workload.statements {
             for name in template.names where name.hasPrefix(SQLTemplate.readPrefix) && !readable.contains(name) {
                 throw Objection(
-                    key: "sql", message: "{\(name)}: the columns of read are \(columns.joined(separator: ", ")); AS gives one a name",
+                    key: "sql", message: "{\(name)}: the columns of read are \(columns.joined(separator: ", ")); use AS to name a column",
                     suggestion: Spelling.nearest(to: name, among: readable))
             }
             let statement = template.bound { _ in .null }
@@ -76,7 +76,7 @@ final class SQLRehearsal {
             try ask(rule.query)
         } catch {
             let table = "answers (\((["node"] + columns).joined(separator: ", ")))"
-            if error != .interrupted { throw Objection(key: "query", message: "\(error); beside each, query reads one table: \(table)") }
+            if error != .interrupted { throw Objection(key: "query", message: "\(error); when each is set, query can read only one table: \(table)") }
         }
         try demandColumns(in: rule.query, "query", ask)
     }
@@ -86,14 +86,14 @@ final class SQLRehearsal {
         for result in store.transactTogether(next: { only.take() }) { _ = try result.get() }
     }
 
-    /// A rule about a column that is misspelt in double quotes would compare a text, and hold.
+    /// Rejects unknown double-quoted names. SQLite would treat them as strings, and the check would pass vacuously.
     private func demandColumns(in sql: String, _ key: String, _ run: (String) throws(StoreError) -> Void) throws(Objection) {
         guard let strict = SQLWords(sql).withBackquotes else { return }
         do throws(StoreError) {
             try run(strict)
         } catch {
             guard case .sqlite(_, let message, _) = error, message.hasPrefix("no such column") else { return }
-            throw Objection(key: key, message: "\(message), in \(key); double quotes are for names, and a text stands in single ones")
+            throw Objection(key: key, message: "\(message), in \(key); use double quotes for names and single quotes for strings")
         }
     }
 
@@ -108,7 +108,7 @@ final class SQLRehearsal {
         return columns
     }
 
-    /// The statement was understood, and did not like the NULLs that stood in for its parameters.
+    /// True if the statement is valid, and failed only because NULL was bound to its parameters.
     private static func dependsOnValues(_ error: StoreError) -> Bool {
         guard case .sqlite(let code, let message, _) = error else { return error == .interrupted }
         return code & 0xFF != 1 || !message.hasPrefix("no such") && message.lowercased().contains("json")
@@ -131,7 +131,7 @@ final class SQLRehearsal {
 }
 
 extension ScenarioReader {
-    /// Tries all SQL, which has to fit the schema of the beginning or that of a fault, and notes the tables that it writes.
+    /// Validates all SQL against the initial schema or that of some fault, and records the tables that it writes.
     func rehearse(_ scenario: inout Scenario, _ probes: inout [SchemaProbe]) throws(ScenarioError) {
         guard scenario.hasOwnSQL else { return }
         var stages: [SQLRehearsal] = []

@@ -2,7 +2,7 @@ import PatinaProtocol
 import PatinaSimMeasures
 import PatinaTOML
 
-/// Checks, and what must fit together.
+/// Parses checks, and validates references between sections.
 extension ScenarioReader {
     // MARK: [[check]]
 
@@ -23,7 +23,7 @@ extension ScenarioReader {
             }
             let plain = try readCheck(quantifier, table)
             let check = try readCondition(of: plain, table).map { .only(plain, $0) } ?? plain
-            guard !checks.contains(check) else { throw table.error(quantifier, "the same check is there twice") }
+            guard !checks.contains(check) else { throw table.error(quantifier, "the same check appears twice") }
             checks.append(check)
         }
         guard !tables.isEmpty else { throw ScenarioError(file: source.file, line: nil, message: "a scenario needs at least one [[check]]") }
@@ -48,13 +48,14 @@ extension ScenarioReader {
         case .metric(let name, _, _):
             guard Condition.metrics.contains(name) else {
                 let able = Condition.metrics.joined(separator: ", ")
-                throw table.error("where", "\(name) is a number of the whole run; where is possible for \(able)")
+                throw table.error("where", "\(name) covers the whole run; where is supported only for \(able)")
             }
         case .eventually(let goal, _, _):
             let isOfNodes = condition.terms.allSatisfy { if case .among(.observer, _) = $0.test { true } else { false } }
             guard goal != .membersAgree, isOfNodes else {
                 throw table.error(
-                    "where", "converged and caught-up can be narrowed to some nodes, as with \"observer in node:0-5\", and no more")
+                    "where", "eventually supports where only for converged and caught-up, and only to select nodes, as in \"observer in "
+                        + "node:0-5\"")
             }
         case .always, .only: throw table.error("where", "only never, sometimes, metric and eventually have where")
         }
@@ -102,12 +103,12 @@ extension ScenarioReader {
             guard most != nil || least != nil else { throw table.error(nil, "a metric needs at_most or at_least") }
             return .metric(metric, atMost: most, atLeast: least)
         }
-        preconditionFailure("the quantifier was found among the keys a moment ago")
+        preconditionFailure("the table was known to contain the quantifier")
     }
 
     // MARK: Together
 
-    /// What single tables cannot know: that regions, nodes and faults exist, and that checks have time to come true.
+    /// Validates that the referenced regions, nodes, faults and times exist.
     func validate(_ scenario: Scenario) throws(ScenarioError) {
         try validatePauses(of: scenario)
         for (index, rule) in scenario.links.enumerated() {
@@ -125,7 +126,7 @@ extension ScenarioReader {
             if workload.from.faultID == nil, workload.to.faultID == nil, scenario.time(of: workload.from) >= scenario.time(of: workload.to)
             {
                 throw source.error(
-                    at: path, "from \"\(workload.from.text)\" to \"\(workload.to.text)\" there is no time: the workload would do nothing")
+                    at: path, "there is no time between \"\(workload.from.text)\" and \"\(workload.to.text)\", so the workload would do nothing")
             }
         }
         for (index, fault) in scenario.faults.enumerated() {
@@ -145,10 +146,10 @@ extension ScenarioReader {
                 }
             for (key, anchor) in anchors {
                 try validate(anchor, in: scenario, at: path + [.key(key)])
-                // Earlier faults only: that rules out circles.
+                // Allowing only earlier faults rules out cycles.
                 if let id = anchor.faultID, let other = scenario.faults.firstIndex(where: { $0.id == id }), other >= index {
                     throw source.error(
-                        at: path + [.key(key)], "\(key) = \"\(anchor.text)\" must name a fault that stands earlier in the file")
+                        at: path + [.key(key)], "\(key) = \"\(anchor.text)\" must name a fault that appears earlier in the file")
                 }
             }
         }
@@ -208,7 +209,7 @@ extension ScenarioReader {
         }
         let time = scenario.time(of: anchor)
         guard time >= .zero, time <= scenario.duration else {
-            throw source.error(at: path, "\"\(anchor.text)\" lies outside of the run of \(Quantity.print(scenario.duration))")
+            throw source.error(at: path, "\"\(anchor.text)\" is outside the run of \(Quantity.print(scenario.duration))")
         }
     }
 }

@@ -1,14 +1,14 @@
 import PatinaProtocol
 import PatinaTOML
 
-/// Faults.
+/// Parses the `[[fault]]` sections.
 extension ScenarioReader {
     private static let commonFaultKeys = ["id", "kind", "at", "every", "from", "to", "for"]
 
     func readFaults() throws(ScenarioError) -> [Fault] {
         var faults: [Fault] = []
         let kinds = FaultKind.all.map(\.name)
-        // Keys of kinds come more than once; the first of equals is as good as the last.
+        // Several kinds share key names. The duplicates are harmless.
         let keys = Self.commonFaultKeys + FaultKind.all.flatMap { $0.keys.map(\.name) }
         for (index, table) in try top.tables("fault", allowed: keys).enumerated() {
             let id = try table.string("id") ?? "fault-\(index)"
@@ -21,7 +21,7 @@ extension ScenarioReader {
             }
             guard let kind = FaultKind.named(name) else {
                 throw table.error(
-                    "kind", "kind = \"\(name)\" is none of the \(kinds.count) that \"patina sim faults --list\" shows",
+                    "kind", "kind = \"\(name)\" is not one of the \(kinds.count) kinds that \"patina sim faults --list\" shows",
                     suggestion: Spelling.nearest(to: name, among: kinds))
             }
             faults.append(
@@ -73,7 +73,7 @@ extension ScenarioReader {
             guard let word = try table.string(name) else { return nil }
             guard words.contains(word) else {
                 throw table.error(
-                    name, "\(name) = \"\(word)\" is none of \(words.map { "\"\($0)\"" }.joined(separator: ", "))",
+                    name, "\(name) = \"\(word)\" is not one of \(words.map { "\"\($0)\"" }.joined(separator: ", "))",
                     suggestion: Spelling.nearest(to: word, among: words))
             }
             return .word(word)
@@ -91,7 +91,7 @@ extension ScenarioReader {
         case .bandwidth: return try table.quantity(name, like: "\"1Mbit/s\"") { Quantity.bandwidth($0) }.map { .bandwidth($0) }
         case .statements:
             guard let texts = try table.strings(name) else { return nil }
-            guard !texts.isEmpty else { throw table.error(name, "\(name) must have at least one text") }
+            guard !texts.isEmpty else { throw table.error(name, "\(name) must have at least one string") }
             return .statements(texts)
         case .partsPerMillion:
             return try table.quantity(name, like: "\"200ppm\"") { Quantity.partsPerMillion($0) }.map { .partsPerMillion($0) }
@@ -137,7 +137,7 @@ extension ScenarioReader {
                 case .uniform(let range): range.lowerBound
                 case .exponential(let mean): mean
                 }
-            guard shortest >= .milliseconds(10) else { throw table.error("every", "a pause between faults is at least 10ms") }
+            guard shortest >= .milliseconds(10) else { throw table.error("every", "the interval between faults must be at least 10ms") }
             return .every(
                 every, from: try anchor("from", of: table) ?? TimeAnchor(.warmup), to: try anchor("to", of: table) ?? TimeAnchor(.heal))
         case (nil, nil): throw table.error(nil, "a fault needs at, like \"30s\", or every, like \"exp(20s)\"")
@@ -147,7 +147,7 @@ extension ScenarioReader {
 
     private func readLength(of kind: FaultKind, _ table: TableReader) throws(ScenarioError) -> Fault.Length {
         guard kind.lasts else {
-            if table["for"] != nil { throw table.error("for", "a fault of kind \(kind.name) happens at one instant, so it has no for") }
+            if table["for"] != nil { throw table.error("for", "a fault of kind \(kind.name) is instantaneous, so it has no \"for\"") }
             return .uniform(.zero...(.zero))
         }
         switch try table.string("for") {

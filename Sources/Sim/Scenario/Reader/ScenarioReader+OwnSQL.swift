@@ -1,7 +1,7 @@
 import PatinaProtocol
 import PatinaTOML
 
-/// Workloads and checks in SQL, as far as they can be read without the schema.
+/// Parses SQL workloads and SQL checks. `SQLRehearsal` later validates them against the schema.
 extension ScenarioReader {
     // MARK: [[workload]]
 
@@ -9,11 +9,11 @@ extension ScenarioReader {
 
     func readOwnWorkload(_ table: TableReader) throws(ScenarioError) -> OwnWorkload {
         for key in ["table", "rows", "row", "columns", "schema", "query", "preloaded", "in_turn"] where table[key] != nil {
-            throw table.error(key, "a workload of kind sql has no \(key): its statements stand in sql, and a query before them in read")
+            throw table.error(key, "a workload of kind sql has no \(key); put its statements in sql, and an optional query in read")
         }
         let isOnce = table["once"] != nil
         for key in ["rate", "every", "from", "to"] where isOnce && table[key] != nil {
-            throw table.error(key, "once names the time of the only transaction, so there is no \(key)")
+            throw table.error(key, "once sets the time of a single transaction, so \(key) cannot be used with it")
         }
         let statements = try templates("sql", of: table)
         guard !statements.isEmpty else { throw table.error(nil, "a workload of kind sql needs sql: the statements of its transaction") }
@@ -33,20 +33,20 @@ extension ScenarioReader {
         for name in template.names {
             if name.hasPrefix(SQLTemplate.readPrefix) {
                 guard key == "sql", workload.read != nil else {
-                    throw table.error(key, "{\(name)} is a column of a query that was asked before, in read; there is none")
+                    throw table.error(key, "{\(name)} refers to a column of the read query, but no read query runs before this statement")
                 }
             } else if !known.contains(name) {
                 throw table.error(
-                    key, "{\(name)} is none of \(known.joined(separator: ", ")); {\(name): 1..100} or {\(name): a b c} would draw it",
+                    key, "{\(name)} is not one of \(known.joined(separator: ", ")); define it as {\(name): 1..100} or {\(name): a b c}",
                     suggestion: Spelling.nearest(to: name, among: known))
             } else if known.count(where: { $0 == name }) > 1 {
-                throw table.error(key, "{\(name)} is drawn in two ways; a name has one value in a transaction, so give the other its own")
+                throw table.error(key, "{\(name)} is defined in two ways; a name has one value per transaction, so rename one of them")
             }
         }
         if let string = template.textWithParameter(known: known) {
             throw table.error(
                 key,
-                "'\(string)': parameters are bound, not pasted, so none stands in quotes; write 'user-' || {key}, "
+                "'\(string)': parameters are bound, not pasted, so they cannot appear inside quotes; write 'user-' || {key}, "
                     + "or json_object('user', {key})")
         }
     }
@@ -58,7 +58,7 @@ extension ScenarioReader {
         }
         for template in templates {
             guard let (what, instead) = SQLWords(template.sql).nondeterminism else { continue }
-            throw table.error(key, "\(what) is not deterministic, so a seed would not give the same run again; \(instead)")
+            throw table.error(key, "\(what) is not deterministic, so a seed would not reproduce the run; \(instead)")
         }
         return templates
     }
@@ -102,7 +102,7 @@ extension ScenarioReader {
         }
         let times = quantifier == "always" ? ["after"] : quantifier == "eventually" ? ["after", "within"] : []
         for key in table.keys where key != quantifier && !Self.ruleKeys.contains(key) && !times.contains(key) {
-            throw table.error(key, "\(quantifier) = \"empty\" has no \(key)\(key == "where" ? "; at names the nodes that are asked" : "")")
+            throw table.error(key, "\(quantifier) = \"empty\" has no \(key)\(key == "where" ? "; use at to select the nodes to query" : "")")
         }
         if quantifier == "at-rest" { return .atRest }
         let after = try anchor("after", of: table)

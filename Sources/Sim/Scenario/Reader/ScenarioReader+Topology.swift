@@ -1,7 +1,7 @@
 import PatinaProtocol
 import PatinaTOML
 
-/// The topology, and what single nodes have of their own.
+/// Parses the `[topology]`, `[[node.where]]` and `[swarm]` sections.
 extension ScenarioReader {
     // MARK: [topology]
 
@@ -27,7 +27,7 @@ extension ScenarioReader {
             }
             if let over = try join.duration("over") { topology.join.over = over }
             guard !topology.join.isFormed || topology.join.over == .zero else {
-                throw join.error("over", "the nodes of a cluster that is formed start at once: take over out")
+                throw join.error("over", "with via = \"formed\" all nodes start at once; remove \"over\"")
             }
         }
         return topology
@@ -75,7 +75,7 @@ extension ScenarioReader {
         return regions
     }
 
-    /// A path beside the scenario, or `topologies/NAME.toml` in its directory or one above it.
+    /// Finds a path relative to the scenario, or `topologies/NAME.toml` in the scenario's directory or one of its parents.
     private func topologyFile(_ name: String) -> String? {
         if name.hasSuffix(".toml") {
             let path = FileAccess.resolve(name, besides: source.file)

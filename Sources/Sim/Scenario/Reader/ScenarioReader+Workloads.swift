@@ -1,7 +1,7 @@
 import PatinaProtocol
 import PatinaTOML
 
-/// Workloads.
+/// Parses the `[[workload]]` sections.
 extension ScenarioReader {
     // MARK: [[workload]]
 
@@ -17,7 +17,7 @@ extension ScenarioReader {
             let once = try anchor("once", of: table)
             let every = try table.duration("every")
             let rate = try table.quantity("rate", like: "\"200/s\"") { Quantity.interval(rate: $0) }
-            // Who follows a query writes nothing.
+            // Subscribers and one-off transactions need no rate.
             let unused: Duration? = kind == .subscribe || once != nil ? .seconds(1) : nil
             guard let interval = every ?? rate ?? unused, every == nil || rate == nil, interval > .zero else {
                 throw table.error(every == nil ? nil : "every", "a workload needs either rate, like \"200/s\", or every, like \"5ms\"")
@@ -52,18 +52,18 @@ extension ScenarioReader {
         guard let word = try table.string("kind") else { throw table.error(nil, "a workload needs a kind: one of \(kinds)") }
         if word == OwnWorkload.kind { return (.upsert, try readOwnWorkload(table)) }
         guard let kind = Workload.Kind(rawValue: word) else {
-            throw table.error("kind", "kind = \"\(word)\" is none of \(kinds)", suggestion: Spelling.nearest(to: word, among: words))
+            throw table.error("kind", "kind = \"\(word)\" is not one of \(kinds)", suggestion: Spelling.nearest(to: word, among: words))
         }
         for key in Self.ownWorkloadKeys where table[key] != nil { throw table.error(key, "only a workload of kind sql has \(key)") }
         return (kind, nil)
     }
 
-    /// Keys that mean something for other kinds only.
+    /// Rejects keys that apply only to other kinds of workload.
     private func refuseStrangers(to workload: Workload, _ table: TableReader) throws(ScenarioError) {
         let kind = workload.kind
         if kind != .upsert, workload.columns != .all { throw table.error("columns", "only a workload of kind upsert has columns") }
         if ![.upsert, .delete, .counter].contains(kind), workload.rows != 1 {
-            throw table.error("rows", "a workload of kind \(kind.rawValue) draws its rows itself")
+            throw table.error("rows", "a workload of kind \(kind.rawValue) chooses its own number of rows")
         }
         if ![.upsert, .delete].contains(kind), workload.schema != nil {
             throw table.error("schema", "only workloads of kind upsert and delete have a schema")
@@ -71,12 +71,12 @@ extension ScenarioReader {
         if ![.upsert, .delete].contains(kind), workload.isInTurn {
             throw table.error("in_turn", "only workloads of kind upsert and delete write in turn")
         }
-        if kind != .subscribe, workload.query != nil { throw table.error("query", "only a workload of kind subscribe follows a query") }
+        if kind != .subscribe, workload.query != nil { throw table.error("query", "only a workload of kind subscribe has a query") }
         if kind == .subscribe, workload.confirmations > 0 { throw table.error("confirm", "a workload of kind subscribe writes nothing") }
         if kind != .service, workload.isPreloaded { throw table.error("preloaded", "only a workload of kind service has preloaded rows") }
         guard kind == .schemaGrowth else { return }
-        guard workload.table == GrowthScript.table else { throw table.error("table", "schema-growth has a table of its own") }
-        guard workload.at == .all else { throw table.error("at", "a schema grows at all nodes") }
+        guard workload.table == GrowthScript.table else { throw table.error("table", "schema-growth always writes its own table") }
+        guard workload.at == .all else { throw table.error("at", "schema-growth always applies to all nodes") }
     }
 
     private enum KeyDistribution: String, CaseIterable { case uniform, zipf, sequential }
@@ -90,7 +90,7 @@ extension ScenarioReader {
         let exponent = try table.thousandths("s", in: 0...10_000)
         if distribution != .zipf, exponent != nil { throw table.error("s", "only the zipf distribution has s") }
         if kind == .service, distribution != .uniform || (count ?? 0) > 10_000 {
-            throw table.error("dist", "the keys of services are uniform, and n, at most 10,000, is how many each node has")
+            throw table.error("dist", "service keys must be uniform, and n, the number of services per node, at most 10,000")
         }
         switch distribution {
         case .uniform: return .uniform(count: count ?? 1_000)
@@ -101,7 +101,7 @@ extension ScenarioReader {
         }
     }
 
-    /// What workloads must not do to each other.
+    /// Rejects workloads that would interfere with each other.
     func validateTogether(_ scenario: Scenario) throws(ScenarioError) {
         for (index, workload) in scenario.workloads.enumerated() where workload.own == nil {
             let path: [PathStep] = [.key("workload"), .index(index)]
@@ -109,17 +109,17 @@ extension ScenarioReader {
             switch workload.kind {
             case .counter:
                 guard CounterScript.column(of: shape) != nil else {
-                    throw source.error(at: path + [.key("table")], "table \"\(workload.table)\" has no column of whole numbers to count in")
+                    throw source.error(at: path + [.key("table")], "table \"\(workload.table)\" has no integer column to use as a counter")
                 }
                 let others = scenario.workloads.contains { $0.table == workload.table && $0.kind != .counter && $0.kind != .subscribe }
-                if others { throw source.error(at: path + [.key("table")], "a table that is counted in is written by nothing else") }
+                if others { throw source.error(at: path + [.key("table")], "no other workload may write the table of a counter workload") }
             case .schemaGrowth:
                 if scenario.faults.contains(where: { !$0.schemaFiles.isEmpty }) {
-                    throw source.error(at: path + [.key("kind")], "schema-growth and faults of kind schema-change do not go together")
+                    throw source.error(at: path + [.key("kind")], "schema-growth cannot be combined with faults of kind schema-change")
                 }
                 if scenario.workloads.count(where: { $0.table == GrowthScript.table }) > 1 {
                     throw source.error(
-                        at: path + [.key("kind")], "the schema grows by one workload only, and nothing else writes its table")
+                        at: path + [.key("kind")], "there can be only one schema-growth workload, and no other workload may write its table")
                 }
             case .upsert, .delete, .service, .large, .hot, .subscribe: break
             }
@@ -128,7 +128,7 @@ extension ScenarioReader {
 }
 
 extension Workload.Kind {
-    /// The table that is written unless the scenario names one.
+    /// The default table.
     fileprivate var usualTable: String {
         switch self {
         case .upsert, .delete, .large, .hot, .subscribe: "items"

@@ -26,7 +26,7 @@ extension Scenario {
         }
     }
 
-    /// Reads a scenario from its text. `file` is what errors call it, and where schema files are looked for.
+    /// Parses a scenario. `file` appears in error messages, and schema files are resolved relative to it.
     public static func parse(_ text: String, file: String, overrides: [String] = []) throws(ScenarioError) -> Scenario {
         var document = try DocumentValue.parse(text, file: file)
         var source = DocumentSource(file: file, locator: KeyLocator(text))
@@ -35,11 +35,11 @@ extension Scenario {
     }
 }
 
-/// Turns a document into a scenario: the frame, the run, the topology, the schema. Links, workloads, faults and checks have files of
-/// their own.
+/// Converts a TOML document into a validated `Scenario`. This file handles the top level, `[run]` and `[schema]`, and extensions handle the
+/// other sections.
 package struct ScenarioReader {
     package static let formatVersion = 1
-    /// Nodes that one simulation may have.
+    /// The maximum number of nodes.
     package static let nodesMaximum = 10_000
     /// Used when a scenario names no schema.
     static let builtInSchema = """
@@ -59,7 +59,7 @@ package struct ScenarioReader {
         );
         """
 
-    /// Added to it for workloads that count.
+    /// Added to the default schema if there is a counter workload.
     static let countersSchema = """
         CREATE TABLE counters (
             id INTEGER NOT NULL PRIMARY KEY,
@@ -120,7 +120,7 @@ package struct ScenarioReader {
         guard let duration = try table.duration("duration") else { throw table.error(nil, "run.duration is required") }
         let warmup = try table.duration("warmup") ?? min(.seconds(5), duration / 4)
         let drain = try table.duration("drain") ?? min(.seconds(10), duration / 4)
-        guard duration > .zero else { throw table.error("duration", "a run needs some time") }
+        guard duration > .zero else { throw table.error("duration", "the duration must be greater than zero") }
         guard warmup + drain < duration else {
             let key = ["drain", "warmup"].first { table[$0] != nil } ?? "duration"
             throw table.error(key, "warmup (\(Quantity.print(warmup))) and drain (\(Quantity.print(drain))) leave nothing of the run")
@@ -163,14 +163,14 @@ package struct ScenarioReader {
             }
         }
         let growing = GrowthScript.file(columns: 0)
-        // It is there already when this is the canonical form of a scenario.
+        // A canonical form already contains this file.
         if workloads.contains(where: { $0.kind == .schemaGrowth }), !files.contains(where: { $0.text == growing.text }) {
             files.append(growing)
         }
         return files
     }
 
-    /// What `files` and `sql` of a table name.
+    /// Reads the schema from the keys `files` and `sql`.
     func readSchemaFiles(_ table: TableReader) throws(ScenarioError) -> [SchemaFile] {
         var files: [SchemaFile] = []
         for path in try table.strings("files") ?? [] {
@@ -186,7 +186,7 @@ package struct ScenarioReader {
         return files
     }
 
-    /// Asks SQLite for the tables that workloads write: one shape for each table and schema that it is taken from.
+    /// Finds the shape of each table that a workload writes, in the schema that the workload uses.
     private func readTables(
         _ schema: [SchemaFile], _ faults: [Fault], _ workloads: inout [Workload], _ probes: inout [SchemaProbe]
     ) throws(ScenarioError) -> [WorkloadTable] {
@@ -247,11 +247,11 @@ package struct ScenarioReader {
 
     // MARK: Shared
 
-    /// A selector, which must mean the same nodes in every run when `fixed`.
+    /// Parses a selector. If `fixed` is true, it must not be random.
     package func selector(_ key: String, of table: TableReader, fixed: Bool) throws(ScenarioError) -> Selector? {
         guard let text = try table.string(key) else { return nil }
         guard let selector = Selector.parse(text) else {
-            throw table.error(key, "\(key) = \"\(text)\" is no selector; expected one of \(Selector.example)")
+            throw table.error(key, "\(key) = \"\(text)\" is not a selector; expected one of \(Selector.example)")
         }
         if fixed, !selector.isFixed { throw table.error(key, "\(key) = \"\(text)\": a random selection is not possible here") }
         return selector
@@ -260,7 +260,7 @@ package struct ScenarioReader {
     package func anchor(_ key: String, of table: TableReader) throws(ScenarioError) -> TimeAnchor? {
         guard let text = try table.string(key) else { return nil }
         guard let anchor = TimeAnchor.parse(text) else {
-            let reason = Quantity.refusal(of: text, otherwise: "is no point in time; expected one of \(TimeAnchor.example)")
+            let reason = Quantity.refusal(of: text, otherwise: "is not a point in time; expected one of \(TimeAnchor.example)")
             throw table.error(key, "\(key) = \"\(text)\" \(reason)")
         }
         return anchor

@@ -1,9 +1,9 @@
 import PatinaProtocol
 import PatinaStore
 
-/// `counter`: a transaction reads a number and writes the number plus one.
+/// The workload `counter`: each transaction increments a number.
 ///
-/// The merge keeps one of two concurrent increments, so the sum is not preserved; `AcknowledgedWrites` says what is.
+/// The merge keeps only one of two concurrent increments, so the sum is not preserved. `AcknowledgedWrites` states what is guaranteed.
 struct CounterScript: WorkloadScript {
     private let workload: Workload
     private let writer: TableWriter
@@ -12,7 +12,7 @@ struct CounterScript: WorkloadScript {
     private let statement: String
     private var keys: KeyChooser
 
-    /// The column that is counted up: the first of whole numbers. Nil when a table has none.
+    /// The counter column: the table's first integer column, if any.
     static func column(of shape: WorkloadTable) -> Int? { shape.values.firstIndex { $0.content == .integer } }
 
     init(_ workload: Workload, _ writer: TableWriter, nodes: [Int]) {
@@ -21,7 +21,7 @@ struct CounterScript: WorkloadScript {
         self.nodes = nodes
         let shape = writer.shape
         guard let column = Self.column(of: shape) else {
-            preconditionFailure("a counter needs a column of whole numbers: validated before")
+            preconditionFailure("the scenario reader has validated that the table has an integer column")
         }
         self.column = column
         let name = WorkloadTable.quote(shape.values[column].name)
@@ -49,13 +49,13 @@ struct CounterScript: WorkloadScript {
     }
 }
 
-/// `service`: agents register services, their checks change, and they are taken away again: by their own agent, by another one that
-/// tidies up, or because another agent takes them over.
+/// The workload `service`: agents register services, update their health checks and deregister them. Sometimes another agent removes a
+/// service or takes it over.
 struct ServiceScript: WorkloadScript {
     private let writer: TableWriter
     private let nodes: [Int]
     private let servicesPerNode: Int
-    /// Whether each service is registered, as far as the script knows: those of the first node first.
+    /// Whether the script considers each service registered, grouped by node.
     private var isRegistered: [Bool]
 
     init(_ workload: Workload, _ writer: TableWriter, nodes: [Int]) {
@@ -89,7 +89,7 @@ struct ServiceScript: WorkloadScript {
         }
         switch random.below(100) {
         case ..<70:
-            // The last column is the one for what changes often.
+            // The last column holds the frequently changing health status.
             let column = writer.shape.values.count - 1
             var value = WriteMark.value(number, as: writer.shape.values[column].content, bytes: 0)
             if case .text(let mark) = value { value = .text(mark + (random.below(4) == 0 ? ".critical" : ".passing").utf8) }
@@ -105,7 +105,7 @@ struct ServiceScript: WorkloadScript {
     }
 }
 
-/// `hot`: up to four nodes write the same row in the same instant, so that column versions are equal and values decide.
+/// The workload `hot`: up to four nodes write the same row at the same instant, so that column versions tie and values decide.
 struct HotScript: WorkloadScript {
     private static let writersMaximum = 4
 
@@ -141,11 +141,11 @@ struct HotScript: WorkloadScript {
     }
 }
 
-/// `large`: transactions whose size is within 2% of a bound: of a chunk, of several, or of what one sync request brings.
+/// The workload `large`: transactions whose size is within 2% of a limit, namely one chunk, several chunks or one sync request.
 struct LargeScript: WorkloadScript {
-    /// Bytes that a row takes on the wire beside its texts and blobs, about.
+    /// The approximate wire size of a row, excluding its text and blob values.
     private static let overhead = 30
-    /// Rows of one transaction.
+    /// The maximum number of rows in a transaction.
     private static let rowsMaximum = 20_000
 
     private let writer: TableWriter

@@ -1,14 +1,16 @@
 import PatinaProtocol
 import PatinaStore
 
-/// `schema-growth`: a table gets one nullable column after the other, node by node. Whoever has a column writes it at once, so for a
-/// while nodes get cells of columns that they do not have. When the workload ends, all nodes get the last schema.
+/// The workload `schema-growth`: a table gains one nullable column after another, node by node.
+///
+/// Nodes write a new column immediately, so others receive cells for columns that they do not have yet. When the workload ends, all nodes
+/// get the final schema.
 struct GrowthScript: WorkloadScript {
-    /// The table that grows; the scenario's reader declares it.
+    /// The table that grows. The scenario reader adds it to the schema.
     static let table = "growing"
     private static let columnsMaximum = 12
 
-    /// The schema file with so many columns added.
+    /// The schema file with the given number of added columns.
     static func file(columns: Int) -> SchemaFile {
         let added = (0..<columns).map { ",\n    extra_\($0 + 1) TEXT" }.joined()
         let text = "CREATE TABLE \(table) (\n    id INTEGER NOT NULL PRIMARY KEY,\n    base TEXT NOT NULL DEFAULT ''\(added)\n);\n"
@@ -19,10 +21,10 @@ struct GrowthScript: WorkloadScript {
     private let schema: [SchemaFile]
     private var keys: KeyChooser
     private var columns = 1
-    /// All nodes in the order in which they get the present column.
+    /// The order in which the nodes get the current column.
     private var order: [Int]
     private var given = 0
-    /// The column is written next, rather than given to a further node.
+    /// True if the next step writes the column instead of adding it to another node.
     private var writes = false
 
     init(_ workload: Workload, _ writer: TableWriter, nodes: [Int], schema: [SchemaFile]) {

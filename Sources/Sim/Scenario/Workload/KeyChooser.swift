@@ -1,6 +1,6 @@
 import PatinaProtocol
 
-/// Draws key numbers with the distribution of a workload.
+/// Chooses random key numbers from a workload's key distribution.
 struct KeyChooser {
     private enum Method {
         case uniform(UInt64)
@@ -21,7 +21,7 @@ struct KeyChooser {
             sums.reserveCapacity(count)
             var sum: UInt64 = 0
             for rank in 1...UInt64(count) {
-                // rank^-s = 2^-(s log2 rank), scaled to 2^42: a million of them fit a word with room to spare.
+                // rank^-s = 2^-(s log2 rank), scaled by 2^42 so that the sum of a million fits in 64 bits.
                 let power = FixedPoint.binaryLogarithm(rank) / 1_000 * UInt64(exponent)
                 sum += max(1, FixedPoint.powerOfHalf(power) >> 20)
                 sums.append(sum)

@@ -1,7 +1,7 @@
 import PatinaProtocol
 import PatinaStore
 
-/// `subscribe`: a client at each of some nodes that follows a query. It writes nothing.
+/// One client of a `subscribe` workload: its node, its query and the period during which it is subscribed.
 package struct Subscriber: Sendable {
     package let node: Int
     package let query: Statement

@@ -1,21 +1,20 @@
 import PatinaProtocol
 
-/// All workloads of a run.
+/// The transaction streams and subscribers of all workloads in one run.
 package struct WorkloadPlan {
     package let tables: [WorkloadTable]
     package private(set) var sources: [WorkloadSource] = []
-    /// Clients that follow queries.
     package private(set) var subscribers: [Subscriber] = []
-    /// What was committed before the run, and is at every node when it begins; one transaction of a node at most.
+    /// Transactions that every node has applied before the run begins, at most one per writer.
     package private(set) var preloaded: [PlannedTransaction] = []
-    /// The last mark that a written row was given.
+    /// The last write number assigned. See `WriteMark`.
     private var lastNumber: UInt64 = 0
 
     package init(scenario: Scenario, faults: FaultPlan, random: Random) {
         tables = scenario.tables
         for (index, workload) in scenario.workloads.enumerated() {
             let table = workload.shape
-            // By index: two workloads may be alike.
+            // Fork by index, because two workloads may be identical.
             var own = random.fork("workload", UInt64(index))
             let nodes = workload.at.choose(
                 from: scenario.topology, taken: [Bool](repeating: false, count: scenario.topology.nodes), using: &own)
@@ -23,7 +22,7 @@ package struct WorkloadPlan {
                 let script = ServiceScript(workload, TableWriter(workload, table: table, shape: tables[table]), nodes: nodes)
                 preloaded = script.registrations(number: &lastNumber)
             }
-            // An anchor of a fault that does not strike in this run: nothing is written.
+            // Skip a workload whose times refer to a fault that does not fire in this run.
             guard !nodes.isEmpty, let from = faults.time(of: workload.from), let to = faults.time(of: workload.to), from < to else {
                 continue
             }
@@ -45,17 +44,17 @@ package struct WorkloadPlan {
                 case .large: LargeScript(workload, writer, nodes: nodes, limits: scenario.node.limits)
                 case .hot: HotScript(workload, writer, nodes: nodes)
                 case .schemaGrowth: GrowthScript(workload, writer, nodes: nodes, schema: scenario.schema)
-                case .subscribe: preconditionFailure("clients that follow a query write nothing")
+                case .subscribe: preconditionFailure("subscribers do not write")
                 }
             sources.append(WorkloadSource(workload, script: script, from: from, to: to, random: own))
         }
     }
 
-    /// What has not come by `now` is drawn anew.
+    /// Redraws all transactions after `now`.
     package mutating func reseed(_ random: Random, at now: Instant) {
         for index in sources.indices { sources[index].reseed(random.fork("source", UInt64(index)), at: now) }
     }
 
-    /// The transaction of a source that is due.
+    /// Returns a source's next transaction.
     package mutating func take(source: Int) -> PlannedTransaction { sources[source].take(number: &lastNumber) }
 }

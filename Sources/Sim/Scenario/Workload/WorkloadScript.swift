@@ -1,14 +1,13 @@
 import PatinaProtocol
 import PatinaStore
 
-/// What the transactions of one kind of workload do, one after the other. Each step is a function of the steps before it and of the
-/// random stream alone: what the cluster does with a transaction changes nothing about the next one.
+/// Generates the transactions of one kind of workload. Each depends only on the earlier ones and the random stream, never on the cluster.
 package protocol WorkloadScript: Sendable {
-    /// The next transaction. `number` is the last mark that was given out.
+    /// The next transaction. `number` is the last write number assigned.
     mutating func next(number: inout UInt64, using random: inout Random) -> PlannedTransaction
-    /// The following transaction belongs to this one and comes in the same instant.
+    /// True if the next transaction must arrive at the same instant as the previous one.
     var isUnderWay: Bool { get }
-    /// What is still to be done when the workload ends; nil when nothing is.
+    /// A final transaction for the end of the workload, if one is needed.
     mutating func close() -> PlannedTransaction?
 }
 
@@ -17,12 +16,12 @@ extension WorkloadScript {
     package mutating func close() -> PlannedTransaction? { nil }
 }
 
-/// Statements about one table, and what the checkers must know of them.
+/// Builds the statements that write one table, each with a `RowWrite` that describes it to the checks.
 struct TableWriter: Sendable {
     /// Index into `WorkloadPlan.tables`.
     let table: Int
     let shape: WorkloadTable
-    /// Bytes that the text and blob columns of a row are filled up to, together.
+    /// The total size to which a row's text and blob columns are padded.
     let rowBytes: Int
     private let upsertAll: String
     private let upsertOne: [String]
@@ -86,7 +85,7 @@ struct TableWriter: Sendable {
     }
 }
 
-/// `upsert` and `delete`: rows of drawn keys.
+/// The workloads `upsert` and `delete`: they write or delete rows with random keys.
 struct PlainScript: WorkloadScript {
     private let workload: Workload
     private let writer: TableWriter

@@ -1,17 +1,17 @@
 import PatinaProtocol
 import PatinaStore
 
-/// A transaction that the workload asks of a node.
+/// A transaction that a workload submits to a node.
 package struct PlannedTransaction {
     /// Index of the node.
     package let node: Int
     package var statements: [Statement] = []
     package private(set) var rows: [RowWrite] = []
-    /// In place of a transaction: nodes get another schema.
+    /// If set, nodes change their schema instead of running a transaction.
     package var schema: SchemaStep?
-    /// Of a workload of kind `sql`: the engine gets the statements from it when it is their time.
+    /// Set for a `sql` workload. The engine binds the statements when they are sent.
     package var own: OwnTransaction?
-    /// How many others are asked for.
+    /// The number of other nodes that must confirm it.
     package fileprivate(set) var confirmations = 0
 
     package struct SchemaStep: Sendable {
@@ -33,28 +33,27 @@ package struct PlannedTransaction {
     }
 }
 
-/// What one statement of a workload does to one row.
+/// Describes one workload statement's write to one row, for the checks.
 package struct RowWrite: Hashable {
     /// Index into `WorkloadPlan.tables`.
     package var table: Int
     package var key: UInt64
-    /// The mark that the written cells carry.
+    /// The write number that the written cells encode.
     package var number: UInt64
     package var kind: Kind
-    /// It is an UPDATE: where there is no such row, it does nothing.
+    /// True for an UPDATE, which does nothing if the row does not exist.
     package var needsRow = false
 
     package enum Kind: Hashable {
         /// Value columns by index; bit i for column i.
         case upsert(columns: UInt64)
-        /// The number in a column becomes one more; it carries no mark.
+        /// Increments a column. Its value does not encode a write number.
         case count(column: Int)
         case delete
     }
 }
 
-/// The stream of transactions of one workload: when, where and what, as a function of the seed alone. What the cluster does,
-/// and whether a node is up to take a transaction, changes nothing about the next one.
+/// The timed stream of transactions of one workload. It depends only on the seed, not on the cluster or on whether a node is up.
 package struct WorkloadSource {
     private let interval: Duration
     private let confirmations: Int
@@ -63,10 +62,10 @@ package struct WorkloadSource {
     private let isOnce: Bool
     private var script: any WorkloadScript
     private var random: Random
-    /// The stream has ended; what is left is to close it.
+    /// The final transaction, once the stream has ended.
     private var closing: PlannedTransaction?
 
-    /// When the next transaction comes; nil when there is none.
+    /// The arrival time of the next transaction, if any.
     package private(set) var next: Instant?
 
     package init(_ workload: Workload, script: any WorkloadScript, from: Instant, to: Instant, random: Random) {
@@ -95,7 +94,7 @@ package struct WorkloadSource {
         next = closing == nil ? nil : end
     }
 
-    /// Draws from another stream, and anew when the next transaction comes: the wait for it has no memory.
+    /// Switches to a new random stream and redraws the next arrival, which is valid because the intervals are memoryless.
     mutating func reseed(_ random: Random, at now: Instant) {
         self.random = random
         guard !isOnce, closing == nil, !script.isUnderWay, now < end else { return }
@@ -103,7 +102,7 @@ package struct WorkloadSource {
         advance()
     }
 
-    /// The transaction that is due at `next`; moves on to the one after it. `number` is the last mark that was given out.
+    /// Returns the transaction due at `next`, and advances. `number` is the last write number assigned.
     package mutating func take(number: inout UInt64) -> PlannedTransaction {
         var transaction = closing ?? script.next(number: &number, using: &random)
         transaction.confirmations = confirmations

@@ -151,10 +151,10 @@ import Testing
         {
             var departures = Departures()
             departures.speaks(alice, generation: 4, machine: 0, process: 1)
-            departures.declaredDown(record, incarnation: 0, at: 1, life: 1)
+            departures.declaredDown(record, incarnation: 0, at: 1, processID: 1)
             if startedAgain { departures.speaks(alice, generation: 4, machine: 0, process: 2, hasLostData: lostData) }
             if let objected { departures.speaks(alice, generation: 4, incarnation: objected, machine: 0, process: startedAgain ? 2 : 1) }
-            return departures.isResurrection(record, incarnation: incarnation, running: running, at: 1, life: 1)
+            return departures.isResurrection(record, incarnation: incarnation, running: running, at: 1, processID: 1)
         }
         #expect(!returns(objected: 1, reads: 1, running: 1))
         // It ended between its objection and the moment at which that is read.
@@ -176,20 +176,20 @@ import Testing
         for generation in 3...5 as ClosedRange<UInt64> {
             departures.speaks(alice, generation: generation, machine: 0, process: Int(generation))
         }
-        departures.left(record(4), at: 1, life: 1)
-        func returns(_ generation: UInt64, life: Int = 1) -> Bool {
-            departures.isResurrection(record(generation), incarnation: 1, running: Int(generation), at: 1, life: life)
+        departures.left(record(4), at: 1, processID: 1)
+        func returns(_ generation: UInt64, processID: Int = 1) -> Bool {
+            departures.isResurrection(record(generation), incarnation: 1, running: Int(generation), at: 1, processID: processID)
         }
         #expect(returns(3) && returns(4) && !returns(5))
         // Another process of the observer has not heard the farewell.
-        #expect(!returns(4, life: 2))
+        #expect(!returns(4, processID: 2))
     }
 
     // MARK: The board
 
-    private func board(_ checks: Check...) throws -> CheckBoard {
+    private func board(_ checks: Check...) throws -> CheckTracker {
         let scenario = try Sample.scenario()
-        return CheckBoard(checks: checks, faults: FaultPlan(scenario: scenario, random: Random(seed: 1)), end: .zero + scenario.duration)
+        return CheckTracker(checks: checks, faults: FaultPlan(scenario: scenario, random: Random(seed: 1)), end: .zero + scenario.duration)
     }
 
     @Test("checker always: the first violation stays, and names its time", arguments: Check.Invariant.allCases)

@@ -76,7 +76,7 @@ enum NegativeScenarios {
             let fails = try NegativeScenarios.fails(name)
             guard fails.contains(where: { $0.contains(" empty (") }) else { continue }
             for rule in try Scenario.load(path: "\(ScenarioLibrary.root)negative/\(name).toml").rules where fails.contains(rule.name) {
-                kinds.insert("\(rule.name.prefix { $0 != " " }) \(rule.isOfWhole ? "whole" : rule.at == .all ? "all" : "one")")
+                kinds.insert("\(rule.name.prefix { $0 != " " }) \(rule.isClusterWide ? "whole" : rule.at == .all ? "all" : "one")")
             }
         }
         #expect(kinds.count == 9, "\(kinds.sorted())")

@@ -111,7 +111,7 @@ enum FaultSamples {
         var network = Network(scenario: scenario, random: Random(seed: 1))
         let end = Instant.zero + .seconds(11)
         network.disturb(
-            LinkDisturbance(nodes: [true, false, false, false, false], direction: .out, change: .clog(until: end)), strike: 0)
+            LinkDisturbance(nodes: [true, false, false, false, false], direction: .out, change: .clog(until: end)), firing: 0)
         guard case .delivered(let late) = network.sendDatagram(100, from: 0, to: 1, at: .zero + .seconds(5)),
             case .delivered(let prompt) = network.sendDatagram(100, from: 1, to: 0, at: .zero + .seconds(5))
         else {
@@ -122,7 +122,7 @@ enum FaultSamples {
         #expect(prompt < .zero + .milliseconds(5_010))
         #expect(network.transfer(100, from: 1, to: 0, at: .zero + .seconds(5)) == nil)
         #expect(!network.wasWhole(between: 1, and: 0, since: .zero))
-        network.calm(strike: 0, at: end)
+        network.calm(firing: 0, at: end)
         #expect(network.transfer(100, from: 0, to: 1, at: end) != nil)
         #expect(!network.wasWhole(between: 1, and: 0, since: .zero + .seconds(10)))
         #expect(network.wasWhole(between: 1, and: 0, since: end))
@@ -136,10 +136,10 @@ enum FaultSamples {
         #expect(offset() == 5_000_000)
         wall.step(by: .seconds(-2))
         #expect(offset() == -1_995_000_000)
-        wall.drift(by: 200, strike: 7)
+        wall.drift(by: 200, firing: 7)
         clock.now = .zero + .seconds(10)
         #expect(offset() == -1_993_000_000)
-        wall.endDrift(strike: 7)
+        wall.endDrift(firing: 7)
         #expect(offset() == -1_995_000_000)
     }
 

@@ -68,7 +68,7 @@ import Testing
     @Test("light nodes: what does not fit an answer is left over, newest first, and pieces make a version")
     func serving() throws {
         let scenario = try Self.quiet(#"workload = [{ kind = "upsert", rate = "50/s", rows = 3, keys = { dist = "sequential" } }]"#)
-        let (shelf, actor) = (VersionShelf(tables: scenario.tables), ActorID(high: 1, low: 1))
+        let (shelf, actor) = (SharedVersionLog(tables: scenario.tables), ActorID(high: 1, low: 1))
         let (server, client) = (LightStore(shelf: shelf), LightStore(shelf: shelf))
         var plan = Simulation(scenario: scenario, seed: 1).workloads
         for _ in 0..<2 { #expect(server.transact(plan.take(source: 0), as: actor, wall: 0, chunkBytes: 1).chunks.count == 3) }

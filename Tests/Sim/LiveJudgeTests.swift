@@ -226,7 +226,7 @@ import Testing
         let judge = LiveJudge(evidence)
         let report = judge.judge().report
         #expect(report.metric("network.datagrams_lost") == 3)
-        #expect(judge.agents[2].lastHindered == .zero + .seconds(10))
+        #expect(judge.agents[2].lastStalled == .zero + .seconds(10))
         #expect(judge.recorder.changes.contains { $0.node == 2 && $0.state == .paused })
     }
 }

@@ -63,8 +63,8 @@ enum MutantScenarios {
         var incarnations = Incarnations()
         let given: [(UInt64, Int, UInt64)] = [(1, 1, 1), (2, 1, 1), (2, 1, 1), (1, 1, 2), (1, 2, 2)]
         var problems: [Bool] = []
-        for (incarnation, life, generation) in given {
-            problems.append(incarnations.refuted(incarnation, at: 0, life: life, generation: generation) != nil)
+        for (incarnation, processID, generation) in given {
+            problems.append(incarnations.refuted(incarnation, at: 0, processID: processID, generation: generation) != nil)
         }
         #expect(problems == [false, false, true, false, false])
     }

@@ -147,7 +147,7 @@ import Testing
         #expect([0, 20, 40, 70].map(wait) == [.milliseconds(20), .zero, .zero, .milliseconds(20)])
         connections.keep(between: other, and: one)
         #expect(wait(at: 1_000) == .zero)
-        other.life += 1
+        other.processID += 1
         #expect([1_001, 1_002, 2_000].map(wait) == [nil, .milliseconds(20), .milliseconds(20)])
     }
 

@@ -57,7 +57,7 @@ import Testing
             ("rule-of-every-kind", "node:2 finds what must not be, 1 row: (awaited = 0)"), ("counter-forgotten", "counted = "),
             ("statement-fails", "cannot run workload.0: malformed JSON"),
         ])
-    func objections(name: String, words: String) throws {
+    func problems(name: String, words: String) throws {
         let simulation = Simulation(scenario: try Scenario.load(path: "\(ScenarioLibrary.root)negative/\(name).toml"), seed: 1)
         let report = simulation.run()
         #expect(report.checks.filter { !$0.valid }.map(\.name) == (try NegativeScenarios.fails(name)))

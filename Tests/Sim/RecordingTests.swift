@@ -86,7 +86,7 @@ private let crash = """
 
     @Test("recording: of a long sequence there are stretches from all of it, of a short one there is everything")
     func spread() {
-        var list = SpreadList<Int>(stretches: 4, of: 10)
+        var list = SampledList<Int>(stretches: 4, of: 10)
         for number in 0..<40 { list.append(number) }
         #expect(list.elements == Array(0..<40) && list.leftOut == 0 && list.stretches.count == 1)
         for number in 40..<1_000 { list.append(number) }

@@ -37,7 +37,7 @@ import Testing
 
     @Test("metrics: a crash is known when 99 in 100 of those that have run since have declared it")
     func knownDown() {
-        var witnesses = CrashWitnesses()
+        var witnesses = CrashDetection()
         witnesses.crashed(0, at: at(1_000), counts: true, others: (0..<202).map { (1...200).contains($0) })
         // One that came later, and one that says it twice.
         for observer in [201, 1] + Array(1...197) { witnesses.declared(0, by: observer, at: at(2_000)) }

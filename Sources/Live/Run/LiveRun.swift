@@ -16,7 +16,7 @@ struct LiveRun: Sendable {
         let lives: [AgentFleet.LifeEvent]
         let incidents: [String]
         let workload: WorkloadDriver.Result
-        let rules: RuleBoard
+        let rules: SQLCheckTracker
         /// What the tables held at the end, by agent; nil for one that was not running.
         let tables: [TableDump?]
         /// What the verification of each database found after the agents had ended; nil where it was not made.

@@ -16,17 +16,17 @@ final class RuleDriver: Sendable {
     private let fleet: AgentFleet
     private let addresses: LoopbackPlan
     /// Knows which errors come of a schema that is on its way.
-    private let tally: OwnTally
-    private let state: Mutex<RuleBoard>
+    private let tally: SQLWorkloadTally
+    private let state: Mutex<SQLCheckTracker>
 
     init(plan: LivePlan, fleet: AgentFleet, addresses: LoopbackPlan) {
         self.fleet = fleet
         self.addresses = addresses
-        tally = OwnTally(plan.scenario)
-        state = Mutex(RuleBoard(scenario: plan.scenario, faults: plan.faults))
+        tally = SQLWorkloadTally(plan.scenario)
+        state = Mutex(SQLCheckTracker(scenario: plan.scenario, faults: plan.faults))
     }
 
-    var board: RuleBoard { state.withLock { $0 } }
+    var board: SQLCheckTracker { state.withLock { $0 } }
 
     /// Asks again and again, until the task is cancelled.
     func run(zero: Instant) async throws {
@@ -58,7 +58,7 @@ final class RuleDriver: Sendable {
         }
     }
 
-    private func reply(to question: Statement, of node: Int, isEnd: Bool) async -> RuleBoard.Reply {
+    private func reply(to question: Statement, of node: Int, isEnd: Bool) async -> SQLCheckTracker.Reply {
         var client = AgentClient(address: addresses.bound(node))
         client.timeout = isEnd ? Bounds.lastAnswer : Bounds.answer
         client.retries = 0

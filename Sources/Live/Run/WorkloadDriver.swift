@@ -34,7 +34,7 @@ final class WorkloadDriver: Sendable {
         /// Transactions that were sent later than they should have been.
         var late = 0
         var lateness = Histogram()
-        var tally: OwnTally
+        var tally: SQLWorkloadTally
     }
 
     private let addresses: LoopbackPlan
@@ -44,7 +44,7 @@ final class WorkloadDriver: Sendable {
     init(scenario: Scenario, addresses: LoopbackPlan, clocks: AgentClocks) {
         self.addresses = addresses
         self.clocks = clocks
-        result = Mutex(Result(tally: OwnTally(scenario)))
+        result = Mutex(Result(tally: SQLWorkloadTally(scenario)))
     }
 
     /// What is known so far.
@@ -103,8 +103,8 @@ final class WorkloadDriver: Sendable {
         of transaction: PlannedTransaction, _ client: AgentClient, zero: Instant
     ) async throws(AgentClientError) -> [Statement]? {
         guard let own = transaction.own else { return transaction.statements }
-        func moment() -> OwnTransaction.Moment {
-            OwnTransaction.Moment(wall: clocks.wall(of: transaction.node), now: .zero + (Monotonic.now - zero))
+        func moment() -> SQLWorkloadTransaction.Moment {
+            SQLWorkloadTransaction.Moment(wall: clocks.wall(of: transaction.node), now: .zero + (Monotonic.now - zero))
         }
         guard let query = own.query(at: moment()) else { return own.statements(at: moment()) }
         guard let row = try await client.query(query.sql, query.parameters).first() else {

@@ -43,7 +43,7 @@ extension Catalogue {
 
     package static func table<Source>(of distributions: [DistributionDefinition<Source>]) -> String {
         let lines = distributions.map { each in
-            "| `\(each.name)` | \(each.meaning) | \(each.figures.map { "`.\($0.rawValue)`" }.joined(separator: ", ")) |"
+            "| `\(each.name)` | \(each.meaning) | \(each.statistics.map { "`.\($0.rawValue)`" }.joined(separator: ", ")) |"
         }
         return (["| distribution | from … until … | numbers |", "|---|---|---|"] + lines).joined(separator: "\n") + "\n"
     }

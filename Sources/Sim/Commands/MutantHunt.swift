@@ -31,7 +31,7 @@ public struct MutantHunt {
                     }
                     let checks = failing(with: mutant)
                     // A run that fails without the mistake, too, has not found it.
-                    return !checks.isEmpty && failing(with: mutant.bystander).isEmpty ? (seed, checks) : nil
+                    return !checks.isEmpty && failing(with: mutant.inertMutant).isEmpty ? (seed, checks) : nil
                 }.first
                 if found == nil { isComplete = false }
                 let end = found.map { "\($0.seed) | \($0.checks.joined(separator: ", "))" } ?? "none of \(seeds) | nothing"

@@ -17,14 +17,14 @@ package struct MutantMisdeeds {
     package func happened(at step: Int) -> Bool {
         guard step > 0 else { return false }
         let wrong = Simulation(scenario: scenario, seed: seed, mutant: mutant)
-        let sound = Simulation(scenario: scenario, seed: seed, mutant: mutant.isBuiltIn ? mutant.bystander : mutant)
+        let sound = Simulation(scenario: scenario, seed: seed, mutant: mutant.isBuiltIn ? mutant.inertMutant : mutant)
         for simulation in [wrong, sound] { simulation.advance(steps: step - 1) }
         if !mutant.isBuiltIn { sound.cure() }
         let (wasSame, before) = (wrong.stateDigest == sound.stateDigest, symptoms(in: wrong))
-        guard let happening = wrong.nextHappening() else { return false }
+        guard let pending = wrong.nextEvent() else { return false }
         // A fault that ends brings members into reach, which is no deed of a node.
-        let isOfNode = wrong.node(at: happening) != nil
-        wrong.process(happening)
+        let isOfNode = wrong.node(at: pending) != nil
+        wrong.process(pending)
         sound.advance(steps: 1)
         return wasSame && wrong.stateDigest != sound.stateDigest || isOfNode && symptoms(in: wrong) > before
     }

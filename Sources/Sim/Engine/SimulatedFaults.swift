@@ -4,13 +4,13 @@ import PatinaSimScenario
 /// Applies a `FaultAction` to a simulated cluster. Every action of a fault kind that supports the simulator must conform.
 package protocol SimulatedFault: FaultAction {
     /// Starts the fault. `strike` is the index of this firing in the run's `FaultPlan`.
-    func begin(in simulation: Simulation, strike: Int)
+    func begin(in simulation: Simulation, firing: Int)
     /// Ends the fault. For an instantaneous fault it is called at the same time as `begin`.
-    func end(in simulation: Simulation, strike: Int)
+    func end(in simulation: Simulation, firing: Int)
 }
 
 extension SimulatedFault {
-    package func end(in simulation: Simulation, strike: Int) {}
+    package func end(in simulation: Simulation, firing: Int) {}
 }
 
 extension FaultAction {
@@ -22,36 +22,36 @@ extension FaultAction {
 }
 
 extension ClockAction: SimulatedFault {
-    package func begin(in simulation: Simulation, strike: Int) {
+    package func begin(in simulation: Simulation, firing: Int) {
         for (node, by) in steps { simulation.hosts[node].wall.step(by: by) }
-        simulation.strikes.mark(strike)
+        simulation.faultEffects.mark(firing)
     }
 
-    package func end(in simulation: Simulation, strike: Int) {
+    package func end(in simulation: Simulation, firing: Int) {
         guard isReverted else { return }
         for (node, by) in steps { simulation.hosts[node].wall.step(by: .zero - by) }
     }
 }
 
 extension DriftAction: SimulatedFault {
-    package func begin(in simulation: Simulation, strike: Int) {
-        for node in nodes { simulation.hosts[node].wall.drift(by: partsPerMillion, strike: strike) }
-        simulation.strikes.mark(strike)
+    package func begin(in simulation: Simulation, firing: Int) {
+        for node in nodes { simulation.hosts[node].wall.drift(by: partsPerMillion, firing: firing) }
+        simulation.faultEffects.mark(firing)
     }
 
-    package func end(in simulation: Simulation, strike: Int) {
-        for node in nodes { simulation.hosts[node].wall.endDrift(strike: strike) }
+    package func end(in simulation: Simulation, firing: Int) {
+        for node in nodes { simulation.hosts[node].wall.endDrift(firing: firing) }
     }
 }
 
 extension DiskAction: SimulatedFault {
-    package func begin(in simulation: Simulation, strike: Int) { simulation.diskFaultStarts(self, strike) }
+    package func begin(in simulation: Simulation, firing: Int) { simulation.diskFaultStarts(self, firing) }
 
-    package func end(in simulation: Simulation, strike: Int) { simulation.diskFaultEnds(self, strike) }
+    package func end(in simulation: Simulation, firing: Int) { simulation.diskFaultEnds(self, firing) }
 }
 
 extension BackupAction: SimulatedFault {
-    package func begin(in simulation: Simulation, strike: Int) {
+    package func begin(in simulation: Simulation, firing: Int) {
         simulation.backups[mark] = [:]
         for node in nodes {
             let copy = simulation.hosts[node].disk.map { DiskCopy(files: $0.copy(), schema: simulation.losses.databases[node]) }
@@ -61,61 +61,61 @@ extension BackupAction: SimulatedFault {
 }
 
 extension LinkAction: SimulatedFault {
-    package func begin(in simulation: Simulation, strike: Int) { simulation.transport.network.disturb(disturbance, strike: strike) }
+    package func begin(in simulation: Simulation, firing: Int) { simulation.transport.network.disturb(disturbance, firing: firing) }
 
-    package func end(in simulation: Simulation, strike: Int) {
-        simulation.transport.network.calm(strike: strike, at: simulation.clock.now)
+    package func end(in simulation: Simulation, firing: Int) {
+        simulation.transport.network.calm(firing: firing, at: simulation.clock.now)
         if case .clog = disturbance.change { simulation.referee.catchUpBegins(in: simulation) }
     }
 }
 
 extension PartitionAction: SimulatedFault {
-    package func begin(in simulation: Simulation, strike: Int) { simulation.transport.network.cut(partition, occurrence: strike) }
+    package func begin(in simulation: Simulation, firing: Int) { simulation.transport.network.cut(partition, occurrence: firing) }
 
-    package func end(in simulation: Simulation, strike: Int) {
-        simulation.transport.network.heal(occurrence: strike, at: simulation.clock.now)
+    package func end(in simulation: Simulation, firing: Int) {
+        simulation.transport.network.heal(occurrence: firing, at: simulation.clock.now)
         simulation.referee.catchUpBegins(in: simulation)
     }
 }
 
 extension CrashAction: SimulatedFault {
-    package func begin(in simulation: Simulation, strike: Int) {
+    package func begin(in simulation: Simulation, firing: Int) {
         for node in nodes {
-            simulation.hold(simulation.hosts[node], by: strike)
+            simulation.hold(simulation.hosts[node], by: firing)
             simulation.hosts[node].heldDownBy += 1
             simulation.crash(simulation.hosts[node])
         }
     }
 
-    package func end(in simulation: Simulation, strike: Int) {
+    package func end(in simulation: Simulation, firing: Int) {
         for node in nodes {
             simulation.hosts[node].heldDownBy -= 1
-            simulation.release(simulation.hosts[node], from: strike)
+            simulation.release(simulation.hosts[node], from: firing)
             simulation.start(simulation.hosts[node])
         }
     }
 }
 
 extension LeaveAction: SimulatedFault {
-    package func begin(in simulation: Simulation, strike: Int) {
+    package func begin(in simulation: Simulation, firing: Int) {
         for node in nodes where simulation.hosts[node].isUp {
-            simulation.strikes.mark(strike)
+            simulation.faultEffects.mark(firing)
             simulation.deliver(.commanded(.leave), to: simulation.hosts[node])
         }
     }
 }
 
 extension PauseAction: SimulatedFault {
-    package func begin(in simulation: Simulation, strike: Int) {
+    package func begin(in simulation: Simulation, firing: Int) {
         for node in nodes {
-            simulation.hold(simulation.hosts[node], by: strike)
+            simulation.hold(simulation.hosts[node], by: firing)
             simulation.pause(simulation.hosts[node])
         }
     }
 
-    package func end(in simulation: Simulation, strike: Int) {
+    package func end(in simulation: Simulation, firing: Int) {
         for node in nodes {
-            simulation.release(simulation.hosts[node], from: strike)
+            simulation.release(simulation.hosts[node], from: firing)
             simulation.resume(simulation.hosts[node])
         }
         simulation.referee.catchUpBegins(in: simulation)
@@ -123,27 +123,27 @@ extension PauseAction: SimulatedFault {
 }
 
 extension SlowAction: SimulatedFault {
-    package func begin(in simulation: Simulation, strike: Int) {
+    package func begin(in simulation: Simulation, firing: Int) {
         for node in nodes {
-            if simulation.hosts[node].isUp { simulation.strikes.mark(strike) }
-            simulation.hosts[node].slowers.append(strike)
+            if simulation.hosts[node].isUp { simulation.faultEffects.mark(firing) }
+            simulation.hosts[node].slowdowns.append(firing)
             simulation.slowDown(simulation.hosts[node], by: eventCost)
         }
     }
 
-    package func end(in simulation: Simulation, strike: Int) {
+    package func end(in simulation: Simulation, firing: Int) {
         for node in nodes {
-            simulation.hosts[node].slowers.removeAll { $0 == strike }
+            simulation.hosts[node].slowdowns.removeAll { $0 == firing }
             simulation.speedUp(simulation.hosts[node], by: eventCost)
         }
     }
 }
 
 extension ResetAction: SimulatedFault {
-    package func begin(in simulation: Simulation, strike: Int) {
+    package func begin(in simulation: Simulation, firing: Int) {
         for node in nodes {
             for connection in simulation.hosts[node].connections where simulation.transport.connections[connection].isEstablished {
-                if simulation.hosts[node].isUp { simulation.strikes.mark(strike) }
+                if simulation.hosts[node].isUp { simulation.faultEffects.mark(firing) }
                 simulation.transport.lose(connection, initiator: nil)
             }
         }
@@ -151,48 +151,48 @@ extension ResetAction: SimulatedFault {
 }
 
 extension CertificateAction: SimulatedFault {
-    package func begin(in simulation: Simulation, strike: Int) {
-        ResetAction(nodes: nodes).begin(in: simulation, strike: strike)
-        simulation.transport.network.cut(partition, occurrence: strike)
+    package func begin(in simulation: Simulation, firing: Int) {
+        ResetAction(nodes: nodes).begin(in: simulation, firing: firing)
+        simulation.transport.network.cut(partition, occurrence: firing)
     }
 
-    package func end(in simulation: Simulation, strike: Int) {
-        simulation.transport.network.heal(occurrence: strike, at: simulation.clock.now)
+    package func end(in simulation: Simulation, firing: Int) {
+        simulation.transport.network.heal(occurrence: firing, at: simulation.clock.now)
         simulation.referee.catchUpBegins(in: simulation)
     }
 }
 
 extension SchemaAction: SimulatedFault {
-    package func begin(in simulation: Simulation, strike: Int) {
+    package func begin(in simulation: Simulation, firing: Int) {
         for node in nodes { simulation.changeSchema(of: simulation.hosts[node], to: change) }
-        simulation.strikes.mark(strike)
+        simulation.faultEffects.mark(firing)
     }
 }
 
 extension UpgradeAction: SimulatedFault {
-    package func begin(in simulation: Simulation, strike: Int) {
+    package func begin(in simulation: Simulation, firing: Int) {
         for node in nodes { simulation.wires.change(simulation.hosts[node], to: wire) }
-        simulation.strikes.mark(strike)
+        simulation.faultEffects.mark(firing)
     }
 }
 
 extension ClientAwayAction: SimulatedFault {
-    package func begin(in simulation: Simulation, strike: Int) {
-        if simulation.subscribers.hasClients(at: nodes) { simulation.strikes.mark(strike) }
+    package func begin(in simulation: Simulation, firing: Int) {
+        if simulation.subscribers.hasClients(at: nodes) { simulation.faultEffects.mark(firing) }
         simulation.subscribers.clientsLeave(nodes)
     }
-    package func end(in simulation: Simulation, strike: Int) {
+    package func end(in simulation: Simulation, firing: Int) {
         simulation.subscribers.clientsReturn(nodes)
         for node in nodes { simulation.scheduleTurn(at: simulation.hosts[node]) }
     }
 }
 
 extension ClientSlowAction: SimulatedFault {
-    package func begin(in simulation: Simulation, strike: Int) {
-        if simulation.subscribers.hasClients(at: nodes) { simulation.strikes.mark(strike) }
+    package func begin(in simulation: Simulation, firing: Int) {
+        if simulation.subscribers.hasClients(at: nodes) { simulation.faultEffects.mark(firing) }
         simulation.subscribers.clientsStall(nodes)
     }
-    package func end(in simulation: Simulation, strike: Int) {
+    package func end(in simulation: Simulation, firing: Int) {
         simulation.subscribers.clientsGoOn(nodes) { simulation.scheduleTurn(at: $0) }
     }
 }

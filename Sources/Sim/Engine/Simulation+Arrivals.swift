@@ -10,9 +10,9 @@ extension Simulation {
         deliver(.datagramReceived(from: hosts[from].address, bytes: bytes), to: host)
     }
 
-    func messageArrives(_ message: Happening.Message) {
+    func messageArrives(_ message: SimulatorEvent.Message) {
         let host = hosts[message.to]
-        guard host.life == message.toLife, host.isUp else {
+        guard host.processID == message.toProcessID, host.isUp else {
             referee.metrics.messagesLost += 1
             return
         }
@@ -21,8 +21,8 @@ extension Simulation {
         deliver(.messageReceived(from: hosts[message.from].address, bytes: message.bytes), to: host)
     }
 
-    func transportEventArrives(_ event: Event, at host: Host, life: Int) {
-        guard host.life == life, host.isUp else { return }
+    func transportEventArrives(_ event: Event, at host: Host, processID: Int) {
+        guard host.processID == processID, host.isUp else { return }
         switch event {
         case .sessionLost: timeline.trace.record(.sessionLost, host: host.index, at: clock.now)
         case .peerLost: timeline.trace.record(.peerLost, host: host.index, at: clock.now)

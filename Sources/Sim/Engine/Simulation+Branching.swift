@@ -24,7 +24,7 @@ extension Simulation {
 
     /// Redraws the faults that have not begun, and reschedules them and the next transactions.
     private func reschedule(_ random: Random) {
-        var entries: [(time: Int64, payload: Happening)] = []
+        var entries: [(time: Int64, payload: SimulatorEvent)] = []
         while let entry = timeline.heap.pop() { entries.append(entry) }
         var begun = faults.occurrences.count
         for case (_, .faultStarts(let occurrence)) in entries { begun = min(begun, occurrence) }
@@ -32,8 +32,8 @@ extension Simulation {
         referee.faults = faults
 
         // Among simultaneous events these come first and in this order, as in `scheduleEverything`.
-        var first: [(time: Int64, payload: Happening)] = []
-        var rest: [(time: Int64, payload: Happening)] = []
+        var first: [(time: Int64, payload: SimulatorEvent)] = []
+        var rest: [(time: Int64, payload: SimulatorEvent)] = []
         for entry in entries {
             switch entry.payload {
             case .hostStarts: first.append(entry)

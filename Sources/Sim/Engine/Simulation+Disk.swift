@@ -27,7 +27,7 @@ extension Simulation {
     }
 
     /// True if connections other than the store's open the host's in-memory database.
-    func sharesMemory(of host: Host) -> Bool { mutant == .foreignHand || !host.clients.isEmpty || ownSQL != nil }
+    func sharesMemory(of host: Host) -> Bool { mutant == .foreignHand || !host.clients.isEmpty || sqlRunner != nil }
 
     /// The empty database from which in-memory databases are copied.
     func storeTemplate() throws(StoreError) -> StoreTemplate {
@@ -43,16 +43,16 @@ extension Simulation {
 
     // MARK: Faults
 
-    func diskFaultStarts(_ action: DiskAction, _ strike: Int) {
+    func diskFaultStarts(_ action: DiskAction, _ firing: Int) {
         for node in action.nodes {
             let host = hosts[node]
             guard let disk = host.disk else { continue }
             switch action.fault {
-            case .powerLoss, .bitFlip, .wipe, .restoreBackup, .clone: hold(host, by: strike)
+            case .powerLoss, .bitFlip, .wipe, .restoreBackup, .clone: hold(host, by: firing)
             // These take effect only when the disk is used.
-            case .tornWrite, .errors, .full, .slow: host.spoilers.append(strike)
+            case .tornWrite, .errors, .full, .slow: host.diskFaults.append(firing)
             }
-            if case .tornWrite = action.fault { host.holders.append(strike) }
+            if case .tornWrite = action.fault { host.holders.append(firing) }
             switch action.fault {
             case .powerLoss(let takesReservation):
                 host.heldDownBy += 1
@@ -65,7 +65,7 @@ extension Simulation {
             case .bitFlip(let file, let bits):
                 host.heldDownBy += 1
                 crash(host)
-                for _ in 0..<bits where disk.flipBit(in: file.path) { strikes.mark(strike) }
+                for _ in 0..<bits where disk.flipBit(in: file.path) { faultEffects.mark(firing) }
                 host.hasLostData = true
                 host.isDamaged = true
             case .errors(let operation, let share):
@@ -81,19 +81,19 @@ extension Simulation {
                 host.heldDownBy += 1
                 crash(host)
                 if !isSpared {
-                    strikes.mark(strike)
+                    faultEffects.mark(firing)
                     replace(disk, of: host, action)
                 }
             }
         }
     }
 
-    func diskFaultEnds(_ action: DiskAction, _ strike: Int) {
+    func diskFaultEnds(_ action: DiskAction, _ firing: Int) {
         for node in action.nodes {
             let host = hosts[node]
             guard host.disk != nil else { continue }
-            release(host, from: strike)
-            host.spoilers.removeAll { $0 == strike }
+            release(host, from: firing)
+            host.diskFaults.removeAll { $0 == firing }
             switch action.fault {
             case .powerLoss, .bitFlip, .wipe, .restoreBackup, .clone: host.heldDownBy -= 1
             case .tornWrite:
@@ -108,7 +108,7 @@ extension Simulation {
                 }
             case .full:
                 host.disk?.faults.capacity = nil
-                if host.lacksRoomForSchema, let change = host.schemaChange { changeSchema(of: host, to: change) }
+                if host.lacksSpaceForSchema, let change = host.schemaChange { changeSchema(of: host, to: change) }
             case .slow: host.syncTime = nil
             }
             start(host)
@@ -180,7 +180,7 @@ extension Simulation {
         disk.replace(contents)
     }
 
-    // MARK: What comes of them
+    // MARK: Store errors
 
     /// Handles a store error. Returns true if an injected disk fault explains it.
     ///
@@ -190,7 +190,7 @@ extension Simulation {
     /// - Parameter failure: the fatal error, if the store is no longer usable.
     package func storeFailed(at host: Host, _ reason: String, failure: StoreError? = nil) -> Bool {
         referee.occurred(.storeFailed, at: host, in: self, ": \(reason)")
-        for strike in host.spoilers { strikes.mark(strike) }
+        for firing in host.diskFaults { faultEffects.mark(firing) }
         guard let disk = host.disk, disk.isDead || disk.faults != SimulatedDisk.Faults() || host.isDamaged else { return false }
         guard let failure = failure ?? host.process?.store?.failure else { return true }
         if disk.isDead {
@@ -206,7 +206,7 @@ extension Simulation {
     /// Handles a failure to open a host's database. Returns true if an injected disk fault explains it.
     func openingFailed(at host: Host, _ error: StoreError) -> Bool {
         referee.occurred(.storeFailed, at: host, in: self, ": \(error)")
-        for strike in host.spoilers { strikes.mark(strike) }
+        for firing in host.diskFaults { faultEffects.mark(firing) }
         guard let disk = host.disk else { return false }
         let isBroken = disk.faults != SimulatedDisk.Faults()
         disk.endProcess()
@@ -222,7 +222,7 @@ extension Simulation {
         guard let disk = host.disk else { return }
         let count = disk.takeSyncs()
         guard count > 0, let time = host.syncTime else { return }
-        for strike in host.spoilers { strikes.mark(strike) }
+        for firing in host.diskFaults { faultEffects.mark(firing) }
         for _ in 0..<count { host.diskFree = max(clock.now, host.diskFree) + host.diskRandom.duration(in: time) }
     }
 }

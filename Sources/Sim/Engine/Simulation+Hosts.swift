@@ -4,7 +4,7 @@ import PatinaStore
 
 /// Starts and crashes processes.
 extension Simulation {
-    // MARK: Life and death
+    // MARK: Start and crash
 
     /// Starts a process on a host, unless a fault keeps it down. It finds whatever the previous process committed.
     package func start(_ host: Host) { if open(host) { begin(host) } }
@@ -13,7 +13,7 @@ extension Simulation {
     func open(_ host: Host) -> Bool {
         guard host.process == nil, clock.now >= host.startAt else { return false }
         guard host.heldDownBy == 0, host.pausedBy == 0 else {
-            for strike in host.holders { strikes.mark(strike) }
+            for firing in host.holders { faultEffects.mark(firing) }
             return false
         }
         if let light = host.light {
@@ -49,11 +49,11 @@ extension Simulation {
             try applySchema(to: store, of: host)
             try preload(store, of: host)
             let members = try store.members()
-            follow(store.actor, at: host)
+            adopt(store.actor, at: host)
             let node = makeNode(at: host, store: store, generation: store.generation, ledger: store.ledger, members: members)
-            let followed = try options.feed.map { feed throws(StoreError) in try subscribers.beginFollowing(at: host, store, feed) }
-            if mutant == .formerRowsForgotten { followed?.subscriptions.mutant = .forgetsFormerRows }
-            host.process = Process(node: node, store: store, followed: followed)
+            let queries = try options.feed.map { feed throws(StoreError) in try subscribers.openSubscriptions(at: host, store, feed) }
+            if mutant == .formerRowsForgotten { queries?.subscriptions.mutant = .forgetsFormerRows }
+            host.process = Process(node: node, store: store, queries: queries)
             host.upSince = clock.now
             host.diskFree = clock.now
             beginMaintenance(at: host)
@@ -68,8 +68,8 @@ extension Simulation {
 
     /// Creates the node for a host's next process.
     private func makeNode(at host: Host, store: Store?, generation: UInt64, ledger: VersionLedger, members: [MemberRecord]) -> Node {
-        host.life += 1
-        var seeds = host.nodeRandom.fork("life", UInt64(host.life))
+        host.processID += 1
+        var seeds = host.nodeRandom.fork("life", UInt64(host.processID))
         var configuration = NodeConfiguration(
             actor: host.identity, address: host.address, generation: generation, bootstrap: host.bootstrap,
             membership: host.settings.membership, broadcast: host.settings.broadcast, sync: host.settings.sync,
@@ -81,13 +81,13 @@ extension Simulation {
         if store != nil, host.settings.machine.copies, host.nextWire != .earlier {
             configuration.attributes = configuration.attributes.with(features: .copies)
         }
-        if host.settings.machine.tellsCondition, host.nextWire != .earlier {
+        if host.settings.machine.reportsHealth, host.nextWire != .earlier {
             configuration.attributes = configuration.attributes.with(features: .conditions)
         }
         configuration.chaos = scenario.chaos.configuration
-        store?.chaos = Chaos(configuration.chaos, random: host.nodeRandom.fork("store", UInt64(host.life)))
+        store?.chaos = Chaos(configuration.chaos, random: host.nodeRandom.fork("store", UInt64(host.processID)))
         host.wire = host.nextWire
-        host.heardSessions = []
+        host.startedSessions = []
         if host.wire == .laterMinor { configuration.limits.datagramBytes -= WireTranslator.laterFieldBytes }
         if let mutant { injector.mutate(&configuration, by: mutant) }
         var node = Node(configuration: configuration, ledger: ledger, members: members)
@@ -101,22 +101,22 @@ extension Simulation {
     /// Starts the node of a newly created process.
     func begin(_ host: Host) {
         timeline.trace.record(.started, host: host.index, at: clock.now)
-        for strike in host.slowers { strikes.mark(strike) }
+        for firing in host.slowdowns { faultEffects.mark(firing) }
         referee.started(host, in: self)
         deliver(.started, to: host)
         scheduleTurn(at: host)
-        if host.settings.machine.tellsCondition { scheduleCondition(at: host) }
+        if host.settings.machine.reportsHealth { scheduleHealthReport(at: host) }
     }
 
     /// Kills a process, as SIGKILL does. Uncommitted work is lost.
     package func crash(_ host: Host) {
         guard let process = host.process else { return }
-        referee.ends(host, isStill: host.pausedBy > 0, at: clock.now)
+        referee.ends(host, isPaused: host.pausedBy > 0, at: clock.now)
         stores.origins.note(host.identity, host.ownHead)
         timeline.trace.record(.crashed, host: host.index, at: clock.now)
         count(process.node.auditStatus)
         host.process = nil
-        process.followed?.abandon()
+        process.queries?.abandon()
         for client in host.clients { client.disconnected() }
         endDisk(of: host)
         process.closeStorage()
@@ -132,26 +132,26 @@ extension Simulation {
     // MARK: Faults
 
     /// Records that a firing keeps a host from running. It counts as effective if a process is running or would have started meanwhile.
-    func hold(_ host: Host, by strike: Int) {
-        if host.isUp, host.pausedBy == 0 { strikes.mark(strike) }
-        host.holders.append(strike)
+    func hold(_ host: Host, by firing: Int) {
+        if host.isUp, host.pausedBy == 0 { faultEffects.mark(firing) }
+        host.holders.append(firing)
     }
 
-    func release(_ host: Host, from strike: Int) {
-        host.holders.removeAll { $0 == strike }
+    func release(_ host: Host, from firing: Int) {
+        host.holders.removeAll { $0 == firing }
         // The remaining faults now keep the process from running.
-        if host.isUp { for other in host.holders { strikes.mark(other) } }
+        if host.isUp { for other in host.holders { faultEffects.mark(other) } }
     }
 
     package func faultStarts(_ index: Int) {
         timeline.trace.record(.faultStarted, host: index, at: clock.now)
         referee.faultStarted(index, at: clock.now)
-        faults.occurrences[index].action.simulated.begin(in: self, strike: index)
+        faults.occurrences[index].action.simulated.begin(in: self, firing: index)
     }
 
     package func faultEnds(_ index: Int) {
         timeline.trace.record(.faultEnded, host: index, at: clock.now)
         referee.faultEnded(index, at: clock.now)
-        faults.occurrences[index].action.simulated.end(in: self, strike: index)
+        faults.occurrences[index].action.simulated.end(in: self, firing: index)
     }
 }

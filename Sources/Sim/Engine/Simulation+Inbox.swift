@@ -3,7 +3,7 @@ import PatinaProtocol
 /// Paused and slow hosts. Events for their processes wait in the host's inbox.
 extension Simulation {
     package func pause(_ host: Host) {
-        hinder(host)
+        markStalled(host)
         host.pausedBy += 1
         referee.recorder?.changed(host.index, to: .paused, at: clock.now)
     }
@@ -11,34 +11,34 @@ extension Simulation {
     func resume(_ host: Host) {
         host.pausedBy -= 1
         if host.pausedBy == 0 { referee.recorder?.changed(host.index, to: host.isUp ? .up : .down, at: clock.now) }
-        host.lastHindered = clock.now
+        host.lastStalled = clock.now
         // Start a process whose start was due during the pause.
         start(host)
         schedule(host)
-        relieve(host)
+        clearStall(host)
     }
 
     package func slowDown(_ host: Host, by cost: Duration) {
-        hinder(host)
+        markStalled(host)
         host.eventCost += cost
     }
 
     func speedUp(_ host: Host, by cost: Duration) {
         host.eventCost -= cost
-        host.lastHindered = clock.now
-        relieve(host)
+        host.lastStalled = clock.now
+        clearStall(host)
     }
 
     /// Queues or drops an event that a stalled process cannot handle now. Returns true if it did.
-    func mustWait(_ happening: Happening) -> Bool {
-        guard let index = receiver(of: happening) else { return false }
+    func mustWait(_ pending: SimulatorEvent) -> Bool {
+        guard let index = receiver(of: pending) else { return false }
         let host = hosts[index]
         guard host.isUp, host.pausedBy > 0 || clock.now < host.busyUntil || !host.inbox.isEmpty else { return false }
-        if case .datagram = happening, host.inbox.count >= Inbox.datagramsMaximum {
+        if case .datagram = pending, host.inbox.count >= Inbox.datagramsMaximum {
             referee.metrics.inboxDrops += 1
             return true
         }
-        host.inbox.append(happening)
+        host.inbox.append(pending)
         schedule(host)
         return true
     }
@@ -46,9 +46,9 @@ extension Simulation {
     func takeFromInbox(of host: Host) {
         host.inbox.isScheduled = false
         guard host.pausedBy == 0 else { return }
-        if clock.now >= host.busyUntil, let happening = host.inbox.take() { handle(happening) }
+        if clock.now >= host.busyUntil, let pending = host.inbox.take() { handle(pending) }
         schedule(host)
-        relieve(host)
+        clearStall(host)
     }
 
     private func schedule(_ host: Host) {
@@ -57,25 +57,25 @@ extension Simulation {
         timeline.heap.push(.hostResumes(host.index), at: max(clock.now, host.busyUntil).nanoseconds)
     }
 
-    func hinder(_ host: Host) {
-        guard !host.isHindered else { return }
-        host.isHindered = true
-        hinderedHosts += 1
+    func markStalled(_ host: Host) {
+        guard !host.isStalled else { return }
+        host.isStalled = true
+        stalledHosts += 1
     }
 
     /// A host counts as stalled until its inbox is empty.
-    private func relieve(_ host: Host) {
-        guard host.isHindered, host.pausedBy == 0, host.eventCost == .zero, host.inbox.isEmpty else { return }
-        host.isHindered = false
-        hinderedHosts -= 1
+    private func clearStall(_ host: Host) {
+        guard host.isStalled, host.pausedBy == 0, host.eventCost == .zero, host.inbox.isEmpty else { return }
+        host.isStalled = false
+        stalledHosts -= 1
     }
 
     /// The host whose process handles an event, or nil if the simulator itself handles it.
-    package func receiver(of happening: Happening) -> Int? {
-        switch happening {
-        case .timer(let host, _, _), .storeFinishes(let host, _, _, _), .storeUpkeep(let host, _), .transportEvent(let host, _, _),
-            .subscriptionTurn(let host, _), .storeMaintains(let host, _), .logMoves(let host, _), .transactionFinishes(let host, _),
-            .parts(let host, _, _), .tellsCondition(let host, _):
+    package func receiver(of pending: SimulatorEvent) -> Int? {
+        switch pending {
+        case .timer(let host, _, _), .storeFinishes(let host, _, _, _), .schemaWork(let host, _), .transportEvent(let host, _, _),
+            .subscriptionTurn(let host, _), .storeMaintains(let host, _), .checkpoint(let host, _), .transactionFinishes(let host, _),
+            .resolvesClone(let host, _, _), .reportsHealth(let host, _):
             host
         case .datagram(_, let to, _): to
         case .clientReads(let transaction): transaction.node
@@ -86,7 +86,7 @@ extension Simulation {
                 ? transport.sessions[arrival.session].ends[1 - arrival.direction].host : nil
         case .sessionRetry(let session, let serial, let direction, _):
             transport.sessions.holds(session, serial: serial) ? transport.sessions[session].ends[direction].host : nil
-        case .hostStarts, .connectionExpires, .transactionArrives, .faultStarts, .faultEnds, .checkBegins, .poll, .look, .hostResumes,
+        case .hostStarts, .connectionExpires, .transactionArrives, .faultStarts, .faultEnds, .checkBegins, .poll, .invariantCheck, .hostResumes,
             .sample, .storeBreaks, .clientWrites, .rulesAsked:
             nil
         }

@@ -36,9 +36,9 @@ extension Simulation {
 
     /// Disables the mutant from now on, unless it is built into the node or store configuration.
     package func cure() {
-        mutant = mutant?.bystander
+        mutant = mutant?.inertMutant
         transport.retriesAtOnce = false
-        for host in hosts { host.process?.followed?.subscriptions.mutant = nil }
+        for host in hosts { host.process?.queries?.subscriptions.mutant = nil }
     }
 
     /// A digest of the past events, the pending events, and the state of all nodes and stores. It is equal for two runs in the same state.

@@ -26,8 +26,8 @@ extension Simulation: ClusterView {
 /// The periodic and final checks, and the report. Nothing here affects the run.
 extension Simulation {
     /// The periodic invariant check, of one node at a time in round-robin order.
-    package func look() {
-        let host = referee.look(at: self)
+    package func checkInvariants() {
+        let host = referee.checkNextNode(at: self)
         if let ledger = host.ledger {
             stores.checkStore(of: host)
             stores.checkOrigin(of: host)
@@ -38,28 +38,28 @@ extension Simulation {
             }
             host.process?.node.checkInvariants()
         }
-        timeline.heap.push(.look, at: (clock.now + Referee.lookInterval).nanoseconds)
+        timeline.heap.push(.invariantCheck, at: (clock.now + Referee.checkInterval).nanoseconds)
     }
 
     /// Adds the audit counters of a process that is ending to the metrics.
     func count(_ audit: AuditStatus) {
         referee.metrics.auditedRows += audit.rows
-        referee.metrics.mendedRows += audit.repaired
+        referee.metrics.repairedRows += audit.repaired
         // Other causes, such as dropped columns and expired tombstones, are expected.
         referee.metrics.openRows += audit.refused + UInt64(audit.unresolved.count { $0.cause == .differs })
     }
 
     /// Faults that change rows behind the store's back, or roll back versions that other nodes have.
-    private static let spoilers: Set<String> = ["foreign-write", "bit-flip", "restore-backup", "clone"]
+    private static let corruptingFaults: Set<String> = ["foreign-write", "bit-flip", "restore-backup", "clone"]
 
     /// An implicit check. Unless a fault corrupted a store or a schema change dropped data, any difference that an audit finds is a merge
     /// bug.
     private var differingReplicas: SimulationReport.CheckResult? {
-        let (mended, open) = (referee.metrics.mendedRows, referee.metrics.openRows)
-        let isSpoilt = !losses.isEmpty || scenario.faults.contains { Self.spoilers.contains($0.kind) }
-        guard mended + open > 0, mutant == nil, !isSpoilt else { return nil }
+        let (repaired, open) = (referee.metrics.repairedRows, referee.metrics.openRows)
+        let isCorrupted = !losses.isEmpty || scenario.faults.contains { Self.corruptingFaults.contains($0.kind) }
+        guard repaired + open > 0, mutant == nil, !isCorrupted else { return nil }
         return SimulationReport.CheckResult(
-            name: "replicas agree", valid: false, detail: "audits repaired \(mended) rows and left \(open) that still differ")
+            name: "replicas agree", valid: false, detail: "audits repaired \(repaired) rows and left \(open) that still differ")
     }
 
     package func finish() -> SimulationReport {
@@ -70,19 +70,19 @@ extension Simulation {
             stores.checkStore(of: host)
             stores.checkOrigin(of: host)
             if referee.checks.watches(.ledgerMatchesStore), let store = process.store,
-                let problem = LedgerCopy.difference(process.node, store)
+                let problem = LedgerComparison.difference(process.node, store)
             {
                 referee.checks.violated(.ledgerMatchesStore, at: clock.now, "node:\(host.index): \(problem)")
             }
         }
         referee.metrics.transactionsWaiting = hosts.reduce(0) { $0 + UInt64($1.waiting.count) }
-        var marks = strikes
+        var marks = faultEffects
         marks.add(transport.network.marks)
         referee.marks = marks
         referee.finish(self)
         oracle.check(losses: losses)
-        stores.doubtWithoutStores(hasSubscribers: !subscribers.clients.isEmpty)
-        let own = ownSQL?.finish(in: self) ?? []
+        stores.markInconclusiveWithoutStores(hasSubscribers: !subscribers.clients.isEmpty)
+        let own = sqlRunner?.finish(in: self) ?? []
         // The recorder normally learns of a violation with the next message, and there will be none.
         if let first = referee.checks.firstViolation { referee.recorder?.violated(at: first) }
         let metrics = referee.metrics

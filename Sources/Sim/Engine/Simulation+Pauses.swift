@@ -3,18 +3,18 @@ import PatinaSimScenario
 import PatinaStore
 
 extension TablePauseAction: SimulatedFault {
-    package func begin(in simulation: Simulation, strike: Int) {
+    package func begin(in simulation: Simulation, firing: Int) {
         for table in tables {
-            let version = simulation.throwSwitch(at: pausers) { (store, host) throws(StoreError) in try store.pause(table, host: host) }
+            let version = simulation.togglePause(at: pausers) { (store, host) throws(StoreError) in try store.pause(table, host: host) }
             guard let version else { continue }
-            simulation.strikes.mark(strike)
+            simulation.faultEffects.mark(firing)
             simulation.referee.paused.begin(table, from: simulation.clock.now + within)
-            simulation.pausedTables.append(OperatorPause(table: table, version: version, strike: strike, resumers: resumers))
+            simulation.pausedTables.append(OperatorPause(table: table, version: version, firing: firing, resumers: resumers))
         }
     }
 
-    package func end(in simulation: Simulation, strike: Int) {
-        for index in simulation.pausedTables.indices where simulation.pausedTables[index].strike == strike {
+    package func end(in simulation: Simulation, firing: Int) {
+        for index in simulation.pausedTables.indices where simulation.pausedTables[index].firing == firing {
             simulation.pausedTables[index].isOver = true
         }
         simulation.resumeTables()
@@ -25,7 +25,7 @@ extension TablePauseAction: SimulatedFault {
 struct OperatorPause {
     let table: String
     let version: ActorVersion
-    let strike: Int
+    let firing: Int
     let resumers: [Int]
     var isOver = false
 }
@@ -33,7 +33,7 @@ struct OperatorPause {
 /// The simulated operator of the fault `table-pause`.
 extension Simulation {
     /// How often a store that is resuming a table is polled. An agent's writer polls once a second.
-    static let resumptionLook = Duration.milliseconds(500)
+    static let resumptionPollInterval = Duration.milliseconds(500)
 
     /// Resumes each table whose pauses have all ended. A node can end only the pauses that it has received, so this is retried at each
     /// periodic check until it succeeds on such a node.
@@ -43,7 +43,7 @@ extension Simulation {
             let nodes = pause.resumers + hosts.indices.filter { !pause.resumers.contains($0) }
             let knowing = nodes.filter { hosts[$0].ledger?.isComplete(pause.version.actor, pause.version.version) == true }
             var isDone = false
-            _ = throwSwitch(at: knowing.isEmpty ? nodes : knowing) { (store, _) throws(StoreError) in
+            _ = togglePause(at: knowing.isEmpty ? nodes : knowing) { (store, _) throws(StoreError) in
                 let outcome = try isDone ? nil : store.resume(pause.table)
                 isDone = !knowing.isEmpty
                 return outcome
@@ -53,7 +53,7 @@ extension Simulation {
     }
 
     /// Tries the nodes in order until one of them commits a version.
-    fileprivate func throwSwitch(
+    fileprivate func togglePause(
         at nodes: [Int], _ act: (Store, _ host: String) throws(StoreError) -> TransactionOutcome?
     ) -> ActorVersion? {
         for node in nodes {
@@ -63,7 +63,7 @@ extension Simulation {
                 guard let outcome = try act(store, "node:\(node)") else { continue }
                 chargeSyncs(to: host)
                 committed(PlannedTransaction(node: node), outcome, process, at: host)
-                scheduleUpkeep(of: host)
+                scheduleSchemaWork(of: host)
                 scheduleTurn(at: host)
                 return outcome.version.map { ActorVersion(store.actor, $0) }
             } catch {
@@ -75,7 +75,7 @@ extension Simulation {
         return nil
     }
 
-    func noteForPauses(_ rows: [RowWrite], _ client: OwnTransaction?, _ outcome: TransactionOutcome, version: UInt64, by host: Host) {
+    func noteForPauses(_ rows: [RowWrite], _ client: SQLWorkloadTransaction?, _ outcome: TransactionOutcome, version: UInt64, by host: Host) {
         guard !referee.paused.isEmpty else { return }
         let own = zip(client?.workload.targets ?? [], outcome.results).compactMap { $1.rowsAffected > 0 ? $0 : nil }
         let tables = rows.map { workloads.tables[$0.table].name } + own

@@ -5,7 +5,7 @@ import PatinaStore
 extension Simulation {
     func changeSchema(of host: Host, to change: SchemaChange) {
         host.schemaChange = change
-        host.lacksRoomForSchema = false
+        host.lacksSpaceForSchema = false
         guard let store = host.process?.store else { return }
         defer { if mutant == .backfillSent { backfill(host) } }
         do throws(StoreError) {
@@ -13,26 +13,26 @@ extension Simulation {
             noteSchema(of: store, at: host)
         } catch {
             // The operator sees the error, frees disk space, and retries.
-            host.lacksRoomForSchema = error.isOutOfSpace && host.disk?.faults.capacity != nil
-            if host.lacksRoomForSchema { return }
+            host.lacksSpaceForSchema = error.isOutOfSpace && host.disk?.faults.capacity != nil
+            if host.lacksSpaceForSchema { return }
             // If the disk fault ended the process, the schema is applied at its next start.
             if storeFailed(at: host, "\(error)", failure: error.isFatal ? error : nil) { return }
             stores.failures.append("node:\(host.index) at \(clock.now): the schema cannot be changed: \(error)")
         }
-        scheduleUpkeep(of: host)
+        scheduleSchemaWork(of: host)
         scheduleTurn(at: host)
     }
 
     /// Applies the host's schema to a newly opened store, and finishes schema work left by the previous process.
     func applySchema(to store: Store, of host: Host) throws(StoreError) {
         // The template already has the initial schema. A restored backup may have a newer schema than its host.
-        if scenario.hasDisks, host.life == 0 || host.schemaChange == nil {
+        if scenario.hasDisks, host.processID == 0 || host.schemaChange == nil {
             _ = try store.applySchema(scenario.schema, allowDestructive: changesSchemas)
         }
         if let change = host.schemaChange { _ = try store.applySchema(change.files, allowDestructive: change.allowDestructive) }
         noteSchema(of: store, at: host)
         while store.needsUpkeep { _ = try store.upkeep() }
-        host.isUpkeepScheduled = false
+        host.isSchemaWorkScheduled = false
     }
 
     private func noteSchema(of store: Store, at host: Host) {
@@ -42,27 +42,27 @@ extension Simulation {
     }
 
     /// Schedules one step of the store's background schema work.
-    func scheduleUpkeep(of host: Host) {
-        guard let store = host.process?.store, store.needsUpkeep || store.isResuming, !host.isUpkeepScheduled else { return }
-        host.isUpkeepScheduled = true
-        let turn = store.needsUpkeep ? write(at: host) : clock.now + Self.resumptionLook
-        timeline.heap.push(.storeUpkeep(host: host.index, life: host.life), at: turn.nanoseconds)
+    func scheduleSchemaWork(of host: Host) {
+        guard let store = host.process?.store, store.needsUpkeep || store.isResuming, !host.isSchemaWorkScheduled else { return }
+        host.isSchemaWorkScheduled = true
+        let turn = store.needsUpkeep ? write(at: host) : clock.now + Self.resumptionPollInterval
+        timeline.heap.push(.schemaWork(host: host.index, processID: host.processID), at: turn.nanoseconds)
     }
 
-    package func storeUpkeep(at host: Host, life: Int) {
-        guard host.life == life, let store = host.process?.store, mutant != .waitingForgotten else { return }
-        host.isUpkeepScheduled = false
+    package func schemaWork(at host: Host, processID: Int) {
+        guard host.processID == processID, let store = host.process?.store, mutant != .waitingForgotten else { return }
+        host.isSchemaWorkScheduled = false
         do throws(StoreError) {
             let done = try store.upkeep()
-            timeline.trace.record(.upkeep, host: host.index, at: clock.now)
+            timeline.trace.record(.schemaWork, host: host.index, at: clock.now)
             timeline.trace.record(number: UInt64(done.changes.count))
             if !done.update.isEmpty, mutant != .waitingNotTold { deliver(input: .storeUpdated(done.update), to: host) }
             scheduleTurn(at: host)
         } catch {
             noteFailure(of: error, at: host, "upkeep")
-            guard host.life == life, host.isUp, error.isOutOfSpace else { return }
+            guard host.processID == processID, host.isUp, error.isOutOfSpace else { return }
         }
-        scheduleUpkeep(of: host)
+        scheduleSchemaWork(of: host)
     }
 
     /// True if SQLite reports a missing table or column in a scenario with schema changes.

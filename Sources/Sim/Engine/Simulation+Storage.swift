@@ -12,7 +12,7 @@ extension Simulation {
         case .snapshot where task.needsWriter: done = write(at: host)
         case .read, .audit, .snapshot: done = clock.now + host.diskRandom.duration(in: host.settings.machine.diskRead)
         }
-        timeline.heap.push(.storeFinishes(host: host.index, life: host.life, task, token), at: done.nanoseconds)
+        timeline.heap.push(.storeFinishes(host: host.index, processID: host.processID, task, token), at: done.nanoseconds)
     }
 
     /// Updates the members table. No node behaviour depends on it, so it takes no time and affects the trace only if the disk fails.
@@ -23,7 +23,7 @@ extension Simulation {
         } catch {
             // Let the node's other effects run first, and end the process afterwards.
             if store.failure != nil {
-                timeline.heap.push(.storeBreaks(host: host.index, life: host.life, reason: "\(error)"), at: clock.now.nanoseconds)
+                timeline.heap.push(.storeBreaks(host: host.index, processID: host.processID, reason: "\(error)"), at: clock.now.nanoseconds)
             }
         }
     }
@@ -35,8 +35,8 @@ extension Simulation {
     }
 
     /// Performs an operation at its finish time, so that an earlier crash leaves no trace of it.
-    package func storeFinishes(_ task: StoreTask, _ token: StoreToken, at host: Host, life: Int) {
-        guard host.life == life, host.isUp else { return }
+    package func storeFinishes(_ task: StoreTask, _ token: StoreToken, at host: Host, processID: Int) {
+        guard host.processID == processID, host.isUp else { return }
         let reply: StoreReply
         if let mutant {
             let asked = injector.mutated(task, by: mutant)
@@ -53,27 +53,27 @@ extension Simulation {
         case .applied(let changes, let refused): timeline.trace.record(number: UInt64(changes.count) << 32 | UInt64(refused.count))
         case .read(let chunks, let empties, _): timeline.trace.record(number: UInt64(chunks.count) << 32 | UInt64(empties.count))
         // The trace counts the chunks of a reply's public form.
-        case .audit, .snapshot: trace.record(number: 1 << 32)
-        case .unsupported: trace.record(number: 0)
+        case .audit, .snapshot: timeline.trace.record(number: 1 << 32)
+        case .unsupported: timeline.trace.record(number: 0)
         case .savedMembers: break
         case .failed(let reason):
             timeline.trace.record(number: .max)
             if !storeFailed(at: host, reason) { stores.failures.append("node:\(host.index) at \(clock.now): \(reason)") }
         }
         // The failure may have ended the process.
-        guard host.life == life, host.isUp else { return }
+        guard host.processID == processID, host.isUp else { return }
         deliver(input: .storeReplied(token, reply), to: host)
-        scheduleUpkeep(of: host)
+        scheduleSchemaWork(of: host)
         checkpointIfLong(at: host)
         scheduleTurn(at: host)
     }
 
-    func storeBreaks(at host: Host, life: Int, _ reason: String) {
-        guard host.life == life, host.process != nil else { return }
+    func storeBreaks(at host: Host, processID: Int, _ reason: String) {
+        guard host.processID == processID, host.process != nil else { return }
         if !storeFailed(at: host, reason) { stores.failures.append("node:\(host.index) at \(clock.now): \(reason)") }
     }
 
-    // MARK: What nobody asks for
+    // MARK: Background work
 
     func beginMaintenance(at host: Host) {
         guard host.disk != nil else { return }
@@ -91,24 +91,24 @@ extension Simulation {
 
     private func scheduleMaintenance(at host: Host) {
         let turn = max(host.plan.earliest, write(at: host))
-        timeline.heap.push(.storeMaintains(host: host.index, life: host.life), at: turn.nanoseconds)
+        timeline.heap.push(.storeMaintains(host: host.index, processID: host.processID), at: turn.nanoseconds)
     }
 
-    func storeMaintains(at host: Host, life: Int) {
-        guard host.life == life, let store = host.process?.store else { return }
+    func storeMaintains(at host: Host, processID: Int) {
+        guard host.processID == processID, let store = host.process?.store else { return }
         reportProgress(at: host)
         if let step = host.plan.next(now: clock.now), case .task(let task) = step {
             do throws(StoreError) {
                 let hasMore = try store.maintain(task)
                 host.plan.done(step, hasMore: hasMore, now: clock.now)
-                timeline.trace.record(.upkeep, host: host.index, at: clock.now)
+                timeline.trace.record(.schemaWork, host: host.index, at: clock.now)
             } catch {
                 host.plan.failed(step, now: clock.now)
                 noteFailure(of: error, at: host, "maintenance")
             }
             chargeSyncs(to: host)
         }
-        guard host.life == life, host.isUp else { return }
+        guard host.processID == processID, host.isUp else { return }
         checkpointIfLong(at: host)
         scheduleMaintenance(at: host)
     }
@@ -117,13 +117,13 @@ extension Simulation {
     func checkpointIfLong(at host: Host) {
         guard let process = host.process, process.isLogLong() else { return }
         let turn = clock.now + host.diskRandom.duration(in: host.settings.machine.diskWrite)
-        timeline.heap.push(.logMoves(host: host.index, life: host.life), at: turn.nanoseconds)
+        timeline.heap.push(.checkpoint(host: host.index, processID: host.processID), at: turn.nanoseconds)
     }
 
-    func logMoves(at host: Host, life: Int) {
-        guard host.life == life, let process = host.process else { return }
+    func checkpoint(at host: Host, processID: Int) {
+        guard host.processID == processID, let process = host.process else { return }
         do throws(StoreError) {
-            try process.moveLog()
+            try process.runCheckpoint()
         } catch {
             noteFailure(of: error, at: host, "a checkpoint")
         }
@@ -166,7 +166,7 @@ extension Process {
         return store.leavesCheckpoints && log.needsCheckpoint(pages: store.logPages)
     }
 
-    fileprivate func moveLog() throws(StoreError) {
+    fileprivate func runCheckpoint() throws(StoreError) {
         guard let store else { return }
         if checkpointer == nil { checkpointer = try store.makeCheckpointer() }
         guard let outcome = try checkpointer?.run(), outcome.waitingPages > 0, outcome.isLeftToWriter else { return }

@@ -5,7 +5,7 @@ import PatinaStore
 /// Local transactions: queueing, group commit, and notifying the checks and the node.
 extension Simulation {
     /// How long clients wait for confirmations.
-    private static let confirmationPatience: Duration = .seconds(10)
+    private static let confirmationTimeout: Duration = .seconds(10)
 
     func scheduleTransaction(source: Int) {
         guard let next = workloads.sources[source].next else { return }
@@ -26,7 +26,7 @@ extension Simulation {
         let host = hosts[transaction.node]
         guard host.isUp, host.waiting.count < Self.waitingMaximum else { return refuse(at: host) }
         host.waiting.append(transaction)
-        callWriter(at: host)
+        scheduleCommit(at: host)
     }
 
     func refuse(at host: Host) {
@@ -39,17 +39,17 @@ extension Simulation {
     private static let waitingMaximum = 1_024
 
     /// Schedules one commit for all waiting transactions.
-    private func callWriter(at host: Host) {
+    private func scheduleCommit(at host: Host) {
         guard !host.isAwaited, !host.waiting.isEmpty else { return }
         host.isAwaited = true
-        timeline.heap.push(.transactionFinishes(host: host.index, life: host.life), at: write(at: host).nanoseconds)
+        timeline.heap.push(.transactionFinishes(host: host.index, processID: host.processID), at: write(at: host).nanoseconds)
     }
 
     /// Commits the waiting transactions as a group.
-    package func transactionFinishes(at host: Host, life: Int) {
-        guard host.life == life, let process = host.process, !host.waiting.isEmpty else { return }
+    package func transactionFinishes(at host: Host, processID: Int) {
+        guard host.processID == processID, let process = host.process, !host.waiting.isEmpty else { return }
         host.isAwaited = false
-        defer { if host.life == life, host.isUp { callWriter(at: host) } }
+        defer { if host.processID == processID, host.isUp { scheduleCommit(at: host) } }
         let count = mutant == nil || mutant == .sharedCommitHalf ? min(host.waiting.count, Self.group) : 1
         let group = Array(host.waiting.prefix(count))
         host.waiting.removeFirst(count)
@@ -66,7 +66,7 @@ extension Simulation {
         }
         // The store did not attempt the rest of the group.
         if results.count < count { host.waiting.insert(contentsOf: group[results.count...], at: 0) }
-        guard host.life == life, host.isUp else { return }
+        guard host.processID == processID, host.isUp else { return }
         checkpointIfLong(at: host)
         scheduleTurn(at: host)
     }
@@ -81,9 +81,9 @@ extension Simulation {
         let results = store.transactTogether {
             defer { next += 1 }
             guard next < group.count else { return nil }
-            return ownSQL == nil ? SharedTransaction(group[next].statements) : bounded(group[next], in: store)
+            return sqlRunner == nil ? SharedTransaction(group[next].statements) : bounded(group[next], in: store)
         }
-        if let shelf { for case .success(let outcome) in results where outcome.version != nil { shelf.add(outcome.chunks) } }
+        if let versionLog { for case .success(let outcome) in results where outcome.version != nil { versionLog.add(outcome.chunks) } }
         chargeSyncs(to: host)
         for point in store.chaos.takeStruck() { referee.metrics.struck(point) }
         return results
@@ -105,7 +105,7 @@ extension Simulation {
     func committed(_ transaction: PlannedTransaction, _ outcome: TransactionOutcome, _ process: Process, at host: Host) {
         timeline.trace.record(.transaction, host: host.index, at: clock.now)
         referee.metrics.transactionsAcknowledged += 1
-        if let client = transaction.own { ownSQL?.tally.done(client, changed: outcome.version != nil) }
+        if let client = transaction.own { sqlRunner?.tally.done(client, changed: outcome.version != nil) }
         guard let version = outcome.version else { return }
         timeline.trace.record(number: version)
         for chunk in outcome.chunks { timeline.trace.record(bytes: chunk.body) }
@@ -130,7 +130,7 @@ extension Simulation {
         }
         guard transaction.confirmations > 0 else { return }
         let request = ConfirmationRequest(
-            number: version, version: version, wanted: .atLeast(transaction.confirmations), patience: Self.confirmationPatience)
+            number: version, version: version, wanted: .atLeast(transaction.confirmations), patience: Self.confirmationTimeout)
         referee.metrics.wants(transaction.confirmations, of: version, by: host.index)
         deliver(.commanded(.confirm(request)), to: host)
     }

@@ -30,10 +30,10 @@ public final class Simulation {
     /// Evaluates the checks and collects the metrics.
     package let referee: Referee
     /// Nil unless the scenario has SQL workloads or SQL checks.
-    let ownSQL: OwnSQLState?
+    let sqlRunner: SQLRunner?
     package var versions = VersionRegister()
     /// Nil unless there are light stores or preloaded rows.
-    let shelf: VersionShelf?
+    let versionLog: SharedVersionLog?
     package var losses = SchemaLosses()
     /// True if the scenario has a `schema-change` fault.
     let changesSchemas: Bool
@@ -42,7 +42,7 @@ public final class Simulation {
     /// Actor IDs that a host has shared with a clone.
     package var sharedIdentities: Set<ActorID> = []
     /// The effects of faults on hosts. `Network` tracks those of network faults.
-    var strikes = StrikeMarks()
+    var faultEffects = FaultEffects()
     var pausedTables: [OperatorPause] = []
     /// Disk backups for `restore-backup`, by the fault's mark and then by node.
     var backups: [UInt64: [Int: DiskCopy]] = [:]
@@ -51,13 +51,13 @@ public final class Simulation {
     /// The number of events that nodes have handled.
     @exclusivity(unchecked) package var events: UInt64 = 0
     /// The number of hosts that are paused, slow or still working off their inbox.
-    @exclusivity(unchecked) var hinderedHosts = 0
+    @exclusivity(unchecked) var stalledHosts = 0
     /// Created with the first in-memory database.
     package var template: StoreTemplate?
     /// The event logs of all nodes; nil unless single nodes will be replayed.
     @exclusivity(unchecked) var nodeLogs: NodeLogs?
     /// Nil unless `sim why` is checking liveness obligations.
-    @exclusivity(unchecked) package var crossings: Crossings?
+    @exclusivity(unchecked) package var ioLog: NodeIOLog?
 
     /// Release builds check a node's invariants once in this many events.
     private static let invariantStride: UInt64 = 256
@@ -77,7 +77,7 @@ public final class Simulation {
         workloads = WorkloadPlan(scenario: scenario, faults: faults, random: root.fork("workload"))
         showsMembers = scenario.showsMembers
         changesSchemas = scenario.faults.contains { !$0.schemaFiles.isEmpty }
-        shelf = scenario.sharesVersions ? VersionShelf(tables: scenario.tables) : nil
+        versionLog = scenario.sharesVersions ? SharedVersionLog(tables: scenario.tables) : nil
         referee = Referee(scenario: scenario, faults: faults)
         hosts = Host.all(of: scenario, clock: clock, random: root.fork("host"))
         transport = SimulatedTransport(scenario: scenario, hosts: hosts, timeline: timeline, referee: referee, root: root)
@@ -86,13 +86,13 @@ public final class Simulation {
         subscribers = SubscriberPool(hosts: hosts, timeline: timeline, referee: referee)
         oracle = OracleChecker(scenario: scenario, faults: faults, hosts: hosts, clock: clock, referee: referee)
         stores = StoreChecker(scenario: scenario, hosts: hosts, clock: clock, referee: referee)
-        ownSQL = scenario.hasOwnSQL ? OwnSQLState(scenario: scenario, faults: faults, hosts: hosts, clock: clock, referee: referee) : nil
+        sqlRunner = scenario.hasCustomSQL ? SQLRunner(scenario: scenario, faults: faults, hosts: hosts, clock: clock, referee: referee) : nil
 
         transport.retriesAtOnce = mutant == .retryAtOnce
         for host in hosts { hostOf[host.identity] = host.index }
         precondition(hostOf.count == hosts.count, "two hosts drew the same identity")
-        for host in hosts where host.eventCost > .zero { hinder(host) }
-        dealOutStores(root.fork("stores"))
+        for host in hosts where host.eventCost > .zero { markStalled(host) }
+        assignStores(root.fork("stores"))
         preload()
         subscribers.add(workloads.subscribers)
         scheduleEverything()
@@ -100,7 +100,7 @@ public final class Simulation {
 
     deinit {
         for host in hosts {
-            host.process?.followed?.abandon()
+            host.process?.queries?.abandon()
             host.process?.closeStorage()
             host.anchor?.close()
             host.logAnchor?.close()
@@ -118,8 +118,8 @@ public final class Simulation {
         }
         for index in workloads.sources.indices { scheduleTransaction(source: index) }
         for (index, time) in referee.checks.beginnings { timeline.heap.push(.checkBegins(index), at: time.nanoseconds) }
-        for time in ownSQL?.rules.moments ?? [] { timeline.heap.push(.rulesAsked, at: time.nanoseconds) }
-        timeline.heap.push(.look, at: (Instant.zero + scenario.warmup).nanoseconds)
+        for time in sqlRunner?.rules.moments ?? [] { timeline.heap.push(.rulesAsked, at: time.nanoseconds) }
+        timeline.heap.push(.invariantCheck, at: (Instant.zero + scenario.warmup).nanoseconds)
     }
 
     /// Runs to the end and evaluates every check.
@@ -138,18 +138,18 @@ public final class Simulation {
         clock.now = end
     }
 
-    package func process(_ happening: consuming Happening) {
-        if hinderedHosts > 0, mustWait(happening) { return }
-        handle(happening)
+    package func process(_ pending: consuming SimulatorEvent) {
+        if stalledHosts > 0, mustWait(pending) { return }
+        handle(pending)
     }
 
     /// Processes an event immediately, bypassing the inbox.
-    package func handle(_ happening: consuming Happening) {
-        switch happening {
+    package func handle(_ pending: consuming SimulatorEvent) {
+        switch pending {
         case .hostStarts(let index): if scenario.topology.join.isFormed, events == 0 { startFormed() } else { start(hosts[index]) }
-        case .timer(let index, let life, let timer):
+        case .timer(let index, let processID, let timer):
             let host = hosts[index]
-            guard host.life == life, host.isUp else { return }
+            guard host.processID == processID, host.isUp else { return }
             timeline.trace.record(.timer, host: index, at: clock.now)
             deliver(.deadlinePassed(timer), to: host)
         case .datagram(let from, let to, let bytes): datagramArrives(from: from, to: to, bytes: bytes)
@@ -158,45 +158,45 @@ public final class Simulation {
         case .sessionItem(let arrival): transport.sessionItemArrives(arrival) { deliver($0, to: $1) }
         case .sessionRetry(let session, let serial, let direction, let attempt):
             transport.pump(session, serial: serial, direction: direction, attempt: attempt)
-        case .transportEvent(let host, let life, let event): transportEventArrives(event, at: hosts[host], life: life)
+        case .transportEvent(let host, let processID, let event): transportEventArrives(event, at: hosts[host], processID: processID)
         case .connectionExpires(let connection, let epoch):
             if transport.connections[connection].epoch == epoch { transport.lose(connection, initiator: nil) }
-        case .storeFinishes(let host, let life, let task, let token):
-            storeFinishes(task, token, at: hosts[host], life: life)
-        case .storeBreaks(let host, let life, let reason): storeBreaks(at: hosts[host], life: life, reason)
-        case .storeUpkeep(let host, let life): storeUpkeep(at: hosts[host], life: life)
-        case .storeMaintains(let host, let life): storeMaintains(at: hosts[host], life: life)
-        case .parts(let host, let life, let parting): carryOut(parting, at: hosts[host], life: life)
-        case .logMoves(let host, let life): logMoves(at: hosts[host], life: life)
+        case .storeFinishes(let host, let processID, let task, let token):
+            storeFinishes(task, token, at: hosts[host], processID: processID)
+        case .storeBreaks(let host, let processID, let reason): storeBreaks(at: hosts[host], processID: processID, reason)
+        case .schemaWork(let host, let processID): schemaWork(at: hosts[host], processID: processID)
+        case .storeMaintains(let host, let processID): storeMaintains(at: hosts[host], processID: processID)
+        case .resolvesClone(let host, let processID, let parting): carryOut(parting, at: hosts[host], processID: processID)
+        case .checkpoint(let host, let processID): checkpoint(at: hosts[host], processID: processID)
         case .transactionArrives(let source): transactionArrives(source: source)
-        case .transactionFinishes(let host, let life): transactionFinishes(at: hosts[host], life: life)
+        case .transactionFinishes(let host, let processID): transactionFinishes(at: hosts[host], processID: processID)
         case .clientReads(let transaction): clientReads(transaction)
         case .clientWrites(let transaction, let answer): clientWrites(transaction, after: answer)
-        case .rulesAsked: ownSQL?.askRules()
+        case .rulesAsked: sqlRunner?.askRules()
         case .faultStarts(let occurrence): faultStarts(occurrence)
         case .faultEnds(let occurrence): faultEnds(occurrence)
         case .checkBegins(let check): referee.checkBegins(check, in: self)
         case .poll: referee.pollIsDue(in: self)
-        case .look:
+        case .invariantCheck:
             resumeTables()
-            look()
+            checkInvariants()
         case .hostResumes(let index): takeFromInbox(of: hosts[index])
-        case .subscriptionTurn(let host, let life):
-            if subscribers.takeTurn(at: hosts[host], life: life) { scheduleTurn(at: hosts[host]) }
-        case .tellsCondition(let host, let life): tellCondition(at: hosts[host], life: life)
+        case .subscriptionTurn(let host, let processID):
+            if subscribers.takeTurn(at: hosts[host], processID: processID) { scheduleTurn(at: hosts[host]) }
+        case .reportsHealth(let host, let processID): reportHealth(at: hosts[host], processID: processID)
         case .sample: sample()
         }
     }
 
     /// Reevaluates the SQL checks and the subscriptions of a host. Call it after anything that may have changed the host's rows.
     func scheduleTurn(at host: Host) {
-        ownSQL?.askRules(changed: host)
+        sqlRunner?.askRules(changed: host)
         subscribers.scheduleTurn(at: host)
     }
 
     /// Passes one event to a running node and performs its effects.
     package func deliver(_ event: Event, to host: Host) {
-        crossings?.events.append((host, event))
+        ioLog?.events.append((host, event))
         guard wires.isActive || mutant != nil else { return hand(event, to: host) }
         if let crossed = crossing(event, into: host) { hand(crossed, to: host) }
     }
@@ -212,7 +212,7 @@ public final class Simulation {
     package func deliver(input: NodeInput, to host: Host) {
         if case .event(let event) = input { return deliver(event, to: host) }
         guard let process = host.process else { preconditionFailure("an input for host \(host.index), which is down") }
-        crossings?.events.append((host, Event(input)))
+        ioLog?.events.append((host, Event(input)))
         let input = host.wire == .laterMinor ? LaterWire.grown(input: input) : input
         process.node.handle(input: input, now: clock.now, into: &effects)
         nodeLogs?.append(Event(input), of: host.index, now: clock.now, effects: effects.items)
@@ -222,7 +222,7 @@ public final class Simulation {
     @inline(__always)
     private func finishInput(of process: Process, at host: Host) {
         events += 1
-        if hinderedHosts > 0 { host.busyUntil = clock.now + host.eventCost }
+        if stalledHosts > 0 { host.busyUntil = clock.now + host.eventCost }
         #if DEBUG
             process.node.checkInvariants()
         #else
@@ -230,10 +230,10 @@ public final class Simulation {
         #endif
         let notifications = effects.notifications
         if !effects.isEmpty { perform(for: host) } else if !notifications.isEmpty { effects.drain { _ in } }
-        for item in notifications { hear(item, at: host) }
+        for item in notifications { handle(notification: item, at: host) }
     }
 
-    private func hear(_ notification: NodeNotification, at host: Host) {
+    private func handle(notification: NodeNotification, at host: Host) {
         switch notification {
         case .resolveClone(let parting): schedule(parting, at: host)
         case .snapshot(let news): referee.copied(news, at: host.index, now: clock.now)
@@ -254,7 +254,7 @@ public final class Simulation {
             }
             swap(&effects, &changed)
         }
-        crossings?.effects += effects.items.map { (host, $0) }
+        ioLog?.effects += effects.items.map { (host, $0) }
         if host.wire != .own {
             var changed = Effects()
             effects.drain { effect in
@@ -265,7 +265,7 @@ public final class Simulation {
         effects.drain { effect in
             switch effect {
             case .schedule(let timer, let at):
-                timeline.heap.push(.timer(host: host.index, life: host.life, timer), at: max(at, now).nanoseconds)
+                timeline.heap.push(.timer(host: host.index, processID: host.processID, timer), at: max(at, now).nanoseconds)
             case .sendDatagram(let to, let bytes):
                 transport.sendDatagram(bytes, from: host, to: to) { peer in
                     referee.occurred(.datagramLost, at: host, in: self, " to node:\(peer)")

@@ -5,22 +5,22 @@ package struct DistributionDefinition<Source>: Sendable {
     package let name: String
     /// The start and the end of the measurement, separated by " … ".
     package let meaning: String
-    package let figures: [Histogram.Figure]
+    package let statistics: [Histogram.Statistic]
     package let histogram: @Sendable (Source) -> Histogram
 
-    package init(_ name: String, _ meaning: String, _ figures: [Histogram.Figure], _ histogram: @escaping @Sendable (Source) -> Histogram) {
+    package init(_ name: String, _ meaning: String, _ statistics: [Histogram.Statistic], _ histogram: @escaping @Sendable (Source) -> Histogram) {
         self.name = name
         self.meaning = meaning
-        self.figures = figures
+        self.statistics = statistics
         self.histogram = histogram
     }
 
     /// The numbers of the report, such as `propagation.p99_ms`.
     package var metrics: [MetricDefinition<Source>] {
-        figures.map { figure in
-            MetricDefinition("\(name).\(figure.rawValue)", meaning, unit: figure == .count ? .number : .milliseconds) {
+        statistics.map { statistic in
+            MetricDefinition("\(name).\(statistic.rawValue)", meaning, unit: statistic == .count ? .number : .milliseconds) {
                 [histogram] source in
-                histogram(source).value(of: figure)
+                histogram(source).value(of: statistic)
             }
         }
     }
@@ -28,7 +28,7 @@ package struct DistributionDefinition<Source>: Sendable {
 
 extension Histogram {
     /// A summary statistic of a distribution. The raw value is the suffix of its metric name.
-    package enum Figure: String, Sendable {
+    package enum Statistic: String, Sendable {
         case count
         case p10 = "p10_ms"
         case p50 = "p50_ms"
@@ -37,8 +37,8 @@ extension Histogram {
         case max = "max_ms"
     }
 
-    package func value(of figure: Figure) -> Double {
-        switch figure {
+    package func value(of statistic: Statistic) -> Double {
+        switch statistic {
         case .count: Double(count)
         case .p10: milliseconds(percentile: 100)
         case .p50: milliseconds(percentile: 500)

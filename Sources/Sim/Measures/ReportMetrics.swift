@@ -78,7 +78,7 @@ package enum ReportMetrics {
 
     private static let audit: [MetricDefinition<RunMetrics>] = [
         MetricDefinition("audit.rows", "rows that audits compared between nodes") { Double($0.auditedRows) },
-        MetricDefinition("audit.mended", "rows that audits repaired to match the majority of nodes") { Double($0.mendedRows) },
+        MetricDefinition("audit.mended", "rows that audits repaired to match the majority of nodes") { Double($0.repairedRows) },
         MetricDefinition("audit.open", "rows that differ and that audits could not resolve") { Double($0.openRows) },
         MetricDefinition("tables.merged_while_paused", "times that a node merged a remote write made during a `table-pause`") {
             Double($0.mergedWhilePaused)

@@ -27,7 +27,7 @@ package struct RunMetrics {
     package var faults: UInt64 = 0
     /// Rows that audits compared, repaired, and left different.
     package var auditedRows: UInt64 = 0
-    package var mendedRows: UInt64 = 0
+    package var repairedRows: UInt64 = 0
     package var openRows: UInt64 = 0
     /// Times that a node merged a version of a paused table.
     package var mergedWhilePaused: UInt64 = 0
@@ -47,7 +47,7 @@ package struct RunMetrics {
     package var catchUp = Histogram()
     package var catchUpsUnfinished: UInt64 = 0
     package private(set) var detection = Histogram()
-    package var witnesses = CrashWitnesses()
+    package var witnesses = CrashDetection()
     package private(set) var confirmation = Histogram()
 
     /// The acknowledged versions of each node. A dictionary, because version numbers may jump. Never iterated.

@@ -80,8 +80,8 @@ package final class RunRecorder {
     package private(set) var bands: [Band] = []
     private var bandOf: [Int: Int] = [:]
     /// Membership changes, commits and other node events.
-    package private(set) var notes = SpreadList<Note>(stretches: Bounds.stretches, of: Bounds.stretch)
-    package private(set) var messages = SpreadList<RecordedMessage>(stretches: Bounds.stretches, of: Bounds.stretch)
+    package private(set) var notes = SampledList<Note>(stretches: Bounds.stretches, of: Bounds.stretch)
+    package private(set) var messages = SampledList<RecordedMessage>(stretches: Bounds.stretches, of: Bounds.stretch)
     package private(set) var violation = MessageWindow(before: Bounds.before, after: Bounds.after)
     package private(set) var firstFault = MessageWindow(before: Bounds.after, after: Bounds.before)
     package private(set) var digests = DigestList()

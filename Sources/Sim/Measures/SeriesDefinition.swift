@@ -14,9 +14,9 @@ package struct SeriesDefinition: Sendable {
     /// In the order in which `metrics.json` has them.
     package static let all: [SeriesDefinition] = latencies + traffic + samples
 
-    private static let latencies = [Histogram.Figure.p50, .p99, .max].map { figure in
-        SeriesDefinition("propagation.\(figure.rawValue)", "the latency of writes acknowledged in the interval") { recorder in
-            recorder.latency.map { $0.count == 0 ? nil : $0.value(of: figure) }
+    private static let latencies = [Histogram.Statistic.p50, .p99, .max].map { statistic in
+        SeriesDefinition("propagation.\(statistic.rawValue)", "the latency of writes acknowledged in the interval") { recorder in
+            recorder.latency.map { $0.count == 0 ? nil : $0.value(of: statistic) }
         }
     }
 

@@ -40,7 +40,7 @@ struct LiveDoubts {
         case .eventually(let goal, let after, let within):
             return .eventually(goal, after: after, within: within + error.maximum * Bounds.chain)
         case .metric(let name, let atMost, let atLeast):
-            guard let figure = [Histogram.Figure.p50, .p99, .max].first(where: { name.hasSuffix($0.rawValue) }) else { return nil }
+            guard let figure = [Histogram.Statistic.p50, .p99, .max].first(where: { name.hasSuffix($0.rawValue) }) else { return nil }
             let thousandths = Int((error.value(of: figure) * 1_000).rounded()) * Bounds.chain
             return .metric(name, atMost: atMost.map { $0 + thousandths }, atLeast: atLeast.map { $0 + thousandths })
         case .only(let check, let condition): return twin(of: check, error).map { .only($0, condition) }
@@ -84,7 +84,7 @@ struct LiveDoubts {
 
     /// Nil for a check of something else. One stall is in no percentile of the relay's error, and may be all of the tail of few writes.
     private static func verdict(of check: Check, on corrected: Histogram) -> Bool? {
-        let figures: [Histogram.Figure] = [.p50, .p99, .max]
+        let figures: [Histogram.Statistic] = [.p50, .p99, .max]
         guard case .metric(let name, let atMost, let atLeast) = check, corrected.count > 0,
             let figure = figures.first(where: { name == "propagation.undisturbed.\($0.rawValue)" })
         else { return nil }

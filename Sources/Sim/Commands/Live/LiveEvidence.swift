@@ -23,8 +23,8 @@ package struct LiveEvidence: Sendable {
     /// By agent what the verification of its database found after the end; nil where there was none.
     package var verification: [[String]?] = []
     /// What the agents answered to the checks in SQL, and what became of the clients of workloads of kind `sql`.
-    package var rules: RuleBoard?
-    package var tally: OwnTally?
+    package var rules: SQLCheckTracker?
+    package var tally: SQLWorkloadTally?
     package var network = Network()
     /// By how much the relay was late: with all datagrams, and with each.
     package var delayError = Histogram()

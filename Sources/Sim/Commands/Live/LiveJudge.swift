@@ -101,7 +101,7 @@ package final class LiveJudge: ClusterView {
         }
         for change in 0..<timeline.count { heap.push(.network(change: change), at: timeline.time(of: change).nanoseconds) }
         for (index, time) in referee.checks.beginnings { heap.push(.checkBegins(index), at: time.nanoseconds) }
-        heap.push(.look, at: (Instant.zero + scenario.warmup).nanoseconds)
+        heap.push(.invariantCheck, at: (Instant.zero + scenario.warmup).nanoseconds)
         heap.push(.sample, at: recorder.interval)
         for entry in evidence.acknowledged.sorted(by: { ($0.node, $0.actor, $0.version) < ($1.node, $1.actor, $1.version) }) {
             referee.acknowledged.record(host: writer(entry), actor: entry.actor, version: entry.version, rows: entry.rows)
@@ -135,7 +135,7 @@ package final class LiveJudge: ClusterView {
             recorder.changed(node, to: .paused, at: now)
         case .pauseEnds(let node):
             agents[node].pausedBy -= 1
-            agents[node].lastHindered = now
+            agents[node].lastStalled = now
             recorder.changed(node, to: .up, at: now)
             referee.catchUpBegins(in: self)
         case .faultStarts(let index):
@@ -150,9 +150,9 @@ package final class LiveJudge: ClusterView {
             if timeline.ends(change) { referee.catchUpBegins(in: self) }
         case .checkBegins(let check): referee.checkBegins(check, in: self)
         case .poll: referee.pollIsDue(in: self)
-        case .look:
-            _ = referee.look(at: self)
-            heap.push(.look, at: (now + Referee.lookInterval).nanoseconds)
+        case .invariantCheck:
+            _ = referee.checkNextNode(at: self)
+            heap.push(.invariantCheck, at: (now + Referee.checkInterval).nanoseconds)
         case .sample: if let next = referee.sample(self) { heap.push(.sample, at: next.nanoseconds) }
         }
     }

@@ -9,7 +9,7 @@ package final class RecordedAgent: ObservedNode {
     private(set) var lastLife = 0
     package var upSince = Instant.zero
     var pausedBy = 0
-    package var lastHindered = Instant(nanoseconds: -1)
+    package var lastStalled = Instant(nanoseconds: -1)
     /// Who wrote here so far, in order; more than one when the disk was wiped.
     var actors: [ActorID] = []
 
@@ -19,11 +19,11 @@ package final class RecordedAgent: ObservedNode {
     package var isStarting = false
     /// When its last process ended.
     var downSince = Instant.zero
-    package var life: Int { process?.number ?? 0 }
+    package var processID: Int { process?.number ?? 0 }
     package var identity: ActorID { process?.actor ?? actors.last ?? ActorID(high: 0, low: 0) }
     /// The disks of a live run are the machine's own.
     package var hasLostData: Bool { false }
-    package var isHindered: Bool { pausedBy > 0 }
+    package var isStalled: Bool { pausedBy > 0 }
     package var generation: UInt64? { process?.generation }
     package var ledger: VersionLedger? { process?.ledger }
     /// A recording shows one of the two.

@@ -95,11 +95,11 @@ public struct ReplayCommand: Sendable {
         simulation.advance {
             _ in
             number >= last
-        } watch: { now, happening in
+        } watch: { now, pending in
             number += 1
             guard number >= first, lines.count <= Self.divergenceMaximum else { return }
             lines.append(
-                lines.count == Self.divergenceMaximum ? "  …" : "  step \(number) at \(now): \(simulation.line(happening))")
+                lines.count == Self.divergenceMaximum ? "  …" : "  step \(number) at \(now): \(simulation.line(pending))")
         }
         return lines.map(simulation.names.named)
     }
@@ -137,10 +137,10 @@ public struct ReplayCommand: Sendable {
         let place = try place(text, in: simulation)
         var number: UInt64 = 0
         var recent: [String] = []
-        func watch(_ now: Instant, _ happening: Happening) {
+        func watch(_ now: Instant, _ pending: SimulatorEvent) {
             number += 1
-            if let node, !simulation.concerns(happening, node: node) { return }
-            recent.append("  step \(number) at \(now): \(simulation.line(happening))")
+            if let node, !simulation.concerns(pending, node: node) { return }
+            recent.append("  step \(number) at \(now): \(simulation.line(pending))")
             if recent.count > Self.before { recent.removeFirst() }
         }
         simulation.advance(
@@ -166,9 +166,9 @@ public struct ReplayCommand: Sendable {
         let stop = number + 10_000
         simulation.advance(
             until: { _ in shown >= Self.after || number >= stop },
-            watch: { now, happening in
+            watch: { now, pending in
                 let known = recent.count
-                watch(now, happening)
+                watch(now, pending)
                 if recent.count > known { shown += 1 }
             })
         lines += ["", "what happens next:"] + recent

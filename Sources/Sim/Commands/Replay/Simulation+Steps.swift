@@ -8,13 +8,13 @@ extension Simulation {
     ///
     /// - Returns: how many entries were processed.
     @discardableResult
-    func advance(until isDone: (Simulation) -> Bool, watch: (Instant, Happening) -> Void) -> UInt64 {
+    func advance(until isDone: (Simulation) -> Bool, watch: (Instant, SimulatorEvent) -> Void) -> UInt64 {
         let end = (Instant.zero + scenario.duration).nanoseconds
         var steps: UInt64 = 0
-        while !isDone(self), let time = timeline.heap.firstTime, time <= end, let (_, happening) = timeline.heap.pop() {
+        while !isDone(self), let time = timeline.heap.firstTime, time <= end, let (_, pending) = timeline.heap.pop() {
             clock.now = Instant(nanoseconds: time)
-            watch(clock.now, happening)
-            process(happening)
+            watch(clock.now, pending)
+            process(pending)
             referee.recorder?.traced(timeline.trace.digest)
             steps += 1
         }
@@ -24,9 +24,9 @@ extension Simulation {
     /// What a node is like, in lines for people.
     func state(of index: Int) -> [String] {
         let host = hosts[index]
-        guard let process = host.process else { return ["node \(index): down, \(host.life) starts so far"] }
+        guard let process = host.process else { return ["node \(index): down, \(host.processID) starts so far"] }
         let status = process.node.status
-        var lines = ["node \(index): up since \(host.upSince), start \(host.life), digest \(status.digest)"]
+        var lines = ["node \(index): up since \(host.upSince), start \(host.processID), digest \(status.digest)"]
         let present = process.node.members.filter { $0.state.isPresent }
         let others = process.node.members.filter { !$0.state.isPresent || $0.state == .suspect }
         lines.append("  members: \(present.count) present" + others.map { ", \(name(of: $0.record.actor)) \($0.state)" }.joined())
@@ -46,8 +46,8 @@ extension Simulation {
     private func name(of identity: ActorID) -> String { hostOf[identity].map { "node:\($0)" } ?? "\(identity)" }
 
     /// One line about an entry of the heap.
-    func line(_ happening: Happening) -> String {
-        switch happening {
+    func line(_ pending: SimulatorEvent) -> String {
+        switch pending {
         case .hostStarts(let host): "node \(host) starts"
         case .timer(let host, _, let timer): "node \(host): deadline \(timer)"
         case .datagram(let from, let to, let bytes): "node \(to): datagram of \(bytes.count) bytes from node \(from)"
@@ -68,15 +68,15 @@ extension Simulation {
         case .faultEnds(let occurrence): "fault \(scenario.faults[faults.occurrences[occurrence].fault].id) ends"
         case .checkBegins(let check): "check \(check) begins"
         case .poll: "pending checks are looked at"
-        case .look: "what must always hold is looked at"
+        case .invariantCheck: "what must always hold is looked at"
         case .subscriptionTurn(let host, _): "node \(host): followed queries are brought up to date"
-        case .tellsCondition(let host, _): "node \(host) is told how it is"
+        case .reportsHealth(let host, _): "node \(host) is told how it is"
         case .sample: "the recorder asks the nodes"
         case .storeBreaks(let host, _, let reason): "node \(host): the store is broken: \(reason)"
-        case .storeUpkeep(let host, _): "node \(host): a step of the store's upkeep"
+        case .schemaWork(let host, _): "node \(host): a step of the store's upkeep"
         case .storeMaintains(let host, _): "node \(host): a step of the store's maintenance"
-        case .logMoves(let host, _): "node \(host): the write-ahead log is moved into the database"
-        case .parts(let host, _, let parting):
+        case .checkpoint(let host, _): "node \(host): the write-ahead log is moved into the database"
+        case .resolvesClone(let host, _, let parting):
             parting.address.map { "node \(host) parts from a copy of itself at \($0)" }
                 ?? "node \(host) has heard of a former copy of itself"
         case .hostResumes(let host): "node \(host) takes the next thing out of its inbox"
@@ -84,12 +84,12 @@ extension Simulation {
     }
 
     /// True when an entry concerns a node; what concerns none in particular concerns all.
-    func concerns(_ happening: Happening, node: Int) -> Bool {
-        switch happening {
+    func concerns(_ pending: SimulatorEvent, node: Int) -> Bool {
+        switch pending {
         case .hostStarts(let host), .hostResumes(let host), .timer(let host, _, _), .transportEvent(let host, _, _),
             .storeFinishes(let host, _, _, _), .storeBreaks(let host, _, _), .subscriptionTurn(let host, _),
-            .transactionFinishes(let host, _), .storeUpkeep(let host, _), .storeMaintains(let host, _), .logMoves(let host, _),
-            .parts(let host, _, _), .tellsCondition(let host, _):
+            .transactionFinishes(let host, _), .schemaWork(let host, _), .storeMaintains(let host, _), .checkpoint(let host, _),
+            .resolvesClone(let host, _, _), .reportsHealth(let host, _):
             host == node
         case .datagram(let from, let to, _): from == node || to == node
         case .message(let message), .messageRetry(let message): message.from == node || message.to == node

@@ -40,8 +40,8 @@ public final class World {
         public func heal() {
             guard !isOver else { return }
             isOver = true
-            world.simulation.referee.troubleEnds(at: world.simulation.clock.now)
-            action.end(in: world.simulation, strike: strike)
+            world.simulation.referee.disturbanceEnds(at: world.simulation.clock.now)
+            action.end(in: world.simulation, firing: strike)
         }
     }
 
@@ -89,8 +89,8 @@ public final class World {
 
     private func begin(_ action: any SimulatedFault) -> Trouble {
         strikes += 1
-        simulation.referee.troubleBegins()
-        action.begin(in: simulation, strike: strikes)
+        simulation.referee.disturbanceBegins()
+        action.begin(in: simulation, firing: strikes)
         return Trouble(action, strike: strikes, in: self)
     }
 

@@ -14,15 +14,15 @@ struct FirstFlaw {
     /// When the row came that a rule objects to.
     ///
     /// - Parameter start: the point of no return.
-    static func find(of rule: OwnRule, witness: Witness?, from start: Int, in run: FailingRun, _ journal: RunJournal) -> FirstFlaw? {
+    static func find(of rule: SQLCheck, witness: Witness?, from start: Int, in run: FailingRun, _ journal: RunJournal) -> FirstFlaw? {
         let simulation = run.begin()
         simulation.advance(steps: start - 1)
         var looks = 0
         for step in start...journal.last {
-            guard looks < looksMaximum, let happening = simulation.nextHappening(), simulation.now == journal.steps[step].at else { break }
+            guard looks < looksMaximum, let pending = simulation.nextEvent(), simulation.now == journal.steps[step].at else { break }
             let host = journal.steps[step].node.map { simulation.hosts[$0] }
             let before = host?.ledger?.fingerprint
-            simulation.process(happening)
+            simulation.process(pending)
             guard host?.ledger?.fingerprint != before else { continue }
             looks += 1
             guard let objection = simulation.objection(of: rule), witness?.isShown(in: objection) != false else { continue }
@@ -44,28 +44,28 @@ struct FirstFlaw {
         }
         for step in 1..<(journal.last + 1) {
             // Rows that are wrong already are so since nobody knows when.
-            if step == start { for host in simulation.hosts { note(simulation.flawOfRows(at: host), at: host, step: 0, in: &ofRows) } }
+            if step == start { for host in simulation.hosts { note(simulation.problemInRows(at: host), at: host, step: 0, in: &ofRows) } }
             // A look reads the disk, and a disk that fails now and then takes the run elsewhere for it.
-            guard let happening = simulation.nextHappening(), simulation.now == journal.steps[step].at else { break }
+            guard let pending = simulation.nextEvent(), simulation.now == journal.steps[step].at else { break }
             var (hosts, mayWrite) = (journal.steps[step].node.map { [simulation.hosts[$0]] } ?? [], false)
-            switch happening {
+            switch pending {
             case .faultStarts, .faultEnds: (hosts, mayWrite) = (simulation.hosts, true)
-            case .storeFinishes, .transactionFinishes, .storeUpkeep, .storeMaintains, .parts, .hostResumes: mayWrite = true
+            case .storeFinishes, .transactionFinishes, .schemaWork, .storeMaintains, .parts, .hostResumes: mayWrite = true
             default: break
             }
-            simulation.process(happening)
+            simulation.process(pending)
             for host in hosts {
-                note(simulation.flawOfNode(at: host), at: host, step: step, in: &ofNodes)
+                note(simulation.problemInNode(at: host), at: host, step: step, in: &ofNodes)
                 guard mayWrite, step >= start, looks < looksMaximum else { continue }
                 looks += 1
-                note(simulation.flawOfRows(at: host), at: host, step: step, in: &ofRows)
+                note(simulation.problemInRows(at: host), at: host, step: step, in: &ofRows)
             }
             let isViolated = simulation.referee.checks.firstViolation == simulation.now || !simulation.exceededCounts.isEmpty
             if objection == nil, !hosts.isEmpty, isViolated {
                 objection = simulation.settledChecks.first { !$0.valid }.map { FirstFlaw(step: step, words: "\($0.name): \($0.detail)") }
             }
         }
-        for host in simulation.hosts where ofRows[host.index] != nil && simulation.flawOfRows(at: host) == nil { ofRows[host.index] = nil }
+        for host in simulation.hosts where ofRows[host.index] != nil && simulation.problemInRows(at: host) == nil { ofRows[host.index] = nil }
         let flaws = (ofNodes + ofRows + [objection]).compactMap(\.self).filter { $0.step > 0 }
         return flaws.filter { $0.step >= start }.min { $0.step < $1.step } ?? flaws.max { $0.step < $1.step }
     }

@@ -29,7 +29,7 @@ extension Simulation {
     private static let eventsOfStart = 200
 
     /// Takes the next entry out of the heap and lets its time come; nil at the end of the run.
-    func nextHappening() -> Happening? {
+    func nextEvent() -> SimulatorEvent? {
         guard let time = timeline.heap.firstTime, time <= scenario.duration.nanoseconds, let entry = timeline.heap.pop() else { return nil }
         clock.now = Instant(nanoseconds: time)
         return entry.payload
@@ -37,8 +37,8 @@ extension Simulation {
 
     func advance(steps: Int) {
         for _ in 0..<steps {
-            guard let happening = nextHappening() else { return }
-            process(happening)
+            guard let pending = nextEvent() else { return }
+            process(pending)
         }
     }
 
@@ -113,8 +113,8 @@ struct Future: Hashable {
         }
         if kind == .calm { for host in simulation.hosts { host.uncommitted = [] } }
         var calm = kind == .same || kind == .open ? nil : Calm(simulation)
-        while let happening = simulation.nextHappening() {
-            if calm?.admits(happening, in: simulation) != false { simulation.process(happening) }
+        while let pending = simulation.nextEvent() {
+            if calm?.admits(pending, in: simulation) != false { simulation.process(pending) }
             done += 1
             guard done % Self.stride == 0 else { continue }
             let work = spent()
@@ -136,12 +136,12 @@ struct Future: Hashable {
     /// - Returns: how many entries happened.
     private func goOn(with simulation: Simulation) -> Int {
         var done = 0
-        while let time = simulation.timeline.heap.firstTime, time <= until.nanoseconds, let happening = simulation.nextHappening() {
-            if kind == .omitting, done == 0, let node = simulation.node(at: happening) {
+        while let time = simulation.timeline.heap.firstTime, time <= until.nanoseconds, let pending = simulation.nextEvent() {
+            if kind == .omitting, done == 0, let node = simulation.node(at: pending) {
                 let host = simulation.hosts[node]
                 for place in host.uncommitted.indices { host.uncommitted[place].statements = [Statement("SELECT 1")] }
             }
-            simulation.process(happening)
+            simulation.process(pending)
             done += 1
         }
         return done
@@ -158,8 +158,8 @@ private struct Calm {
         finishesRollout = simulation.faults.occurrences.contains { $0.action is SchemaAction && $0.start < simulation.now }
     }
 
-    mutating func admits(_ happening: Happening, in simulation: Simulation) -> Bool {
-        switch happening {
+    mutating func admits(_ pending: SimulatorEvent, in simulation: Simulation) -> Bool {
+        switch pending {
         case .transactionArrives, .clientReads, .clientWrites: return false
         case .faultStarts(let occurrence):
             if finishesRollout, simulation.faults.occurrences[occurrence].action is SchemaAction { return true }

@@ -47,17 +47,17 @@ struct RunJournal {
         strikes = simulation.faults.occurrences
         func isWanted(_ check: SimulationReport.CheckResult) -> Bool { !check.valid && wanted.map { check.name.contains($0) } != false }
         var parents = [Int](repeating: 0, count: Int(simulation.timeline.heap.added))
-        while failure == nil, let place = simulation.timeline.heap.addedBeforeFirst, let happening = simulation.nextHappening() {
-            var step = Step(at: simulation.now, node: simulation.node(at: happening), parent: parents[Int(place)])
+        while failure == nil, let place = simulation.timeline.heap.addedBeforeFirst, let pending = simulation.nextEvent() {
+            var step = Step(at: simulation.now, node: simulation.node(at: pending), parent: parents[Int(place)])
             var writer: Host?
-            switch happening {
+            switch pending {
             case .timer: step.isTimer = true
             case .faultStarts: landmarks.append(steps.count)
             case .transactionFinishes(let node, _), .hostResumes(let node): writer = simulation.hosts[node]
             default: break
             }
             let (waiting, head) = (writer?.uncommitted ?? [], writer.map(Self.head) ?? 0)
-            simulation.process(happening)
+            simulation.process(pending)
             if let writer, writer.uncommitted.count < waiting.count {
                 landmarks.append(steps.count)
                 let taken = writer.isUp ? waiting.count - writer.uncommitted.count : 1
@@ -103,10 +103,10 @@ struct RunJournal {
 
 extension Simulation {
     /// The machine at which something happens; nil when it is none in particular.
-    func node(at happening: Happening) -> Int? {
-        switch happening {
+    func node(at pending: SimulatorEvent) -> Int? {
+        switch pending {
         case .hostStarts(let node), .hostResumes(let node), .storeBreaks(let node, _, _): node
-        default: receiver(of: happening)
+        default: receiver(of: pending)
         }
     }
 }

@@ -20,16 +20,16 @@ struct StepWords {
     mutating func words(at step: Int) -> String {
         simulation.advance(steps: step - 1 - done)
         done = step
-        guard let happening = simulation.nextHappening() else { return "the run ended" }
+        guard let pending = simulation.nextEvent() else { return "the run ended" }
         guard let node = journal.steps[step].node else {
-            defer { simulation.process(happening) }
-            return words(ofCluster: happening)
+            defer { simulation.process(pending) }
+            return words(ofCluster: pending)
         }
         let host = simulation.hosts[node]
         let (members, ledger, circumstances) = (host.members, host.ledger?.fingerprint, circumstances(of: node))
-        var text = journal.commit(at: step).map { "node:\(node) \(words($0))" } ?? words(happening, at: node)
-        simulation.process(happening)
-        if case .storeFinishes(_, _, .apply, _) = happening, host.ledger?.fingerprint == ledger {
+        var text = journal.commit(at: step).map { "node:\(node) \(words($0))" } ?? words(pending, at: node)
+        simulation.process(pending)
+        if case .storeFinishes(_, _, .apply, _) = pending, host.ledger?.fingerprint == ledger {
             text += ", which left its store as it was"
         }
         let changes = host.members.filter { member in
@@ -44,8 +44,8 @@ struct StepWords {
         simulation.hosts.reduce(text) { $0.replacing("\($1.identity)", with: "node:\($1.index)") }
     }
 
-    private func words(_ happening: Happening, at node: Int) -> String {
-        switch happening {
+    private func words(_ pending: SimulatorEvent, at node: Int) -> String {
+        switch pending {
         case .hostStarts: "node:\(node) started"
         case .timer(_, _, let timer): "node:\(node) met its deadline \(Self.words(timer))"
         case .datagram(let from, _, let bytes): "node:\(node) got a \(Self.kind(of: bytes)) datagram from node:\(from)"
@@ -58,18 +58,18 @@ struct StepWords {
         case .storeFinishes(_, _, .read, _): "node:\(node) read its store for a peer that syncs"
         case .storeFinishes(_, _, .audit, _): "node:\(node) read its store for an audit"
         case .storeFinishes(_, _, .snapshot, _): "node:\(node) read its store for a snapshot transfer"
-        default: simulation.line(happening).replacing("node \(node)", with: "node:\(node)")
+        default: simulation.line(pending).replacing("node \(node)", with: "node:\(node)")
         }
     }
 
-    private func words(ofCluster happening: Happening) -> String {
-        switch happening {
+    private func words(ofCluster pending: SimulatorEvent) -> String {
+        switch pending {
         case .faultStarts(let occurrence): words(strike: occurrence, "began")
         case .faultEnds(let occurrence): words(strike: occurrence, "ended")
         case .transactionArrives(let source): words(arrivalOf: source)
         case .clientWrites(let transaction, let answer):
             "a client that had read sent node:\(transaction.node) \(words(of: filled(transaction, after: answer)))"
-        default: simulation.line(happening)
+        default: simulation.line(pending)
         }
     }
 
@@ -124,7 +124,7 @@ struct StepWords {
     /// With the statements that its client would send now.
     private func filled(_ transaction: PlannedTransaction, after answer: QueryAnswer?) -> PlannedTransaction {
         var filled = transaction
-        let moment = OwnTransaction.Moment(wall: simulation.hosts[transaction.node].wall.nanoseconds, now: simulation.now)
+        let moment = SQLWorkloadTransaction.Moment(wall: simulation.hosts[transaction.node].wall.nanoseconds, now: simulation.now)
         if let client = transaction.own { filled.statements = client.statements(at: moment, after: answer) }
         return filled
     }

@@ -145,7 +145,7 @@ package struct WhyCommand {
     }
 
     private func explain(
-        _ failure: SimulationReport.CheckResult, rule: OwnRule?, of run: FailingRun, _ explorer: Explorer
+        _ failure: SimulationReport.CheckResult, rule: SQLCheck?, of run: FailingRun, _ explorer: Explorer
     ) throws(ScenarioError) -> Explanation {
         let journal = explorer.journal
         var (open, calm) = (JumpSearch(explorer, kind: .open), JumpSearch(explorer, kind: .calm))
@@ -215,7 +215,7 @@ package struct WhyCommand {
             scenario: run.scenario.name, seed: run.seed, check: failure.name, objection: words.readable(failure.detail),
             witness: explorer.witness?.words, candidates: candidates, open: open, calm: calm,
             faults: journal.strikes.filter { $0.start <= end }.map {
-                Explanation.Strike(id: run.scenario.faults[$0.fault].id, from: $0.start, to: min($0.end ?? end, end))
+                Explanation.TimedAction(id: run.scenario.faults[$0.fault].id, from: $0.start, to: min($0.end ?? end, end))
             }, cost: explorer.cost, reproduction: again + (mutant.map { " --mutant \($0.rawValue)" } ?? ""))
     }
 }

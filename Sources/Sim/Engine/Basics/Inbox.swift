@@ -6,7 +6,7 @@ package struct Inbox {
     /// Datagrams beyond this backlog are dropped. It corresponds to a socket buffer of a few megabytes.
     static let datagramsMaximum = 4_096
 
-    private var waiting: [Happening] = []
+    private var waiting: [SimulatorEvent] = []
     private var first = 0
     /// True if a `hostResumes` event is pending.
     var isScheduled = false
@@ -14,9 +14,9 @@ package struct Inbox {
     package var count: Int { waiting.count - first }
     package var isEmpty: Bool { count == 0 }
 
-    package mutating func append(_ happening: consuming Happening) { waiting.append(happening) }
+    package mutating func append(_ pending: consuming SimulatorEvent) { waiting.append(pending) }
 
-    mutating func take() -> Happening? {
+    mutating func take() -> SimulatorEvent? {
         guard first < waiting.count else { return nil }
         defer {
             first += 1

@@ -15,6 +15,6 @@ package final class VirtualClock: @unchecked Sendable {
 /// It is a class so that the simulation and its parts can all schedule events. Exclusivity checks are off, as in `Simulation`.
 package final class Timeline {
     package let clock = VirtualClock()
-    @exclusivity(unchecked) package var heap = EventHeap<Happening>()
+    @exclusivity(unchecked) package var heap = EventHeap<SimulatorEvent>()
     @exclusivity(unchecked) package var trace = TraceHash()
 }

@@ -8,7 +8,7 @@ package struct TraceHash {
     package enum Kind: UInt64 {
         case started = 1
         case timer, datagram, message, sessionOpened, sessionBytes, sessionFinished, sessionLost, peerLost, stored, transaction
-        case crashed, faultStarted, faultEnded, refused, upkeep, followed
+        case crashed, faultStarted, faultEnded, refused, schemaWork, subscriptions
     }
 
     private var hasher = Fingerprint.Hasher(seed: 0x7061_7469_6E61)

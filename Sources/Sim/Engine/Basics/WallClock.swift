@@ -7,7 +7,7 @@ package final class WallClock: @unchecked Sendable {
     private let clock: VirtualClock
     private var offset: Int64
     /// The active drifts, in the order in which they began.
-    private var drifts: [(strike: Int, partsPerMillion: Int, since: Instant)] = []
+    private var drifts: [(firing: Int, partsPerMillion: Int, since: Instant)] = []
 
     package init(clock: VirtualClock, skew: Duration) {
         self.clock = clock
@@ -23,10 +23,10 @@ package final class WallClock: @unchecked Sendable {
 
     package func step(by duration: Duration) { offset += duration.nanoseconds }
 
-    func drift(by partsPerMillion: Int, strike: Int) { drifts.append((strike, partsPerMillion, clock.now)) }
+    func drift(by partsPerMillion: Int, firing: Int) { drifts.append((firing, partsPerMillion, clock.now)) }
 
     /// Ends a drift and immediately removes the error that it has accumulated.
-    func endDrift(strike: Int) { drifts.removeAll { $0.strike == strike } }
+    func endDrift(firing: Int) { drifts.removeAll { $0.firing == firing } }
 
     private func gained(_ partsPerMillion: Int, since: Instant) -> Int64 {
         (clock.now - since).nanoseconds / 1_000_000 * Int64(partsPerMillion)

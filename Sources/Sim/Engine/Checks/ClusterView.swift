@@ -39,14 +39,14 @@ package protocol ObservedNode: AnyObject {
     /// True while the node's process is starting after a fault. Simulated processes start instantly.
     var isStarting: Bool { get }
     /// Identifies the host's current process. It increases with each start.
-    var life: Int { get }
+    var processID: Int { get }
     /// The current actor ID. It changes when the disk is wiped.
     var identity: ActorID { get }
     /// When the current process started.
     var upSince: Instant { get }
     /// Whether the node is paused, slow or still working off its backlog, and when that last ended.
-    var isHindered: Bool { get }
-    var lastHindered: Instant { get }
+    var isStalled: Bool { get }
+    var lastStalled: Instant { get }
     /// True if the disk may have lost acknowledged writes.
     var hasLostData: Bool { get }
 
@@ -67,12 +67,12 @@ package protocol ObservedNode: AnyObject {
     /// The attributes that the node advertises, or nil for a release without member attributes.
     var ownAttributes: MemberAttributes? { get }
     /// Whether the node sends health reports that this engine can observe.
-    var tellsCondition: Bool { get }
+    var reportsHealth: Bool { get }
     func condition(of actor: ActorID) -> MemberCondition?
 }
 
 extension ObservedNode {
     package var isStarting: Bool { false }
-    package var tellsCondition: Bool { false }
+    package var reportsHealth: Bool { false }
     package func condition(of actor: ActorID) -> MemberCondition? { nil }
 }

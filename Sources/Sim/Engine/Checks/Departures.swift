@@ -10,7 +10,7 @@ import PatinaProtocol
 package struct Departures {
     private struct Key: Hashable {
         let observer: Int
-        let life: Int
+        let processID: Int
         let actor: ActorID
     }
 
@@ -18,7 +18,7 @@ package struct Departures {
         let generation: UInt64
         /// The incarnation that was declared down. Nil if it is unknown or the member left.
         let incarnation: UInt64?
-        let isFarewell: Bool
+        let leftGracefully: Bool
         /// The process ID of the member at that time.
         let process: Int?
     }
@@ -29,7 +29,7 @@ package struct Departures {
         let generation: UInt64
     }
 
-    private struct Speaker {
+    private struct Claimant {
         let machine: Int
         var process: Int
         /// The highest incarnation with which it has refuted a suspicion.
@@ -39,7 +39,7 @@ package struct Departures {
     }
 
     private var gone: [Key: Gone] = [:]
-    private var speakers: [Name: Speaker] = [:]
+    private var claimants: [Name: Claimant] = [:]
 
     package init() {}
 
@@ -50,28 +50,28 @@ package struct Departures {
         _ actor: ActorID, generation: UInt64, incarnation: UInt64 = 0, machine: Int, process: Int, hasLostData: Bool = false
     ) {
         let name = Name(actor: actor, generation: generation)
-        var speaker = speakers[name] ?? Speaker(machine: machine, process: process)
-        if speaker.machine != machine || speaker.process != process && hasLostData { speaker.isAmbiguous = true }
-        speaker.process = process
-        speaker.incarnation = max(speaker.incarnation, incarnation)
-        speakers[name] = speaker
+        var claimant = claimants[name] ?? Claimant(machine: machine, process: process)
+        if claimant.machine != machine || claimant.process != process && hasLostData { claimant.isAmbiguous = true }
+        claimant.process = process
+        claimant.incarnation = max(claimant.incarnation, incarnation)
+        claimants[name] = claimant
     }
 
     /// - Parameter incarnation: the incarnation that was declared down, or nil if the observer has newer information.
-    package mutating func declaredDown(_ record: MemberRecord, incarnation: UInt64?, at observer: Int, life: Int) {
-        depart(record, incarnation: incarnation, isFarewell: false, at: observer, life: life)
+    package mutating func declaredDown(_ record: MemberRecord, incarnation: UInt64?, at observer: Int, processID: Int) {
+        depart(record, incarnation: incarnation, leftGracefully: false, at: observer, processID: processID)
     }
 
-    package mutating func left(_ record: MemberRecord, at observer: Int, life: Int) {
-        depart(record, incarnation: nil, isFarewell: true, at: observer, life: life)
+    package mutating func left(_ record: MemberRecord, at observer: Int, processID: Int) {
+        depart(record, incarnation: nil, leftGracefully: true, at: observer, processID: processID)
     }
 
-    private mutating func depart(_ record: MemberRecord, incarnation: UInt64?, isFarewell: Bool, at observer: Int, life: Int) {
-        let key = Key(observer: observer, life: life, actor: record.actor)
+    private mutating func depart(_ record: MemberRecord, incarnation: UInt64?, leftGracefully: Bool, at observer: Int, processID: Int) {
+        let key = Key(observer: observer, processID: processID, actor: record.actor)
         if let known = gone[key], known.generation > record.generation { return }
-        let speaker = speakers[Name(actor: record.actor, generation: record.generation)]
+        let claimant = claimants[Name(actor: record.actor, generation: record.generation)]
         gone[key] = Gone(
-            generation: record.generation, incarnation: incarnation, isFarewell: isFarewell, process: speaker?.process)
+            generation: record.generation, incarnation: incarnation, leftGracefully: leftGracefully, process: claimant?.process)
     }
 
     /// True if a member that comes up should have stayed down.
@@ -80,13 +80,13 @@ package struct Departures {
     ///   - incarnation: the incarnation with which it comes up.
     ///   - running: the process that runs on its host, if any. Both are evaluated only when needed.
     package func isResurrection(
-        _ record: MemberRecord, incarnation: @autoclosure () -> UInt64?, running: @autoclosure () -> Int?, at observer: Int, life: Int
+        _ record: MemberRecord, incarnation: @autoclosure () -> UInt64?, running: @autoclosure () -> Int?, at observer: Int, processID: Int
     ) -> Bool {
-        guard let gone = gone[Key(observer: observer, life: life, actor: record.actor)] else { return false }
+        guard let gone = gone[Key(observer: observer, processID: processID, actor: record.actor)] else { return false }
         guard record.generation == gone.generation else { return record.generation < gone.generation }
-        guard let speaker = speakers[Name(actor: record.actor, generation: record.generation)], !speaker.isAmbiguous else { return false }
-        guard !gone.isFarewell, speaker.process == gone.process else { return true }
-        guard running() != speaker.process, let incarnation = incarnation() else { return false }
-        return incarnation > speaker.incarnation || incarnation <= gone.incarnation ?? 0
+        guard let claimant = claimants[Name(actor: record.actor, generation: record.generation)], !claimant.isAmbiguous else { return false }
+        guard !gone.leftGracefully, claimant.process == gone.process else { return true }
+        guard running() != claimant.process, let incarnation = incarnation() else { return false }
+        return incarnation > claimant.incarnation || incarnation <= gone.incarnation ?? 0
     }
 }

@@ -12,7 +12,7 @@ package enum MemberAgreement {
             let members = node.aliveMembers.map(\.actor)
             if members != live { return "node:\(node.index) lists \(members.count) members, but \(live.count) nodes are live" }
         }
-        return missingAttributes(among: up) ?? missingCondition(among: up.filter(\.tellsCondition))
+        return missingAttributes(among: up) ?? missingCondition(among: up.filter(\.reportsHealth))
     }
 
     private static func missingCondition(among nodes: [some ObservedNode]) -> String? {

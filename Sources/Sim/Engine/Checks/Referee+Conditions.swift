@@ -2,7 +2,7 @@ import PatinaProtocol
 import PatinaSimScenario
 
 /// What a check's `where` clause is evaluated against: an event at a node, or the propagation of a version.
-struct Happened {
+struct ConditionSubject {
     let observer: Int
     var target: Int?
     /// The start and end. They are equal for an instantaneous event.
@@ -21,23 +21,23 @@ extension Referee {
         guard now >= .zero else { return }
         checks.occurred(occasion, at: now, "node:\(node.index)\(detail())")
         guard checks.hasConditions else { return }
-        let happened = Happened(observer: node.index, target: target, from: now, to: now)
-        for (check, condition) in checks.conditions(on: occasion) where holds(condition, for: happened, in: cluster) {
+        let subject = ConditionSubject(observer: node.index, target: target, from: now, to: now)
+        for (check, condition) in checks.conditions(on: occasion) where holds(condition, for: subject, in: cluster) {
             checks.occurred(inCheck: check, at: now, "node:\(node.index)\(detail())")
         }
     }
 
-    func holds(_ condition: Condition, for happened: Happened, in cluster: some ClusterView) -> Bool {
-        condition.terms.allSatisfy { term in holds(term.test, for: happened, in: cluster) != term.isNegated }
+    func holds(_ condition: Condition, for subject: ConditionSubject, in cluster: some ClusterView) -> Bool {
+        condition.terms.allSatisfy { term in holds(term.test, for: subject, in: cluster) != term.isNegated }
     }
 
-    private func holds(_ test: Condition.Test, for happened: Happened, in cluster: some ClusterView) -> Bool {
-        func node(_ role: Condition.Role) -> Int? { role == .observer ? happened.observer : happened.target }
+    private func holds(_ test: Condition.Test, for subject: ConditionSubject, in cluster: some ClusterView) -> Bool {
+        func node(_ role: Condition.Role) -> Int? { role == .observer ? subject.observer : subject.target }
         switch test {
         case .during(let id, let margin):
-            return faults.occurrences.contains { strike in
-                Condition.names(id, scenario.faults[strike.fault].id) && strike.start <= happened.to
-                    && (strike.end.map { happened.from <= $0 + margin } ?? true)
+            return faults.occurrences.contains { firing in
+                Condition.names(id, scenario.faults[firing.fault].id) && firing.start <= subject.to
+                    && (firing.end.map { subject.from <= $0 + margin } ?? true)
             }
         case .among(let role, let selector):
             guard let node = node(role) else { return false }
@@ -49,8 +49,8 @@ extension Referee {
             }
         case .up(let role): return node(role).map { cluster.observed[$0].isUp } ?? false
         case .partitioned:
-            guard let target = happened.target, target != happened.observer else { return false }
-            return !cluster.wasWhole(between: happened.observer, and: target, since: happened.to)
+            guard let target = subject.target, target != subject.observer else { return false }
+            return !cluster.wasWhole(between: subject.observer, and: target, since: subject.to)
         }
     }
 }

@@ -13,12 +13,12 @@ extension Referee {
 
     // MARK: Faults
 
-    private var accounts: [FaultAccount] { faults.accounts(of: scenario, marks: marks) }
+    private var accounts: [FaultSummary] { faults.accounts(of: scenario, marks: marks) }
 
     package var faultOutcomes: [SimulationReport.FaultOutcome] {
         accounts.map { account in
             var outcome = SimulationReport.FaultOutcome(
-                id: account.id, kind: account.kind, strikes: account.strikes, nodes: account.nodes, lasted: account.lasted,
+                id: account.id, kind: account.kind, strikes: account.firings, nodes: account.nodes, lasted: account.lasted,
                 shortfall: account.shortfall)
             (outcome.cuts, outcome.datagrams) = (account.cuts, account.datagrams)
             return outcome
@@ -36,10 +36,10 @@ extension Referee {
     private func checkAcknowledgedWrites(_ cluster: some ClusterView) {
         guard checks.watches(.noAcknowledgedWriteLost) else { return }
         guard !acknowledged.versions.isEmpty else {
-            return checks.doubted(.noAcknowledgedWriteLost, "no write was acknowledged, so none could be lost")
+            return checks.markInconclusive(.noAcknowledgedWriteLost, "no write was acknowledged, so none could be lost")
         }
         guard cluster.observed.contains(where: \.isUp) else {
-            return checks.doubted(.noAcknowledgedWriteLost, "no node is live at the end, so no rows could be checked")
+            return checks.markInconclusive(.noAcknowledgedWriteLost, "no node is live at the end, so no rows could be checked")
         }
         func lost(_ node: Int, _ what: String) { checks.violated(.noAcknowledgedWriteLost, at: cluster.now, "node:\(node)\(what)") }
         var verified: Set<Fingerprint> = []
@@ -49,7 +49,7 @@ extension Referee {
             if let ledger = node.ledger, !whole.contains(ledger.fingerprint), let missing = acknowledged.missing(from: ledger) {
                 guard lostEverywhere(cluster) == nil else { return lost(node.index, " lacks versions that no live node has: \(missing)") }
                 guard isBusy(node) else { return lost(node.index, " lacks versions that other nodes have: \(missing)") }
-                checks.doubted(
+                checks.markInconclusive(
                     .noAcknowledgedWriteLost,
                     "node:\(node.index) was still applying changes and lacks \(missing), which other nodes have; increase "
                         + "run.drain to see whether it receives them")
@@ -83,18 +83,18 @@ extension Referee {
     private func wrongRow<Cluster: ClusterView>(at node: Cluster.Observed, in cluster: Cluster) throws(UnreadableContent) -> String? {
         for (index, table) in scenario.tables.enumerated() {
             // Values written by `sql` workloads do not encode write numbers.
-            guard let key = table.keys.first, !scenario.ownTables.contains(where: { $0.name == table.name }) else { continue }
+            guard let key = table.keys.first, !scenario.sqlTables.contains(where: { $0.name == table.name }) else { continue }
             var rows: [(key: UInt64, marks: [UInt64])] = []
-            var hasStranger = false
+            var hasUnknownKey = false
             let isJudged = try cluster.visitRows(ofTable: index, at: node) { row in
                 guard let first = row.first, let number = WriteMark.keyNumber(of: first, column: key.name) else {
-                    hasStranger = true
+                    hasUnknownKey = true
                     return
                 }
                 rows.append((number, row.dropFirst(table.keys.count).map(WriteMark.number)))
             }
             guard isJudged else { continue }
-            if hasStranger { return "table \(table.name) has a row whose key no workload generates" }
+            if hasUnknownKey { return "table \(table.name) has a row whose key no workload generates" }
             if let wrong = acknowledged.wrong(table: index, rows: rows) { return "table \(table.name), \(wrong)" }
         }
         return nil

@@ -34,7 +34,7 @@ extension Referee {
     private func nodes<Cluster: ClusterView>(of check: Int, in cluster: Cluster) -> [Cluster.Observed] {
         guard let condition = checks.condition(of: check) else { return cluster.observed }
         let now = cluster.now
-        return cluster.observed.filter { holds(condition, for: Happened(observer: $0.index, from: now, to: now), in: cluster) }
+        return cluster.observed.filter { holds(condition, for: ConditionSubject(observer: $0.index, from: now, to: now), in: cluster) }
     }
 
     /// How often pending goals are evaluated. This is also the precision of the reported times.
@@ -70,7 +70,7 @@ extension Referee {
         }
         for (check, goal) in checks.pending(at: now) {
             let nodes = nodes(of: check, in: cluster)
-            checks.look(check, at: now) { tracker in
+            checks.evaluate(check, at: now) { tracker in
                 // Without a live node the goal would hold vacuously.
                 guard nodes.contains(where: \.isUp) else {
                     return cluster.observed.contains(where: \.isUp) ? "no live node matches the where clause" : "no node is live"

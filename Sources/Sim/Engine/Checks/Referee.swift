@@ -10,7 +10,7 @@ package final class Referee {
     let scenario: Scenario
     var faults: FaultPlan
     @exclusivity(unchecked) package var metrics: RunMetrics
-    @exclusivity(unchecked) package var checks: CheckBoard
+    @exclusivity(unchecked) package var checks: CheckTracker
     package var acknowledged: AcknowledgedWrites
     var paused = PausedWrites()
     /// The number of versions that every node has from the start.
@@ -28,14 +28,14 @@ package final class Referee {
     /// Heals and restarts that the cluster has not recovered from yet.
     var catchUps: [GoalTracker] = []
     var pollIsScheduled = false
-    private var looks = 0
+    private var evaluations = 0
     /// The effects of each fault firing, or nil if the engine cannot observe them.
-    package var marks: StrikeMarks?
+    package var marks: FaultEffects?
     /// Nil unless the run writes a report page.
     @exclusivity(unchecked) package var recorder: RunRecorder?
 
     /// How often the `always` invariants are checked. Each check covers one node.
-    package static let lookInterval: Duration = .seconds(1)
+    package static let checkInterval: Duration = .seconds(1)
 
     package init(scenario: Scenario, faults: FaultPlan) {
         self.scenario = scenario
@@ -44,7 +44,7 @@ package final class Referee {
         applications = scenario.checks.contains(.always(.noDuplicateApply)) ? AppliedOnce() : nil
         metrics = RunMetrics(nodes: scenario.topology.nodes)
         acknowledged = AcknowledgedWrites(tables: scenario.tables)
-        checks = CheckBoard(checks: scenario.checks, faults: faults, end: .zero + scenario.duration)
+        checks = CheckTracker(checks: scenario.checks, faults: faults, end: .zero + scenario.duration)
     }
 
     /// The name of a node's region, or nil if the topology has no regions.
@@ -58,7 +58,7 @@ package final class Referee {
         metrics.witnesses.started(node.index)
         speaks(node)
         // On its first start, a node has to catch up only if other nodes have already written.
-        if node.life > 1 || metrics.versionsAcknowledged > 0 { catchUpBegins(in: cluster) }
+        if node.processID > 1 || metrics.versionsAcknowledged > 0 { catchUpBegins(in: cluster) }
     }
 
     /// For this long after a pause, partition or clog, peers may still suspect a node because of it.
@@ -67,11 +67,11 @@ package final class Referee {
     /// Called when a process ends, while its state can still be read.
     ///
     /// - Parameter isStill: the host is paused, so its peers may already suspect it.
-    package func ends(_ machine: some ObservedNode, isStill: Bool, at now: Instant) {
-        let (node, lastHindered) = (machine.index, machine.lastHindered)
+    package func ends(_ machine: some ObservedNode, isPaused: Bool, at now: Instant) {
+        let (node, lastStalled) = (machine.index, machine.lastStalled)
         speaks(machine)
         live.remove(node)
-        let isMissed = isStill || lastHindered >= .zero && lastHindered > now - Self.aftermath
+        let isMissed = isPaused || lastStalled >= .zero && lastStalled > now - Self.aftermath
         metrics.crashed(node, at: isMissed ? nil : now)
         metrics.witnesses.crashed(node, at: now, counts: !isMissed, others: (0..<scenario.topology.nodes).map(live.contains))
         recorder?.changed(node, to: .down, at: now)
@@ -80,18 +80,18 @@ package final class Referee {
     package func faultStarted(_ occurrence: Int, at now: Instant) {
         recorder?.faultStarted(occurrence, id: scenario.faults[faults.occurrences[occurrence].fault].id, at: now)
         metrics.faults += 1
-        troubleBegins()
+        disturbanceBegins()
     }
 
     package func faultEnded(_ occurrence: Int, at now: Instant) {
         recorder?.faultEnded(occurrence, at: now)
-        troubleEnds(at: now)
+        disturbanceEnds(at: now)
     }
 
     /// Starts a planned or unplanned disturbance. Writes during it are excluded from `propagation.undisturbed`.
-    package func troubleBegins() { activeFaults += 1 }
+    package func disturbanceBegins() { activeFaults += 1 }
 
-    package func troubleEnds(at now: Instant) {
+    package func disturbanceEnds(at now: Instant) {
         activeFaults -= 1
         lastFaultEnd = now
     }
@@ -101,16 +101,15 @@ package final class Referee {
         recorder?.note(node, .broadcast, "commits version \(version)", at: now)
     }
 
-    // MARK: What nodes say
+    // MARK: Notices and measurements
 
     func copied(_ news: CopyNews, at node: Int, now: Instant) {
         let text: String
         switch news {
         case .begun(let giver, let offset, _):
             if offset > 0 { metrics.copies.resumed += 1 }
-            text =
-                "takes a copy from \(SimulatedAddress.index(of: giver, among: scenario.topology.nodes).map { "node:\($0)" } ?? "\(giver)"), "
-                + "from byte \(offset) on"
+            let sender = SimulatedAddress.index(of: giver, among: scenario.topology.nodes).map { "node:\($0)" } ?? "\(giver)"
+            text = "receives a snapshot from \(sender), starting at byte \(offset)"
         case .installed(_, let bytes):
             metrics.copies.installed += 1
             text = "installed a snapshot of \(bytes) bytes"
@@ -135,7 +134,7 @@ package final class Referee {
         }
         switch notice {
         case .versionApplied(let origin, let version):
-            if applications?.record(origin, version, at: node.index, life: node.life) == true {
+            if applications?.record(origin, version, at: node.index, processID: node.processID) == true {
                 checks.violated(.noDuplicateApply, at: now, "node:\(node.index) applied version \(version) of \(origin) twice")
             }
             if !paused.isEmpty, paused.holds(ActorVersion(origin, version)) { metrics.mergedWhilePaused += 1 }
@@ -145,7 +144,7 @@ package final class Referee {
                 for machine in cluster.observed where machine.isUp && machine.identity == record.actor { speaks(machine) }
                 let member = member(record, at: node)
                 departures.declaredDown(
-                    record, incarnation: member?.state == .down ? member?.incarnation : nil, at: node.index, life: node.life)
+                    record, incarnation: member?.state == .down ? member?.incarnation : nil, at: node.index, processID: node.processID)
             }
             declaredDown(record, by: node, in: cluster)
         case .memberSuspected(let record):
@@ -154,7 +153,7 @@ package final class Referee {
             occurred(.refuted, at: node, in: cluster, "")
             let generation = generation(of: node) ?? 0
             speaks(node, incarnation: incarnation)
-            if let problem = incarnations.refuted(incarnation, at: node.index, life: node.life, generation: generation) {
+            if let problem = incarnations.refuted(incarnation, at: node.index, processID: node.processID, generation: generation) {
                 checks.violated(.incarnationAscends, at: now, "node:\(node.index) \(problem)")
             }
         case .malformed(let from, let reason): occurred(.malformedInput, at: node, in: cluster, " from \(from): \(reason)")
@@ -163,13 +162,13 @@ package final class Referee {
         case .memberUp(let record):
             let isResurrection = departures.isResurrection(
                 record, incarnation: member(record, at: node)?.incarnation, running: process(of: record, in: cluster), at: node.index,
-                life: node.life)
+                processID: node.processID)
             if isResurrection {
                 checks.violated(
                     .noResurrection, at: now,
                     "node:\(node.index) revived \(record.address) with generation \(record.generation), which had departed")
             }
-        case .memberLeft(let record): departures.left(record, at: node.index, life: node.life)
+        case .memberLeft(let record): departures.left(record, at: node.index, processID: node.processID)
         case .confirmed(_, let confirmation): confirmed(confirmation, to: node, in: cluster)
         case .left: break
         }
@@ -179,7 +178,7 @@ package final class Referee {
     private func process<Cluster: ClusterView>(of record: MemberRecord, in cluster: Cluster) -> Int? {
         guard let index = cluster.node(of: record.actor) else { return nil }
         let node = cluster.observed[index]
-        return node.isUp && node.identity == record.actor ? node.life : nil
+        return node.isUp && node.identity == record.actor ? node.processID : nil
     }
 
     /// The generation that a process currently uses in membership. A refutation may have raised it.
@@ -192,7 +191,7 @@ package final class Referee {
     private func speaks(_ node: some ObservedNode, incarnation: UInt64 = 0) {
         guard checks.watches(.noResurrection), let generation = generation(of: node) else { return }
         departures.speaks(
-            node.identity, generation: generation, incarnation: incarnation, machine: node.index, process: node.life,
+            node.identity, generation: generation, incarnation: incarnation, machine: node.index, process: node.processID,
             hasLostData: node.hasLostData)
     }
 
@@ -241,8 +240,8 @@ package final class Referee {
         guard let latency = applied else { return }
         recorder?.applied(after: latency, at: now)
         guard checks.hasConditions else { return }
-        let happened = Happened(observer: node.index, target: origin, from: now - latency, to: now)
-        for (check, condition) in checks.latencyConditions where holds(condition, for: happened, in: cluster) {
+        let subject = ConditionSubject(observer: node.index, target: origin, from: now - latency, to: now)
+        for (check, condition) in checks.latencyConditions where holds(condition, for: subject, in: cluster) {
             checks.measured(latency, inCheck: check)
         }
     }
@@ -259,7 +258,7 @@ package final class Referee {
             guard let crash = metrics.crash(of: index),
                 cluster.wasWhole(between: index, and: observer.index, since: crash - Self.aftermath)
             else { return }
-            return metrics.detected(index, at: now, watching: max(observer.upSince, observer.lastHindered))
+            return metrics.detected(index, at: now, watching: max(observer.upSince, observer.lastStalled))
         }
         // A declaration about an earlier process, or about the actor from before a wipe, is correct.
         guard record.actor == target.identity, record.generation == target.generation || record.generation == generation(of: target) else {
@@ -267,22 +266,22 @@ package final class Referee {
         }
         for (check, grace) in checks.declaredDownGraces {
             let start = now - grace
-            guard !target.isHindered, !observer.isHindered, target.lastHindered <= start, observer.lastHindered <= start,
+            guard !target.isStalled, !observer.isStalled, target.lastStalled <= start, observer.lastStalled <= start,
                 target.upSince <= start, observer.upSince <= start,
                 cluster.wasWhole(between: index, and: observer.index, since: start)
             else { continue }
-            let happened = Happened(observer: observer.index, target: index, from: now, to: now)
-            if let condition = checks.condition(of: check), !holds(condition, for: happened, in: cluster) { continue }
+            let subject = ConditionSubject(observer: observer.index, target: index, from: now, to: now)
+            if let condition = checks.condition(of: check), !holds(condition, for: subject, in: cluster) { continue }
             checks.declaredDown(check: check, at: now, "node:\(observer.index) declared node:\(index) down")
         }
     }
 
-    // MARK: The regular look
+    // MARK: Periodic checks
 
     /// Checks the next node in round-robin order, and returns it.
-    package func look<Cluster: ClusterView>(at cluster: Cluster) -> Cluster.Observed {
-        let node = cluster.observed[looks % cluster.observed.count]
-        looks += 1
+    package func checkNextNode<Cluster: ClusterView>(at cluster: Cluster) -> Cluster.Observed {
+        let node = cluster.observed[evaluations % cluster.observed.count]
+        evaluations += 1
         checkState(of: node, in: cluster)
         return node
     }

@@ -8,7 +8,7 @@ extension RuleAnswers {
     ///   - shown: formats a value.
     ///   - ofWhole: runs the query of a cluster-wide check.
     init(
-        to rule: OwnRule, of nodes: [Int], replies: [RuleBoard.Reply], at now: Instant, shown: (Value) -> String,
+        to rule: SQLCheck, of nodes: [Int], replies: [SQLCheckTracker.Reply], at now: Instant, shown: (Value) -> String,
         ofWhole: ([(node: Int, answer: QueryAnswer)]) -> QueryAnswer?
     ) {
         self.init(moment: now)
@@ -44,7 +44,7 @@ extension RuleAnswers {
         groups = Array(all.prefix(Self.groupsMaximum))
         nodesLeftOut = all.dropFirst(Self.groupsMaximum).reduce(0) { $0 + $1.nodes.count }
         // If the query fails, the check's detail reports the error.
-        if rule.isOfWhole, !answers.isEmpty, !answers.contains(where: \.answer.isCut), let result = ofWhole(answers) {
+        if rule.isClusterWide, !answers.isEmpty, !answers.contains(where: \.answer.isCut), let result = ofWhole(answers) {
             whole = table(result)
         }
     }

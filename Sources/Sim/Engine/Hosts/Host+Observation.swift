@@ -9,7 +9,7 @@ extension Host: ObservedNode {
     /// For a light store this is the node's ledger. See `StoreChecker.checkLightStore`.
     package var ledger: VersionLedger? { process.map { $0.store?.ledger ?? $0.node.ledger } }
     /// The highest version of the host's own actor in its store.
-    var ownHead: UInt64 { process?.store?.ledger.head(of: identity) ?? UInt64(light?.shelf.places(of: identity).count ?? 0) }
+    var ownHead: UInt64 { process?.store?.ledger.head(of: identity) ?? UInt64(light?.versionLog.places(of: identity).count ?? 0) }
     package var believedLedger: VersionLedger? { process?.node.ledger }
     package var status: NodeStatus? { process?.node.status }
     package var limits: Limits { settings.limits }
@@ -17,7 +17,7 @@ extension Host: ObservedNode {
     package var aliveMembers: [MemberRecord] { process?.node.aliveMembers ?? [] }
     package var ownAttributes: MemberAttributes? { wire == .earlier ? nil : process?.node.configuration.attributes }
     package func condition(of actor: ActorID) -> MemberCondition? { process?.node.condition(of: actor)?.condition }
-    package var tellsCondition: Bool { settings.machine.tellsCondition && wire != .earlier }
+    package var reportsHealth: Bool { settings.machine.reportsHealth && wire != .earlier }
 }
 
 extension Host {

@@ -18,7 +18,7 @@ package final class Host {
     let startAt: Instant
 
     /// Identifies the current process. It is 0 before the first start and increases with each one.
-    @exclusivity(unchecked) package var life = 0
+    @exclusivity(unchecked) package var processID = 0
     @exclusivity(unchecked) package var process: Process?
     /// When the current process started.
     @exclusivity(unchecked) package var upSince = Instant.zero
@@ -29,34 +29,34 @@ package final class Host {
     /// The firings that keep the host down or paused.
     var holders: [Int] = []
     /// The firings that slow the process down, and those that make its disk fail or stall.
-    var slowers: [Int] = []
-    var spoilers: [Int] = []
+    var slowdowns: [Int] = []
+    var diskFaults: [Int] = []
     /// How long the process is busy with one event.
     package var eventCost: Duration = .zero
     /// When the process finishes its current event.
     var busyUntil = Instant.zero
     /// When a pause or slowdown last ended.
-    package var lastHindered = Instant(nanoseconds: -1)
+    package var lastStalled = Instant(nanoseconds: -1)
     package var inbox = Inbox()
     /// True while the host is paused, slow or still working off its inbox.
-    package var isHindered = false
+    package var isStalled = false
     package var anchor: MemoryAnchor?
     /// The stand-in for a database; nil if the host has a real store.
     @exclusivity(unchecked) var light: LightStore?
     /// The clients that subscribe to queries on this host.
-    @exclusivity(unchecked) var clients: [FollowingClient] = []
+    @exclusivity(unchecked) var clients: [SimulatedSubscriber] = []
     /// Keeps the in-memory subscription log alive between processes.
     var logAnchor: MemoryAnchor?
     var powerLosses = 0
     /// The latest schema change; nil while the host has the initial schema.
     var schemaChange: SchemaChange?
     /// True if the schema change failed because the disk was full.
-    var lacksRoomForSchema = false
+    var lacksSpaceForSchema = false
     /// The wire versions of the current and the next process.
     @exclusivity(unchecked) package var wire = WireVersion.own
     var nextWire = WireVersion.own
     /// For a process of another major version, the sessions whose envelope has already arrived.
-    var heardSessions: Set<SessionID> = []
+    var startedSessions: Set<SessionID> = []
     // State for mutants.
     /// For `stall-spreads`: the peer that this host is blocked on, and the effects held back meanwhile.
     var waitsFor: Int?
@@ -67,7 +67,7 @@ package final class Host {
     /// The maintenance schedule of the current process's store.
     var plan = MaintenancePlan(MaintenanceConfiguration(), now: .zero)
     /// True if a step of background schema work is scheduled.
-    var isUpkeepScheduled = false
+    var isSchemaWorkScheduled = false
     /// Nil unless the scenario simulates disks.
     var disk: SimulatedDisk?
     /// How long a sync takes while the disk is slow.
@@ -135,7 +135,7 @@ package final class Host {
             let wall = WallClock(clock: clock, skew: skew)
             if settings.machine.clockDrift > 0 {
                 var drifts = own.fork("drift")
-                wall.drift(by: drifts.below(2 * settings.machine.clockDrift + 1) - settings.machine.clockDrift, strike: -1)
+                wall.drift(by: drifts.below(2 * settings.machine.clockDrift + 1) - settings.machine.clockDrift, firing: -1)
             }
             hosts.append(
                 Host(
@@ -168,7 +168,7 @@ package final class Process {
     /// Nil on a host with a light store.
     package let store: Store?
     /// Nil if the host has no subscribers.
-    let followed: FollowedQueries?
+    let queries: HostSubscriptions?
     /// The read and checkpoint connections, opened on demand.
     var reader: StoreReader?
     var checkpointer: Checkpointer?
@@ -179,11 +179,11 @@ package final class Process {
     /// A low threshold, so that small databases are checkpointed too.
     var log = LogGrowth(enough: 200)
 
-    package convenience init(node: consuming Node, store: Store?) { self.init(node: node, store: store, followed: nil) }
+    package convenience init(node: consuming Node, store: Store?) { self.init(node: node, store: store, queries: nil) }
 
-    init(node: consuming Node, store: Store?, followed: FollowedQueries?) {
+    init(node: consuming Node, store: Store?, queries: HostSubscriptions?) {
         self.node = node
         self.store = store
-        self.followed = followed
+        self.queries = queries
     }
 }

@@ -7,7 +7,7 @@ import PatinaStore
 extension LightStore {
     /// The state of a row during a transaction.
     private struct Draft {
-        let row: VersionShelf.Row
+        let row: SharedVersionLog.Row
         var causalLength: UInt64 = 0
         var columnVersions: [UInt64]
         /// True if the transaction deleted or resurrected the row.
@@ -34,12 +34,12 @@ extension LightStore {
     /// - Parameter wall: the host's wall clock, in nanoseconds since 1970.
     func transact(_ transaction: PlannedTransaction, as actor: ActorID, wall: Int64, chunkBytes: Int) -> TransactionOutcome {
         var drafts: [Draft] = []
-        var draftOf: [VersionShelf.Row: Int] = [:]
+        var draftOf: [SharedVersionLog.Row: Int] = [:]
         var results: [StatementResult] = []
         for (statement, write) in zip(transaction.statements, transaction.rows) {
             guard case .positional(let parameters) = statement.parameters else { preconditionFailure("workloads bind by position") }
-            let keys = shelf.tables[write.table].keys.count
-            let row = VersionShelf.Row(table: write.table, key: PackedKey.encode(Array(parameters.prefix(keys))))
+            let keys = versionLog.tables[write.table].keys.count
+            let row = SharedVersionLog.Row(table: write.table, key: PackedKey.encode(Array(parameters.prefix(keys))))
             let index = draftOf[row] ?? drafts.count
             if index == drafts.count {
                 draftOf[row] = index
@@ -51,7 +51,7 @@ extension LightStore {
         var outcome = TransactionOutcome(results: results, version: nil, timestamp: clock.tick(wall: wall), chunks: [])
         let bodies = cut(drafts.filter(\.isChanged), chunkBytes: chunkBytes)
         guard let last = bodies.last?.sequences.upperBound else { return outcome }
-        let version = UInt64(shelf.places(of: actor).count) + 1
+        let version = UInt64(versionLog.places(of: actor).count) + 1
         outcome.version = version
         for (sequences, body) in bodies {
             guard let id = ChunkID(actor: actor, version: version, sequences: sequences, lastSequence: last) else {
@@ -59,15 +59,15 @@ extension LightStore {
             }
             outcome.chunks.append(Chunk(id: id, timestamp: outcome.timestamp, body: body))
         }
-        keep(shelf.add(outcome.chunks))
+        keep(versionLog.add(outcome.chunks))
         return outcome
     }
 
     /// The row's clock under the merge rule: the greatest causal length, and within it the greatest version of each column.
-    private func draft(of row: VersionShelf.Row) -> Draft {
-        let columns = shelf.tables[row.table].values.count
+    private func draft(of row: SharedVersionLog.Row) -> Draft {
+        let columns = versionLog.tables[row.table].values.count
         var draft = Draft(row: row, columnVersions: Array(repeating: 0, count: columns), values: Array(repeating: nil, count: columns))
-        for write in shelf.history(of: row) where has(write.place) && write.causalLength >= draft.causalLength {
+        for write in versionLog.history(of: row) where has(write.place) && write.causalLength >= draft.causalLength {
             if write.causalLength > draft.causalLength {
                 (draft.causalLength, draft.columnVersions) = (write.causalLength, write.columnVersions)
             }
@@ -122,7 +122,7 @@ extension LightStore {
     }
 
     private func append(_ draft: Draft, to changeset: inout Changeset, next: inout UInt64) {
-        let shape = shelf.tables[draft.row.table]
+        let shape = versionLog.tables[draft.row.table]
         let table = changeset.tables.firstIndex { $0.name == shape.name } ?? changeset.tables.count
         if table == changeset.tables.count {
             changeset.tables.append(

@@ -1,12 +1,12 @@
 import PatinaProtocol
 
-/// A stand-in for SQLite in very large simulations. It stores no rows, only one bit for each version in the `VersionShelf`, and survives
+/// A stand-in for SQLite in very large simulations. It stores no rows, only one bit for each version in the `SharedVersionLog`, and survives
 /// restarts like a database.
 ///
 /// It differs from a real store in two ways. It never decodes a chunk that it receives, and it serves each version as originally written,
 /// whereas a real store omits cells that were overwritten since.
 final class LightStore {
-    let shelf: VersionShelf
+    let versionLog: SharedVersionLog
     /// The number of times it was opened.
     var generation: UInt64 = 0
     private(set) var members: [MemberRecord] = []
@@ -16,16 +16,16 @@ final class LightStore {
     @exclusivity(unchecked) private(set) var pieces: [Int: [Chunk]] = [:]
     @exclusivity(unchecked) var clock = HybridClock()
 
-    init(shelf: VersionShelf) { self.shelf = shelf }
+    init(versionLog: SharedVersionLog) { self.versionLog = versionLog }
 
     func has(_ place: Int) -> Bool {
-        let bit = place - shelf.preloaded
+        let bit = place - versionLog.preloaded
         return bit < 0 || (bit / 64 < bits.count && bits[bit / 64] >> UInt64(bit % 64) & 1 == 1)
     }
 
     /// Marks a new version as complete.
     func keep(_ place: Int) {
-        let bit = place - shelf.preloaded
+        let bit = place - versionLog.preloaded
         while bits.count <= bit / 64 { bits.append(0) }
         bits[bit / 64] |= 1 << UInt64(bit % 64)
         if !pieces.isEmpty { pieces[place] = nil }
@@ -34,9 +34,9 @@ final class LightStore {
     /// Scans the whole shared log. The ledger is not cached, because the node already has one and a second would double the memory of a
     /// run.
     func makeLedger() -> VersionLedger {
-        var ledger = shelf.preloadedLedger
-        for place in shelf.preloaded..<shelf.versions.count where has(place) {
-            let id = shelf.versions[place].chunks[0].id
+        var ledger = versionLog.preloadedLedger
+        for place in versionLog.preloaded..<versionLog.versions.count where has(place) {
+            let id = versionLog.versions[place].chunks[0].id
             ledger.apply(.completed(id.actor, versions: id.version...id.version))
         }
         for place in pieces.keys.sorted() {
@@ -66,7 +66,7 @@ final class LightStore {
         changes.reserveCapacity(chunks.count)
         for chunk in chunks {
             let id = chunk.id
-            guard let place = shelf.place(of: id) else { return .failed(reason: "no node has written \(id)") }
+            guard let place = versionLog.place(of: id) else { return .failed(reason: "no node has written \(id)") }
             guard !has(place) else { continue }
             if !id.isComplete {
                 var received = IntervalSet()
@@ -84,7 +84,7 @@ final class LightStore {
             changes.append(.completed(id.actor, versions: id.version...id.version))
         }
         for empty in empties {
-            let places = shelf.places(of: empty.actor)
+            let places = versionLog.places(of: empty.actor)
             let lacking = Self.versions(empty.versions, among: places).filter { !has(places[$0 - 1]) }
             guard let first = lacking.first, let last = lacking.last else { continue }
             for version in lacking { keep(places[version - 1]) }
@@ -110,7 +110,7 @@ final class LightStore {
                 case .versions(let actor, let versions): (actor, versions, nil)
                 case .sequences(let actor, let version, let sequences): (actor, version...version, sequences)
                 }
-            let places = shelf.places(of: actor)
+            let places = versionLog.places(of: actor)
             let versions = Self.versions(range, among: places)
             for version in versions.reversed() {
                 var rest = IntervalSet()
@@ -135,8 +135,8 @@ final class LightStore {
     /// Marks chunks whose rows other versions also wrote, as a real store does, so that the receiver can withhold them.
     private func served(_ place: Int) -> [Chunk] {
         guard has(place) else { return pieces[place] ?? [] }
-        let version = shelf.versions[place]
-        let isShared = version.rows.contains { row in shelf.histories[row].contains { $0.place != place && has($0.place) } }
+        let version = versionLog.versions[place]
+        let isShared = version.rows.contains { row in versionLog.histories[row].contains { $0.place != place && has($0.place) } }
         return isShared ? version.chunks.map { Chunk(id: $0.id, timestamp: $0.timestamp, body: $0.body, ties: .shared) } : version.chunks
     }
 }

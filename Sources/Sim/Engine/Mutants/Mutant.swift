@@ -141,5 +141,5 @@ extension Mutant {
     }
 
     /// One that does nothing where this one is shown. With no mutant at all transactions share commits, so that every run is another one.
-    package var bystander: Mutant { rawValue.hasPrefix("twin") ? .backfillSent : .twinStays }
+    package var inertMutant: Mutant { rawValue.hasPrefix("twin") ? .backfillSent : .twinStays }
 }

@@ -21,7 +21,7 @@ final class MutantInjector {
 
     // MARK: The store
 
-    /// What the store is asked in place of `task`; nil when it is not asked at all.
+    /// The task that the store receives instead, or nil to skip it.
     func mutated(_ task: StoreTask, by mutant: Mutant) -> StoreTask? {
         if case .audit(let step) = task { return mutated(step, by: mutant).map { .audit($0) } }
         guard case .apply(let chunks, let empties) = task else { return task }
@@ -54,7 +54,7 @@ final class MutantInjector {
             }, refused: [])
     }
 
-    /// What the node is told in place of `reply`; nil when it is told nothing.
+    /// The reply that the node receives instead, or nil to drop it.
     func mutated(_ reply: StoreReply, at host: Host, by mutant: Mutant) -> StoreReply? {
         if case .audit(let audit) = reply { return .audit(mutated(audit, by: mutant)) }
         switch (mutant, reply) {
@@ -68,7 +68,7 @@ final class MutantInjector {
         case (.lastChunkForgotten, .read(let chunks, let empties, let remaining)):
             return .read(chunks: chunks.filter { !isLastOfSeveral($0) }, empties: empties, remaining: remaining)
         case (.foreignHand, .applied):
-            if errs(oneIn: 128) { ForeignHand.deleteRow(at: host.storeName) }
+            if errs(oneIn: 128) { ExternalWriter.deleteRow(at: host.storeName) }
             return reply
         case (.answerLost, .applied): return errs(oneIn: 32) ? nil : reply
         default: return reply

@@ -10,7 +10,7 @@ final class StoreChecker {
     var failures: [String] = []
     var origins = VersionOrigin()
     /// The last light store that matched its node, with that node's digest.
-    private var soundLight: (bits: [UInt64], digest: Fingerprint)?
+    private var lastVerifiedLight: (bits: [UInt64], digest: Fingerprint)?
     private let scenario: Scenario
     private let hosts: [Host]
     private let clock: VirtualClock
@@ -57,9 +57,9 @@ final class StoreChecker {
         guard let light = host.light, let process = host.process else { return }
         let digest = process.node.digest
         // At the end of a run, thousands of hosts have identical state.
-        if light.pieces.isEmpty, let soundLight, soundLight.digest == digest, soundLight.bits == light.bits { return }
-        guard let problem = LedgerCopy.difference(process.node.ledger, light.makeLedger()) else {
-            if light.pieces.isEmpty { soundLight = (light.bits, digest) }
+        if light.pieces.isEmpty, let lastVerifiedLight, lastVerifiedLight.digest == digest, lastVerifiedLight.bits == light.bits { return }
+        guard let problem = LedgerComparison.difference(process.node.ledger, light.makeLedger()) else {
+            if light.pieces.isEmpty { lastVerifiedLight = (light.bits, digest) }
             return
         }
         if scenario.checks.contains(.always(.ledgerMatchesStore)) {
@@ -70,12 +70,12 @@ final class StoreChecker {
     }
 
     /// Marks checks that need SQLite as inconclusive if only light nodes could have answered them.
-    func doubtWithoutStores(hasSubscribers: Bool) {
+    func markInconclusiveWithoutStores(hasSubscribers: Bool) {
         guard hosts.contains(where: { $0.light != nil }) else { return }
-        if !hasSubscribers { referee.checks.doubted(.eventsMatchQuery, "no client subscribes to a query on a node with a real store") }
+        if !hasSubscribers { referee.checks.markInconclusive(.eventsMatchQuery, "no client subscribes to a query on a node with a real store") }
         guard !hosts.contains(where: { $0.process?.store != nil }) else { return }
         for invariant in [Check.Invariant.noAcknowledgedWriteLost, .bookkeepingMatchesRows] {
-            referee.checks.doubted(invariant, "no node with a real store is live at the end, so no rows could be checked")
+            referee.checks.markInconclusive(invariant, "no node with a real store is live at the end, so no rows could be checked")
         }
     }
 }

@@ -5,7 +5,7 @@ import PatinaStore
 
 /// Runs the simulated subscription clients, and checks that the events they receive match the result of their query.
 final class SubscriberPool {
-    private(set) var clients: [FollowingClient] = []
+    private(set) var clients: [SimulatedSubscriber] = []
     private let hosts: [Host]
     private let timeline: Timeline
     private let clock: VirtualClock
@@ -18,7 +18,7 @@ final class SubscriberPool {
 
     /// Creates a client for each subscriber whose host has a real store.
     func add(_ subscribers: [Subscriber]) {
-        clients = subscribers.filter { hosts[$0.node].light == nil }.map { FollowingClient($0) }
+        clients = subscribers.filter { hosts[$0.node].light == nil }.map { SimulatedSubscriber($0) }
         for client in clients { hosts[client.subscriber.node].clients.append(client) }
     }
 
@@ -27,37 +27,37 @@ final class SubscriberPool {
     /// The delay between a commit and the update of the subscriptions.
     private static let turnDelay: Duration = .milliseconds(5)
 
-    func beginFollowing(at host: Host, _ store: Store, _ feed: CommitFeed) throws(StoreError) -> FollowedQueries {
+    func openSubscriptions(at host: Host, _ store: Store, _ feed: CommitFeed) throws(StoreError) -> HostSubscriptions {
         // Like a file, the subscription log survives a crash. It does not survive a power loss, which changes the boot ID.
         let name = "\(host.storeName)-subscriptions"
         if host.logAnchor == nil { host.logAnchor = try MemoryAnchor(name: name) }
-        return try FollowedQueries(
+        return try HostSubscriptions(
             store, feed: feed, log: .memory(name: name), boot: "\(host.powerLosses)",
-            random: host.nodeRandom.fork("subscriptions", UInt64(host.life)), clock: clock)
+            random: host.nodeRandom.fork("subscriptions", UInt64(host.processID)), clock: clock)
     }
 
     /// Schedules an update of the host's subscriptions, if it has any.
     func scheduleTurn(at host: Host) {
-        guard let followed = host.process?.followed, !followed.isScheduled else { return }
-        followed.isScheduled = true
-        timeline.heap.push(.subscriptionTurn(host: host.index, life: host.life), at: (clock.now + Self.turnDelay).nanoseconds)
+        guard let queries = host.process?.queries, !queries.isScheduled else { return }
+        queries.isScheduled = true
+        timeline.heap.push(.subscriptionTurn(host: host.index, processID: host.processID), at: (clock.now + Self.turnDelay).nanoseconds)
     }
 
     /// Updates the subscriptions of a host. Returns true if they need another turn.
-    func takeTurn(at host: Host, life: Int) -> Bool {
-        guard host.life == life, let followed = host.process?.followed else { return false }
-        followed.isScheduled = false
-        connectClients(of: host, followed)
-        followed.subscriptions.turn()
-        timeline.trace.record(.followed, host: host.index, at: clock.now)
+    func takeTurn(at host: Host, processID: Int) -> Bool {
+        guard host.processID == processID, let queries = host.process?.queries else { return false }
+        queries.isScheduled = false
+        connectClients(of: host, queries)
+        queries.subscriptions.turn()
+        timeline.trace.record(.subscriptions, host: host.index, at: clock.now)
         for client in host.clients {
             timeline.trace.record(number: client.result.lastChange)
-            check(client, at: host, followed)
-            if !followed.subscriptions.needsTurn { time(client) }
+            check(client, at: host, queries)
+            if !queries.subscriptions.needsTurn { time(client) }
         }
         // Continue while queries are deferred or clients still have to connect.
         let isWaiting = host.clients.contains { $0.number == nil && isPresent($0) }
-        return isWaiting || followed.subscriptions.needsTurn
+        return isWaiting || queries.subscriptions.needsTurn
     }
 
     /// Starts the latency measurement for a version that became visible on a host. As for propagation, writes from before the process
@@ -70,7 +70,7 @@ final class SubscriberPool {
     }
 
     /// Records the latencies of the awaited writes once the client is up to date. Writes that produced no event do not count.
-    private func time(_ client: FollowingClient) {
+    private func time(_ client: SimulatedSubscriber) {
         guard client.number != nil, !client.isBehind else { return }
         if client.result.lastChange != client.lastTimedChange {
             for start in client.awaited { referee.metrics.subscription.record(clock.now - start) }
@@ -79,22 +79,22 @@ final class SubscriberPool {
         client.lastTimedChange = client.result.lastChange
     }
 
-    private func isPresent(_ client: FollowingClient) -> Bool {
+    private func isPresent(_ client: SimulatedSubscriber) -> Bool {
         client.awayBy == 0 && client.refusal == nil && clock.now >= client.subscriber.from && clock.now < client.subscriber.to
     }
 
-    private func connectClients(of host: Host, _ followed: FollowedQueries) {
+    private func connectClients(of host: Host, _ queries: HostSubscriptions) {
         for client in host.clients {
             if client.number == nil, isPresent(client) {
-                client.number = followed.subscriptions.subscribe(client.request, client)
+                client.number = queries.subscriptions.subscribe(client.request, client)
             } else if let number = client.number, clock.now >= client.subscriber.to {
-                followed.subscriptions.leave(number)
+                queries.subscriptions.leave(number)
                 client.disconnected()
             }
         }
     }
 
-    private func check(_ client: FollowingClient, at host: Host, _ followed: FollowedQueries) {
+    private func check(_ client: SimulatedSubscriber, at host: Host, _ queries: HostSubscriptions) {
         guard referee.checks.watches(.eventsMatchQuery) else { return }
         func violated(_ reason: String) {
             referee.checks.violated(.eventsMatchQuery, at: clock.now, "node:\(host.index), \(client.subscriber.query.sql): \(reason)")
@@ -103,7 +103,7 @@ final class SubscriberPool {
         if let refusal = client.refusal { return violated(refusal) }
         guard client.number != nil, !client.isBehind else { return }
         do throws(StoreError) {
-            let expected = try ReplayedResult.bag(of: client.subscriber.query, followed.reader)
+            let expected = try ReplayedResult.bag(of: client.subscriber.query, queries.reader)
             let told = client.result.bag
             if told != expected { violated("a client's \(told.count) rows differ from the \(expected.count) rows of the query result") }
         } catch {
@@ -116,7 +116,7 @@ final class SubscriberPool {
     func clientsLeave(_ nodes: [Int]) {
         for client in clients where nodes.contains(client.subscriber.node) {
             client.awayBy += 1
-            if let number = client.number { hosts[client.subscriber.node].process?.followed?.subscriptions.leave(number) }
+            if let number = client.number { hosts[client.subscriber.node].process?.queries?.subscriptions.leave(number) }
             client.disconnected()
         }
     }
@@ -134,7 +134,7 @@ final class SubscriberPool {
             client.slowBy -= 1
             guard client.slowBy == 0 else { continue }
             client.caughtUp()
-            if let number = client.number { hosts[client.subscriber.node].process?.followed?.subscriptions.resume(number) }
+            if let number = client.number { hosts[client.subscriber.node].process?.queries?.subscriptions.resume(number) }
             resumed(hosts[client.subscriber.node])
         }
     }

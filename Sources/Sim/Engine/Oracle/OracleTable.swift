@@ -110,7 +110,7 @@ enum OracleValueOrder {
         }
     }
 
-    /// Of two values of one type; 0 for different types.
+    /// Compares two values of the same type. Returns 0 for different types.
     static func withinType(_ left: Value, _ right: Value) -> Int {
         switch (left, right) {
         case (.integer(let one), .integer(let other)): one == other ? 0 : one < other ? -1 : 1

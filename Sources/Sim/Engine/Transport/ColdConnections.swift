@@ -16,7 +16,7 @@ struct ColdConnections {
         /// Nil if the handshake fails.
         let readyAt: Instant?
         /// The process IDs at `Pair.left` and `Pair.right`.
-        let lives: (left: Int, right: Int)
+        let processIDs: (left: Int, right: Int)
         var expiresAt: Instant
         var isKept = false
     }
@@ -24,7 +24,7 @@ struct ColdConnections {
     private var connections: [Pair: Connection] = [:]
 
     /// How long an agent waits for the first packets of a handshake. It doubles with each attempt.
-    private static let patience = Duration.milliseconds(300)
+    private static let waitLimit = Duration.milliseconds(300)
     private static let packetBytes = 1_200
 
     mutating func keep(between host: Host, and peer: Host) {
@@ -36,9 +36,9 @@ struct ColdConnections {
     /// The time at which data can leave for a running peer, or nil if it is lost because there is no connection.
     mutating func departure(from host: Host, to peer: Host, now: Instant, over network: inout Network) -> Instant? {
         let (pair, machine, isLeft) = (Pair(host, peer), host.settings.machine, host.index < peer.index)
-        let (lives, expiresAt) = (isLeft ? (host.life, peer.life) : (peer.life, host.life), now + machine.idleTimeout * 3 / 4)
-        if let known = connections[pair], known.isKept || now < known.expiresAt, host.life == (isLeft ? known.lives.0 : known.lives.1) {
-            guard known.lives == lives else {
+        let (processIDs, expiresAt) = (isLeft ? (host.processID, peer.processID) : (peer.processID, host.processID), now + machine.idleTimeout * 3 / 4)
+        if let known = connections[pair], known.isKept || now < known.expiresAt, host.processID == (isLeft ? known.processIDs.0 : known.processIDs.1) {
+            guard known.processIDs == processIDs else {
                 // The peer's new process does not know the connection and resets it.
                 connections[pair] = nil
                 return nil
@@ -49,7 +49,7 @@ struct ColdConnections {
         }
         guard peer.pausedBy == 0, !network.isCut(between: host.index, and: peer.index) else { return nil }
         let readyAt = Self.handshake(from: host, to: peer, now: now, over: &network)
-        connections[pair] = Connection(readyAt: readyAt, lives: lives, expiresAt: readyAt == nil ? now + machine.connectTimeout : expiresAt)
+        connections[pair] = Connection(readyAt: readyAt, processIDs: processIDs, expiresAt: readyAt == nil ? now + machine.connectTimeout : expiresAt)
         return readyAt
     }
 
@@ -61,7 +61,7 @@ struct ColdConnections {
             case .lost, .corrupted, .queueFull: nil
             }
         }
-        var (start, pause) = (now, Self.patience)
+        var (start, pause) = (now, Self.waitLimit)
         while start - now < host.settings.machine.connectTimeout {
             // The response contains the certificate and needs two packets.
             if let there = arrival(from: host, to: peer, at: start), let first = arrival(from: peer, to: host, at: there),

@@ -25,11 +25,11 @@ package struct Network {
     private var partitions: [(occurrence: Int, partition: Partition)] = []
     /// Partitions that have healed, with the time.
     private var healed: [(at: Instant, partition: Partition)] = []
-    private var disturbances: [(strike: Int, disturbance: LinkDisturbance)] = []
+    private var disturbances: [(firing: Int, disturbance: LinkDisturbance)] = []
     /// Clogs that have ended, with the time.
     private var freed: [(at: Instant, disturbance: LinkDisturbance)] = []
     /// The effects that network faults have had on traffic.
-    private(set) var marks = StrikeMarks()
+    private(set) var marks = FaultEffects()
 
     private struct ModelKey: Hashable {
         let rule: Int
@@ -93,13 +93,13 @@ package struct Network {
 
     // MARK: Disturbances
 
-    mutating func disturb(_ disturbance: LinkDisturbance, strike: Int) { disturbances.append((strike, disturbance)) }
+    mutating func disturb(_ disturbance: LinkDisturbance, firing: Int) { disturbances.append((firing, disturbance)) }
 
-    mutating func calm(strike: Int, at now: Instant) {
-        for (number, disturbance) in disturbances where number == strike {
+    mutating func calm(firing: Int, at now: Instant) {
+        for (number, disturbance) in disturbances where number == firing {
             if case .clog = disturbance.change { freed.append((now, disturbance)) }
         }
-        disturbances.removeAll { $0.strike == strike }
+        disturbances.removeAll { $0.firing == firing }
     }
 
     private func isClogged(from: Int, to: Int) -> Bool {
@@ -132,7 +132,7 @@ package struct Network {
     /// - Parameter left: a firing to leave out.
     private func disturbed(_ model: LinkModel, from: Int, to: Int, without left: Int? = nil) -> LinkModel {
         var model = model
-        for (strike, disturbance) in disturbances where strike != left && disturbance.touches(from: from, to: to) {
+        for (firing, disturbance) in disturbances where firing != left && disturbance.touches(from: from, to: to) {
             disturbance.apply(to: &model)
         }
         return model
@@ -141,7 +141,7 @@ package struct Network {
     // MARK: Sending
 
     /// - Parameter isHeard: the receiver is running, so that an affected datagram counts as an effect of the fault.
-    package mutating func sendDatagram(_ bytes: Int, from: Int, to: Int, at now: Instant, isHeard: Bool = false) -> DatagramFate {
+    package mutating func sendDatagram(_ bytes: Int, from: Int, to: Int, at now: Instant, isReceiverUp: Bool = false) -> DatagramFate {
         let link = link(from: from, to: to)
         guard !disturbances.isEmpty else { return models[Int(links[link].model)].sendDatagram(bytes, at: now, over: &links[link].state) }
         let model = models[Int(links[link].model)]
@@ -150,14 +150,14 @@ package struct Network {
         if let release = release(from: from, to: to, at: now), !isTooLarge(bytes, from: from, to: to) {
             fate = disturbed(model, from: from, to: to).sendDatagram(bytes, at: release, over: &links[link].state)
         }
-        guard isHeard else { return fate }
-        for (strike, disturbance) in disturbances where disturbance.touches(from: from, to: to) {
+        guard isReceiverUp else { return fate }
+        for (firing, disturbance) in disturbances where disturbance.touches(from: from, to: to) {
             var isTouched = disturbance.explains(fate, of: bytes)
             if isTouched == nil {
                 var state = before
-                isTouched = disturbed(model, from: from, to: to, without: strike).sendDatagram(bytes, at: now, over: &state) != fate
+                isTouched = disturbed(model, from: from, to: to, without: firing).sendDatagram(bytes, at: now, over: &state) != fate
             }
-            if isTouched == true { marks.mark(strike, datagrams: 1) }
+            if isTouched == true { marks.mark(firing, datagrams: 1) }
         }
         return fate
     }
@@ -173,7 +173,7 @@ package struct Network {
         if !isClogged(from: from, to: to), !isClogged(from: to, to: from), !isTooLarge(bytes, from: from, to: to, at: now) {
             arrival = disturbed(model, from: from, to: to).transfer(bytes, at: now, over: &links[link].state)
         }
-        for (strike, disturbance) in disturbances where !marks.isMarked(strike) {
+        for (firing, disturbance) in disturbances where !marks.isMarked(firing) {
             let isTouched: Bool
             switch disturbance.change {
             case .clog: isTouched = disturbance.touches(from: from, to: to) || disturbance.touches(from: to, to: from)
@@ -182,9 +182,9 @@ package struct Network {
                 var state = before
                 isTouched =
                     disturbance.touches(from: from, to: to)
-                    && disturbed(model, from: from, to: to, without: strike).transfer(bytes, at: now, over: &state) != arrival
+                    && disturbed(model, from: from, to: to, without: firing).transfer(bytes, at: now, over: &state) != arrival
             }
-            if isTouched { marks.mark(strike) }
+            if isTouched { marks.mark(firing) }
         }
         return arrival
     }
@@ -193,13 +193,13 @@ package struct Network {
 
     /// Records that a partition stopped a datagram to a running process.
     mutating func noteCut(from: Int, to: Int) {
-        for (strike, partition) in partitions where partition.cuts(from: from, to: to) { marks.mark(strike, datagrams: 1) }
+        for (firing, partition) in partitions where partition.cuts(from: from, to: to) { marks.mark(firing, datagrams: 1) }
     }
 
     /// Records that a partition delayed a reliable transfer to a running process.
     mutating func noteWait(between left: Int, and right: Int) {
-        for (strike, partition) in partitions where partition.cuts(from: left, to: right) || partition.cuts(from: right, to: left) {
-            marks.mark(strike)
+        for (firing, partition) in partitions where partition.cuts(from: left, to: right) || partition.cuts(from: right, to: left) {
+            marks.mark(firing)
         }
     }
 
@@ -283,10 +283,10 @@ extension Network {
     package mutating func apply(_ number: Int, of timeline: NetworkTimeline) {
         let change = timeline.changes[number]
         switch change.kind {
-        case .cut(let partition): cut(partition, occurrence: change.strike)
-        case .heal: heal(occurrence: change.strike, at: change.at)
-        case .disturb(let disturbance): disturb(disturbance, strike: change.strike)
-        case .calm: calm(strike: change.strike, at: change.at)
+        case .cut(let partition): cut(partition, occurrence: change.firing)
+        case .heal: heal(occurrence: change.firing, at: change.at)
+        case .disturb(let disturbance): disturb(disturbance, firing: change.firing)
+        case .calm: calm(firing: change.firing, at: change.at)
         }
     }
 }

@@ -27,12 +27,12 @@ struct SimulatedConnection {
     mutating func beginEpoch() { losses += 1 }
 
     /// The process IDs at both ends of an established connection.
-    var lives: (left: Int, right: Int) {
+    var processIDs: (left: Int, right: Int) {
         get { (Int(processes.left), Int(processes.right)) }
         set { processes = (Int32(newValue.left), Int32(newValue.right)) }
     }
 
-    func life(of host: Int) -> Int { Int(host == left ? processes.left : processes.right) }
+    func processID(of host: Int) -> Int { Int(host == left ? processes.left : processes.right) }
 }
 
 /// Counts consecutive refused handshakes for each end of a connection, for exponential backoff.
@@ -69,7 +69,7 @@ package struct Session {
     package struct End {
         package let host: Int
         /// The process ID. At the accepting end it is 0 until the opening arrives.
-        package var life: Int
+        package var processID: Int
         package var id: SessionID?
         /// True once the process has lost, reset or finished the session, or has ended.
         var isClosed = false

@@ -5,14 +5,14 @@ extension SimulatedTransport {
     func openSession(_ id: SessionID, from host: Host, to address: Address) {
         guard let to = SimulatedAddress.index(of: address, among: hosts.count), to != host.index else {
             referee.metrics.unroutable += 1
-            timeline.heap.push(.transportEvent(host: host.index, life: host.life, .sessionLost(id)), at: clock.now.nanoseconds)
+            timeline.heap.push(.transportEvent(host: host.index, processID: host.processID, .sessionLost(id)), at: clock.now.nanoseconds)
             return
         }
         let connection = connection(from: host, to: to)
         let place = sessions.insert { serial in
             Session(
                 serial: serial, connection: connection, epoch: connections[connection].epoch,
-                ends: [Session.End(host: host.index, life: host.life, id: id), Session.End(host: to, life: 0, id: nil)],
+                ends: [Session.End(host: host.index, processID: host.processID, id: id), Session.End(host: to, processID: 0, id: nil)],
                 random: Random(seed: cutSeed &+ serial))
         }
         connections[connection].sessions.append(place)
@@ -54,19 +54,19 @@ extension SimulatedTransport {
         let sender = sessions[place].ends[direction]
         sessions[place].ends[direction].isRetrying = false
         let host = hosts[sender.host]
-        guard host.isUp, host.life == sender.life else { return }
+        guard host.isUp, host.processID == sender.processID else { return }
         let to = sessions[place].ends[1 - direction].host
         let connection = sessions[place].connection
         var sent = 0
         for item in sender.outbox {
             switch self.attempt(bytes: item.wireBytes, on: connection, from: host, to: to, attempt: attempt) {
-            case .arrives(let at, let life):
+            case .arrives(let at, let processID):
                 let arrival = max(at, sessions[place].ends[direction].lastArrival)
                 sessions[place].ends[direction].lastArrival = arrival
                 if case .bytes(let bytes) = item { recordSent(bytes, .session, from: host.index, to: to, arrival: arrival) }
                 timeline.heap.push(
                     .sessionItem(
-                        Happening.SessionArrival(session: place, serial: serial, direction: direction, toLife: life, item: item)),
+                        SimulatorEvent.SessionArrival(session: place, serial: serial, direction: direction, toProcessID: processID, item: item)),
                     at: arrival.nanoseconds)
                 sent += 1
                 continue
@@ -85,19 +85,19 @@ extension SimulatedTransport {
     }
 
     /// - Parameter deliver: hands an event to a node, which may use the transport before the call returns.
-    func sessionItemArrives(_ arrival: Happening.SessionArrival, deliver: (Event, Host) -> Void) {
+    func sessionItemArrives(_ arrival: SimulatorEvent.SessionArrival, deliver: (Event, Host) -> Void) {
         let place = arrival.session
         guard sessions.holds(place, serial: arrival.serial) else { return }
         let receiver = 1 - arrival.direction
         let end = sessions[place].ends[receiver]
         let host = hosts[end.host]
-        guard host.isUp, host.life == arrival.toLife, !end.isClosed else { return }
+        guard host.isUp, host.processID == arrival.toProcessID, !end.isClosed else { return }
         switch arrival.item {
         case .open:
             let id = SessionID(.peer, host.nextPeerSession)
             host.nextPeerSession += 1
             sessions[place].ends[receiver].id = id
-            sessions[place].ends[receiver].life = host.life
+            sessions[place].ends[receiver].processID = host.processID
             host.sessions[id] = Host.SessionEnd(session: place, end: receiver)
             timeline.trace.record(.sessionOpened, host: host.index, at: clock.now)
             deliver(.sessionOpened(id, from: hosts[sessions[place].ends[arrival.direction].host].address), host)
@@ -155,9 +155,9 @@ extension SimulatedTransport {
         guard !closing.isClosed else { return }
         sessions[place].ends[end].isClosed = true
         let host = hosts[closing.host]
-        guard let id = closing.id, host.isUp, host.life == closing.life else { return }
+        guard let id = closing.id, host.isUp, host.processID == closing.processID else { return }
         host.sessions[id] = nil
-        if tell { timeline.heap.push(.transportEvent(host: host.index, life: host.life, .sessionLost(id)), at: clock.now.nanoseconds) }
+        if tell { timeline.heap.push(.transportEvent(host: host.index, processID: host.processID, .sessionLost(id)), at: clock.now.nanoseconds) }
     }
 
     /// Removes a session once both ends are closed. Returns true if it did.

@@ -70,7 +70,7 @@ package final class SimulatedTransport {
             return
         }
         let departure = departure(from: host, to: to)
-        switch departure.map({ network.sendDatagram(bytes.count, from: host.index, to: to, at: $0, isHeard: hosts[to].isUp) }) ?? .lost {
+        switch departure.map({ network.sendDatagram(bytes.count, from: host.index, to: to, at: $0, isReceiverUp: hosts[to].isUp) }) ?? .lost {
         case .delivered(let arrival):
             let at = arrival + host.transportTime()
             recordSent(bytes, .datagram, from: host.index, to: to, arrival: at)
@@ -104,22 +104,22 @@ package final class SimulatedTransport {
         }
         let connection = connection(from: host, to: to)
         attempt(
-            Happening.Message(
-                from: host.index, fromLife: host.life, to: to, connection: connection, epoch: connections[connection].epoch, bytes: bytes))
+            SimulatorEvent.Message(
+                from: host.index, fromProcessID: host.processID, to: to, connection: connection, epoch: connections[connection].epoch, bytes: bytes))
         if host.settings.machine.isCold, Envelope.isBroadcast(bytes) { coldConnections.keep(between: host, and: hosts[to]) }
     }
 
     /// Sends a message, or schedules a retry.
-    func attempt(_ message: consuming Happening.Message) {
+    func attempt(_ message: consuming SimulatorEvent.Message) {
         let host = hosts[message.from]
-        guard host.life == message.fromLife, host.isUp else { return }
+        guard host.processID == message.fromProcessID, host.isUp else { return }
         guard connections[message.connection].epoch == message.epoch else {
             referee.metrics.messagesLost += 1
             return
         }
         switch attempt(bytes: message.bytes.count, on: message.connection, from: host, to: message.to, attempt: message.attempt) {
-        case .arrives(let at, let life):
-            message.toLife = life
+        case .arrives(let at, let processID):
+            message.toProcessID = processID
             recordSent(message.bytes, .message, from: message.from, to: message.to, arrival: at)
             timeline.heap.push(.message(message), at: at.nanoseconds)
         case .retry(let at):
@@ -136,7 +136,7 @@ package final class SimulatedTransport {
     func connection(from host: Host, to: Int) -> Int {
         let known = network.connection(between: host.index, and: to)
         if known >= 0 {
-            if connections[known].isEstablished, connections[known].life(of: host.index) != host.life { lose(known, initiator: nil) }
+            if connections[known].isEstablished, connections[known].processID(of: host.index) != host.processID { lose(known, initiator: nil) }
             return known
         }
         connections.append(SimulatedConnection(left: min(host.index, to), right: max(host.index, to)))
@@ -148,7 +148,7 @@ package final class SimulatedTransport {
     }
 
     enum Attempt {
-        case arrives(Instant, life: Int)
+        case arrives(Instant, processID: Int)
         case retry(Instant)
         case lost
     }
@@ -164,7 +164,7 @@ package final class SimulatedTransport {
         } else if peer.isUp, peer.pausedBy == 0, network.hasCuts, network.isRefused(between: host.index, and: to) {
             next = refuse(index, from: host, to: peer)
         } else if peer.isUp, peer.pausedBy == 0, !network.hasCuts || !network.isCut(between: host.index, and: to) {
-            if connections[index].isEstablished, connections[index].life(of: to) != peer.life {
+            if connections[index].isEstablished, connections[index].processID(of: to) != peer.processID {
                 // The peer's new process does not know the connection and resets it.
                 lose(index, initiator: nil)
                 return .lost
@@ -174,22 +174,22 @@ package final class SimulatedTransport {
                 let arrival = network.transfer(bytes, from: host.index, to: to, at: max(departure, connections[index].readyAt))
             {
                 connections[index].blockedSince = nil
-                return .arrives(arrival + host.transportTime(), life: peer.life)
+                return .arrives(arrival + host.transportTime(), processID: peer.processID)
             }
         }
         if peer.isUp { network.noteWait(between: host.index, and: to) }
         let machine = host.settings.machine
-        let patience = connections[index].isEstablished ? machine.idleTimeout : machine.connectTimeout
+        let waitLimit = connections[index].isEstablished ? machine.idleTimeout : machine.connectTimeout
         let since = connections[index].blockedSince ?? now
         connections[index].blockedSince = since
-        if now - since >= patience {
+        if now - since >= waitLimit {
             lose(index, initiator: host.index)
             return .lost
         }
         // Exponential backoff, capped so that a healed partition is noticed soon, and never beyond the timeout.
         let timeout = network.retransmissionTimeout(from: host.index, to: to)
         let pause = min(timeout * (1 << min(attempt, 5)), .seconds(2))
-        return .retry(min(next ?? now + pause, since + patience))
+        return .retry(min(next ?? now + pause, since + waitLimit))
     }
 
     /// The backoff after a refused handshake. It doubles with each refusal, as in the agent.
@@ -219,7 +219,7 @@ package final class SimulatedTransport {
         refusals[.init(connection: index, host: host.index)] = nil
         refusals[.init(connection: index, host: peer.index)] = nil
         connections[index].readyAt = back
-        connections[index].lives = host.index < peer.index ? (host.life, peer.life) : (peer.life, host.life)
+        connections[index].processIDs = host.index < peer.index ? (host.processID, peer.processID) : (peer.processID, host.processID)
     }
 
     /// Closes a connection. Its sessions and pending messages are lost, and both processes are notified.
@@ -238,9 +238,9 @@ package final class SimulatedTransport {
             sessions.remove(place)
         }
         for (host, other) in [(connection.left, connection.right), (connection.right, connection.left)] {
-            let life = connection.isEstablished ? connection.life(of: host) : hosts[host].life
-            guard connection.isEstablished || host == initiator, hosts[host].life == life, hosts[host].isUp else { continue }
-            timeline.heap.push(.transportEvent(host: host, life: life, .peerLost(hosts[other].address)), at: clock.now.nanoseconds)
+            let processID = connection.isEstablished ? connection.processID(of: host) : hosts[host].processID
+            guard connection.isEstablished || host == initiator, hosts[host].processID == processID, hosts[host].isUp else { continue }
+            timeline.heap.push(.transportEvent(host: host, processID: processID, .peerLost(hosts[other].address)), at: clock.now.nanoseconds)
         }
     }
 

@@ -58,9 +58,9 @@ struct LaterWire {
         writer.writeBytes([1, Self.memberState])
         while !reader.isAtEnd {
             let item = try reader.readBytes()
-            let hasRoom = writer.bytes.count + item.count + reader.remaining + Self.field.count + 5 <= limit
+            let fits = writer.bytes.count + item.count + reader.remaining + Self.field.count + 5 <= limit
             let attributes: [UInt8] = try MembershipLayout.claimBytes(item) == item.count ? [0] : []
-            writer.writeBytes(hasRoom ? Array(item) + attributes + Self.field : Array(item))
+            writer.writeBytes(fits ? Array(item) + attributes + Self.field : Array(item))
         }
     }
 

@@ -81,7 +81,7 @@ struct WireTranslator {
         case (.otherMajor, .datagramReceived(let from, let bytes)): return .datagramReceived(from: from, bytes: Self.relabelled(bytes))
         case (.otherMajor, .messageReceived(let from, let bytes)): return .messageReceived(from: from, bytes: Self.relabelled(bytes))
         case (.otherMajor, .sessionReceived(let id, let bytes)):
-            return .sessionReceived(id, bytes: host.heardSessions.insert(id).inserted ? Self.relabelled(bytes) : bytes)
+            return .sessionReceived(id, bytes: host.startedSessions.insert(id).inserted ? Self.relabelled(bytes) : bytes)
         default: return event
         }
     }

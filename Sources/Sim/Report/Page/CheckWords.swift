@@ -37,7 +37,7 @@ struct CheckWords {
         ),
     ]
 
-    private init(_ rule: OwnRule) {
+    private init(_ rule: SQLCheck) {
         let when =
             switch rule.timing {
             case .always: "at any moment"

@@ -3,7 +3,7 @@ import PatinaSimScenario
 
 /// A broken rule in SQL: its query, and what each node answered.
 struct RuleSection {
-    let rule: OwnRule
+    let rule: SQLCheck
     let answers: RuleAnswers
     /// Tells its tables from those of other rules.
     let id: String
@@ -22,7 +22,7 @@ struct RuleSection {
             if case .failure = group.reply { return nil }
             if case .rows(let table) = group.reply, table.count > 0 { offending.append((group.nodes, table)) }
         }
-        if rule.isOfWhole {
+        if rule.isClusterWide {
             guard let whole = answers.whole, whole.count > 0 else { return nil }
             return "\(when) the answers of the nodes together gave \(Self.count(whole)) that must not exist\(Self.example(whole))"
         }
@@ -79,7 +79,7 @@ struct RuleSection {
                     if table.columns == columns { return row.map(Fragment.code) }
                     return [.code(zip(table.columns, row).map { "\($0) = \($1)" }.joined(separator: ", "))]
                 }
-                let name: Fragment = rule.isOfWhole ? who : "<b class=\"invalid\">✗ \(who)</b>"
+                let name: Fragment = rule.isClusterWide ? who : "<b class=\"invalid\">✗ \(who)</b>"
                 for (place, row) in (cells + Self.rest(of: table).map { [$0] }).enumerated() { rows.append([place == 0 ? name : ""] + row) }
             }
         }

@@ -71,7 +71,7 @@ enum Wording {
             let span =
                 distribution.meaning.contains(" … ") ? "\(from) \(what)" : "as propagation, but \(what.drop { $0 != "," }.dropFirst(2))"
             if metric == distribution.name { return "the time \(span)" }
-            guard let figure = distribution.figures.first(where: { metric == "\(distribution.name).\($0.rawValue)" }) else { continue }
+            guard let figure = distribution.statistics.first(where: { metric == "\(distribution.name).\($0.rawValue)" }) else { continue }
             return switch figure {
             case .count: "how often the time was measured \(span)"
             case .p10: "10 of 100 of the times of \(distribution.name) are at most so many ms"

@@ -61,7 +61,7 @@ package struct Explanation: Hashable, Sendable {
         }
     }
 
-    package struct Strike: Hashable, Sendable {
+    package struct TimedAction: Hashable, Sendable {
         let id: String
         let from: Instant
         let to: Instant
@@ -94,13 +94,13 @@ package struct Explanation: Hashable, Sendable {
     /// Ascending, from the beginning to the failure.
     package let open: [Point]
     package let calm: [Point]
-    let faults: [Strike]
+    let faults: [TimedAction]
     package let cost: Cost
     let reproduction: String
 
     package init(
         scenario: String, seed: UInt64, check: String, objection: String, witness: String?, candidates: [Candidate], open: [Point],
-        calm: [Point], faults: [Strike], cost: Cost, reproduction: String
+        calm: [Point], faults: [TimedAction], cost: Cost, reproduction: String
     ) {
         (self.scenario, self.seed, self.check, self.objection, self.witness) = (scenario, seed, check, objection, witness)
         (self.candidates, self.open, self.calm, self.faults) = (candidates, open, calm, faults)

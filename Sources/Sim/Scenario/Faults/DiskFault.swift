@@ -190,8 +190,8 @@ extension FaultKind {
             let restore = DiskAction(
                 fault: .restoreBackup(reservation), nodes: nodes, mark: mark, losesNothing: planning.word("loses") == "nothing")
             return [
-                Strike(start: copied, end: copied, action: BackupAction(nodes: nodes, mark: mark)),
-                Strike(start: planning.start, end: planning.end, action: restore),
+                TimedAction(start: copied, end: copied, action: BackupAction(nodes: nodes, mark: mark)),
+                TimedAction(start: planning.start, end: planning.end, action: restore),
             ]
         },
     ]

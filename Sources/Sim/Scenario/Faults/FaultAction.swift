@@ -6,7 +6,7 @@ import PatinaProtocol
 package protocol FaultAction: Sendable {}
 
 /// An action with its start and end time. Most faults plan one each time they fire, and flapping or rolling faults plan several.
-package struct Strike {
+package struct TimedAction {
     package var start: Instant
     /// Nil if it never heals.
     package var end: Instant?
@@ -37,7 +37,7 @@ package struct FaultPlanning {
     package var last: Instant { end ?? .zero + scenario.duration }
 
     /// Plans a single action for the whole duration.
-    package func whole(_ action: any FaultAction) -> [Strike] { [Strike(start: start, end: end, action: action)] }
+    package func whole(_ action: any FaultAction) -> [TimedAction] { [TimedAction(start: start, end: end, action: action)] }
 
     /// Chooses the nodes for a selector, in ascending order.
     package mutating func nodes(_ key: String = "select") -> [Int] {

@@ -16,14 +16,14 @@ public struct FaultKind: Sendable {
     /// Why live runs do not support it, as a clause; nil if they do.
     public let notLive: String?
     /// Plans one firing. All random choices are made here, before the run starts.
-    package let plan: @Sendable (inout FaultPlanning) -> [Strike]
+    package let plan: @Sendable (inout FaultPlanning) -> [TimedAction]
 
     /// The simulator, or a live run on real agents.
     public enum Engine: String, Hashable, Sendable, CaseIterable { case sim, live }
 
     package init(
         _ name: String, _ summary: String, keys: [FaultKey], lasts: Bool = true, engines: [Engine] = [.sim],
-        notLive: String? = nil, plan: @escaping @Sendable (inout FaultPlanning) -> [Strike]
+        notLive: String? = nil, plan: @escaping @Sendable (inout FaultPlanning) -> [TimedAction]
     ) {
         self.name = name
         self.summary = summary
@@ -81,12 +81,12 @@ public struct FaultKey: Sendable {
 }
 
 extension Scenario {
-    /// Each machine has a disk that can lose data, rather than a database in memory: when a fault breaks disks, or when `[node]` asks.
+    /// True if hosts have simulated disks instead of in-memory databases, because of a disk fault or `disk.simulated`.
     package var hasDisks: Bool { node.machine.hasDisk || faults.contains { fault in FaultKind.disks.contains { $0.name == fault.kind } } }
 
-    /// Somebody could see the table of members, `__patina_members`, or what writing it does to a disk.
+    /// True if the run could observe the table `__patina_members`, or the disk writes that maintain it.
     package var showsMembers: Bool {
         let texts = workloads.compactMap(\.query) + (schema + faults.flatMap(\.schemaFiles)).map(\.text)
-        return hasDisks || hasOwnSQL || texts.contains { $0.lowercased().contains("__patina_members") }
+        return hasDisks || hasCustomSQL || texts.contains { $0.lowercased().contains("__patina_members") }
     }
 }

@@ -14,19 +14,19 @@ extension FaultPlan {
             let last = occurrences[..<begun].filter { $0.fault == index }.map(\.whole.start).max()
             let waiting = occurrences[begun...].filter { $0.fault == index }
             // A rolling or flapping fault that has begun continues as planned.
-            let open = waiting.filter { strike in last.map { strike.whole.start > $0 } ?? true }
-            coming += waiting.filter { strike in last.map { strike.whole.start <= $0 } ?? false }
+            let open = waiting.filter { firing in last.map { firing.whole.start > $0 } ?? true }
+            coming += waiting.filter { firing in last.map { firing.whole.start <= $0 } ?? false }
             // Whether there are clones is decided at the start of a run.
             let keepsTimes = anchored.contains(fault.id) || fault.kind == "clone"
             let kept = Set(open.map(\.whole.start)).sorted()
             let starts = keepsTimes ? kept : starts(of: fault, after: last, now: now, random: &random) ?? kept
             var drawn: [Occurrence] = []
-            for start in starts where drawn.count < Self.strikesMaximum {
+            for start in starts where drawn.count < Self.occurrencesMaximum {
                 var fault = fault
                 if keepsTimes, let end = open.first(where: { $0.whole.start == start })?.whole.end {
                     fault.length = .uniform((end - start)...(end - start))
                 }
-                drawn += Self.strikes(of: fault, index, at: start, scenario: scenario, random: &random)
+                drawn += Self.firings(of: fault, index, at: start, scenario: scenario, random: &random)
             }
             let hasSameTimes = drawn.map(\.start).min() == open.map(\.start).min() && Self.end(of: drawn) == Self.end(of: open)
             // A backup precedes its restore, and may already be in the past.
@@ -38,7 +38,7 @@ extension FaultPlan {
         occurrences = Array(occurrences[..<begun]) + sorted.map(\.element)
     }
 
-    private static func end(of strikes: [Occurrence]) -> Instant? { strikes.compactMap(\.end).max() }
+    private static func end(of firings: [Occurrence]) -> Instant? { firings.compactMap(\.end).max() }
 
     /// The future start times of a fault that last fired at `last`, or nil if its time is not random.
     private func starts(of fault: Fault, after last: Instant?, now: Instant, random: inout Random) -> [Instant]? {
@@ -52,7 +52,7 @@ extension FaultPlan {
             next = since + random.duration(in: least...max(least, range.upperBound))
         }
         var starts: [Instant] = []
-        while next < end, starts.count < Self.strikesMaximum {
+        while next < end, starts.count < Self.occurrencesMaximum {
             starts.append(next)
             next = next + Self.length(of: pause, random: &random)
         }

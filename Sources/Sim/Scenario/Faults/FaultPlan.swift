@@ -28,7 +28,7 @@ package struct FaultPlan {
     let scenario: Scenario
 
     /// The maximum number of occurrences planned for one fault.
-    static let strikesMaximum = 100_000
+    static let occurrencesMaximum = 100_000
 
     package init(scenario: Scenario, random: Random) {
         self.scenario = scenario
@@ -38,9 +38,9 @@ package struct FaultPlan {
             var random = random.fork("fault \(fault.id)")
             var own: [Occurrence] = []
             for start in Self.starts(of: fault, scenario: scenario, planned: planned, random: &random) {
-                own += Self.strikes(of: fault, index, at: start, scenario: scenario, random: &random)
+                own += Self.firings(of: fault, index, at: start, scenario: scenario, random: &random)
             }
-            planned += own.prefix(Self.strikesMaximum)
+            planned += own.prefix(Self.occurrencesMaximum)
         }
         occurrences = planned.enumerated().sorted {
             ($0.element.start, $0.element.fault, $0.offset) < ($1.element.start, $1.element.fault, $1.offset)
@@ -78,7 +78,7 @@ package struct FaultPlan {
                 let end = time(of: to, scenario: scenario, planned: planned)
             else { return [] }
             var starts: [Instant] = []
-            while starts.count < strikesMaximum {
+            while starts.count < occurrencesMaximum {
                 now = now + length(of: pause, random: &random)
                 guard now < end else { break }
                 starts.append(now)
@@ -95,7 +95,7 @@ package struct FaultPlan {
         }
     }
 
-    static func strikes(
+    static func firings(
         of fault: Fault, _ index: Int, at start: Instant, scenario: Scenario, random: inout Random
     ) -> [Occurrence] {
         guard let kind = FaultKind.named(fault.kind) else {
@@ -110,9 +110,9 @@ package struct FaultPlan {
             case .uniform(let range): max(start, min(heal, start + random.duration(in: range)))
             }
         var planning = FaultPlanning(fault: fault, scenario: scenario, start: start, end: end, random: random)
-        let strikes = kind.plan(&planning)
+        let firings = kind.plan(&planning)
         random = planning.random
         let whole = Whole(start: start, end: end, nodes: planning.selected)
-        return strikes.map { Occurrence(fault: index, start: $0.start, end: $0.end, action: $0.action, whole: whole) }
+        return firings.map { Occurrence(fault: index, start: $0.start, end: $0.end, action: $0.action, whole: whole) }
     }
 }

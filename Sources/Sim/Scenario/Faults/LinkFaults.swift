@@ -66,7 +66,7 @@ extension FaultKind {
             }
             return order.indices.map { index in
                 let end = planning.end == nil ? nil : max(starts[index], ends[index])
-                return Strike(
+                return TimedAction(
                     start: starts[index], end: end,
                     action: LinkAction(
                         disturbance: LinkDisturbance(

@@ -8,7 +8,7 @@ package struct NetworkTimeline: Sendable {
         /// The time since the run began.
         package let at: Instant
         /// The index of the occurrence in the plan.
-        package let strike: Int
+        package let firing: Int
         package let kind: Kind
     }
 
@@ -23,10 +23,10 @@ package struct NetworkTimeline: Sendable {
 
     /// Extracts the network faults from a plan.
     package init(_ plan: FaultPlan) {
-        for (strike, occurrence) in plan.occurrences.enumerated() {
+        for (firing, occurrence) in plan.occurrences.enumerated() {
             switch occurrence.action {
-            case let action as PartitionAction: add(occurrence, strike, .cut(action.partition), .heal)
-            case let action as LinkAction: add(occurrence, strike, .disturb(action.disturbance), .calm)
+            case let action as PartitionAction: add(occurrence, firing, .cut(action.partition), .heal)
+            case let action as LinkAction: add(occurrence, firing, .disturb(action.disturbance), .calm)
             default: break
             }
         }
@@ -38,9 +38,9 @@ package struct NetworkTimeline: Sendable {
         occurrence.action is PartitionAction || occurrence.action is LinkAction
     }
 
-    private mutating func add(_ occurrence: FaultPlan.Occurrence, _ strike: Int, _ begin: Kind, _ end: Kind) {
-        changes.append(Change(at: occurrence.start, strike: strike, kind: begin))
-        if let time = occurrence.end { changes.append(Change(at: time, strike: strike, kind: end)) }
+    private mutating func add(_ occurrence: FaultPlan.Occurrence, _ firing: Int, _ begin: Kind, _ end: Kind) {
+        changes.append(Change(at: occurrence.start, firing: firing, kind: begin))
+        if let time = occurrence.end { changes.append(Change(at: time, firing: firing, kind: end)) }
     }
 }
 
@@ -59,7 +59,7 @@ extension NetworkTimeline {
         case .heal: true
         case .calm:
             changes.contains { change in
-                guard change.strike == changes[number].strike, case .disturb(let disturbance) = change.kind else { return false }
+                guard change.firing == changes[number].firing, case .disturb(let disturbance) = change.kind else { return false }
                 if case .clog = disturbance.change { return true }
                 return false
             }

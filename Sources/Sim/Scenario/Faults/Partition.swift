@@ -110,7 +110,7 @@ extension FaultPlanning {
         return Array(nodes.prefix(max(1, count)))
     }
 
-    fileprivate func sides(both sides: [UInt8]) -> [Strike] {
+    fileprivate func sides(both sides: [UInt8]) -> [TimedAction] {
         whole(PartitionAction(partition: Partition(shape: .sides(sides, .both))))
     }
 }

@@ -63,18 +63,18 @@ extension FaultKind {
         FaultKind(
             "permanent-crash", "the process is killed and never restarts", keys: [.select], lasts: false, engines: [.sim, .live]
         ) { planning in
-            [Strike(start: planning.start, end: nil, action: CrashAction(nodes: planning.nodes()))]
+            [TimedAction(start: planning.start, end: nil, action: CrashAction(nodes: planning.nodes()))]
         },
         FaultKind(
             "restart", "the process leaves gracefully, exits a second later, and restarts",
-            keys: [.select, FaultKey("down", .durations, .durations(.seconds(1)...(.seconds(1))), "how long the process stays down")],
+            keys: [.select, FaultKey("down", .durations, .durations(.seconds(1)...(.seconds(1))), "how long each process stays down")],
             lasts: false, engines: [.sim, .live]
         ) { planning in
             let nodes = planning.nodes()
             let stop = planning.start + .seconds(1)
             return [
-                Strike(start: planning.start, end: planning.start, action: LeaveAction(nodes: nodes)),
-                Strike(start: stop, end: stop + planning.drawn("down"), action: CrashAction(nodes: nodes)),
+                TimedAction(start: planning.start, end: planning.start, action: LeaveAction(nodes: nodes)),
+                TimedAction(start: stop, end: stop + planning.drawn("down"), action: CrashAction(nodes: nodes)),
             ]
         },
         FaultKind(
@@ -84,16 +84,16 @@ extension FaultKind {
                 FaultKey("down", .durations, .durations(.milliseconds(500)...(.seconds(3))), "how long it stays down"),
             ], engines: [.sim, .live]
         ) { planning in
-            var strikes: [Strike] = []
+            var firings: [TimedAction] = []
             for node in planning.nodes() {
                 var now = planning.start
-                while now < planning.last, strikes.count < FaultPlan.strikesMaximum {
+                while now < planning.last, firings.count < FaultPlan.occurrencesMaximum {
                     let end = min(now + max(.milliseconds(1), planning.drawn("down")), planning.last)
-                    strikes.append(Strike(start: now, end: end, action: CrashAction(nodes: [node])))
+                    firings.append(TimedAction(start: now, end: end, action: CrashAction(nodes: [node])))
                     now = end + max(.milliseconds(1), planning.drawn("up"))
                 }
             }
-            return strikes
+            return firings
         },
         FaultKind(
             "pause", "the machine is paused, as by SIGSTOP; incoming traffic is queued", keys: [.select], engines: [.sim, .live]

@@ -29,18 +29,18 @@ extension FaultKind {
             planning.random.shuffle(&nodes)
             guard let wire = WireVersion(rawValue: planning.word("wire")) else { preconditionFailure("the scenario reader has validated the wire version") }
             let heal = Instant.zero + (planning.scenario.duration - planning.scenario.drain)
-            var strikes: [Strike] = []
+            var firings: [TimedAction] = []
             var now = planning.start
             while !nodes.isEmpty, now < heal {
                 let batch = nodes.prefix(planning.count("batch")).sorted()
                 nodes.removeFirst(batch.count)
                 let stop = now + .seconds(1)
-                strikes.append(Strike(start: now, end: now, action: LeaveAction(nodes: batch)))
-                strikes.append(Strike(start: stop, end: stop, action: UpgradeAction(nodes: batch, wire: wire)))
-                strikes.append(Strike(start: stop, end: stop + planning.drawn("down"), action: CrashAction(nodes: batch)))
+                firings.append(TimedAction(start: now, end: now, action: LeaveAction(nodes: batch)))
+                firings.append(TimedAction(start: stop, end: stop, action: UpgradeAction(nodes: batch, wire: wire)))
+                firings.append(TimedAction(start: stop, end: stop + planning.drawn("down"), action: CrashAction(nodes: batch)))
                 now = now + max(.milliseconds(1), planning.drawn("step"))
             }
-            return strikes
+            return firings
         }
     ]
 }

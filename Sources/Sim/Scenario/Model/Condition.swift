@@ -30,7 +30,7 @@ public struct Condition: Hashable, Sendable {
     }
 
     /// A syntax error, with an optional suggested correction.
-    package struct Mistake: Error {
+    package struct ParseError: Error {
         package let message: String
         package var suggestion: String?
     }
@@ -42,13 +42,13 @@ public struct Condition: Hashable, Sendable {
     package static let metrics = ["propagation.count", "propagation.p50_ms", "propagation.p99_ms", "propagation.max_ms"]
 
     /// Parses terms joined by "and".
-    package static func parse(_ text: String) throws(Mistake) -> Condition {
+    package static func parse(_ text: String) throws(ParseError) -> Condition {
         var terms: [Term] = []
         for part in text.split(separator: " and ", omittingEmptySubsequences: false) { terms.append(try term(Quantity.trim(part))) }
         return Condition(terms: terms)
     }
 
-    private static func term(_ text: String) throws(Mistake) -> Term {
+    private static func term(_ text: String) throws(ParseError) -> Term {
         if text.hasPrefix("not ") {
             // Iterate, because recursing over a long chain of negations would overflow the stack.
             var (rest, isNegated) = (text[...], false)
@@ -57,18 +57,18 @@ public struct Condition: Hashable, Sendable {
         }
         if let arguments = arguments(of: "during", text) {
             guard (1...2).contains(arguments.count), !arguments[0].isEmpty else {
-                throw Mistake(message: "\"\(text)\": during needs a fault and optionally a time after it, such as during(cut, 5s)")
+                throw ParseError(message: "\"\(text)\": during needs a fault and optionally a time after it, such as during(cut, 5s)")
             }
             guard arguments.count == 2 else { return Term(isNegated: false, test: .during(arguments[0], margin: .zero)) }
             guard let margin = Quantity.duration(arguments[1]) else {
                 let reason = Quantity.refusal(of: arguments[1], otherwise: "is not a duration; expected something like during(cut, 5s)")
-                throw Mistake(message: "\"\(text)\": \"\(arguments[1])\" \(reason)")
+                throw ParseError(message: "\"\(text)\": \"\(arguments[1])\" \(reason)")
             }
             return Term(isNegated: false, test: .during(arguments[0], margin: margin))
         }
         if let arguments = arguments(of: "partitioned", text) {
             guard arguments == ["observer", "target"] || arguments == ["target", "observer"] else {
-                throw Mistake(message: "\"\(text)\" is not understood", suggestion: "partitioned(observer, target)")
+                throw ParseError(message: "\"\(text)\" is not understood", suggestion: "partitioned(observer, target)")
             }
             return Term(isNegated: false, test: .partitioned)
         }
@@ -77,12 +77,12 @@ public struct Condition: Hashable, Sendable {
             guard text.hasPrefix("\(role.rawValue) in ") else { continue }
             let word = Quantity.trim(text.dropFirst(role.rawValue.utf8.count + 4))
             guard let selector = Selector.parse(word), selector.isFixed else {
-                throw Mistake(message: "\"\(word)\" in \"\(text)\" is not a fixed selection; expected \"*\", \"node:3-7\" or \"region:ams\"")
+                throw ParseError(message: "\"\(word)\" in \"\(text)\" is not a fixed selection; expected \"*\", \"node:3-7\" or \"region:ams\"")
             }
             return Term(isNegated: false, test: .among(role, selector))
         }
         let head = String(text.prefix { $0 != "(" })
-        throw Mistake(
+        throw ParseError(
             message: "\"\(text)\" is not a condition; expected terms like \(example), joined by \"and\"",
             suggestion: Spelling.nearest(to: head, among: words))
     }

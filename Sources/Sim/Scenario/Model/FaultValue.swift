@@ -1,7 +1,7 @@
 import PatinaProtocol
 import PatinaTOML
 
-/// The value of a key of a fault.
+/// The parsed value of a kind-specific key of a fault.
 public enum FaultValue: Hashable, Sendable {
     case selector(Selector)
     case sides([[Selector]])
@@ -35,7 +35,7 @@ public enum FaultValue: Hashable, Sendable {
     }
 }
 
-/// The values of a fault's own keys, in the order of its kind's keys.
+/// The values of a fault's kind-specific keys, in the order in which its kind declares them.
 public struct FaultValues: Hashable, Sendable {
     public struct Entry: Hashable, Sendable {
         public var key: String

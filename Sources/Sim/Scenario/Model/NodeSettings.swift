@@ -45,7 +45,7 @@ public struct NodeSettings: Hashable, Sendable {
         /// True if the node sends and receives snapshots, according to `sync.copy_above`.
         package var copies = false
         /// True if the node sends health reports, as an agent does.
-        package var tellsCondition = false
+        package var reportsHealth = false
         /// How long a process is busy with one event.
         public var eventTime: Duration = .zero
         /// The processing time of a datagram or message at both ends together: encryption, system calls and scheduling.
@@ -80,10 +80,10 @@ extension Scenario {
     /// - Parameter random: chooses the nodes of each override.
     package func nodeSettings(_ random: Random) -> [NodeSettings] {
         var settings = Array(repeating: node, count: topology.nodes)
-        let nobody = [Bool](repeating: false, count: topology.nodes)
+        let noneTaken = [Bool](repeating: false, count: topology.nodes)
         for (index, override) in nodeOverrides.enumerated() {
             var own = random.fork("override", UInt64(index))
-            for node in override.select.choose(from: topology, taken: nobody, using: &own) { override.apply(to: &settings[node]) }
+            for node in override.select.choose(from: topology, taken: noneTaken, using: &own) { override.apply(to: &settings[node]) }
         }
         return settings
     }
@@ -107,7 +107,7 @@ struct NodeKey: Sendable {
 
     /// The canonical form omits newer keys unless they are set, so that existing scenarios keep their hashes.
     func isPrinted(of settings: NodeSettings) -> Bool {
-        if name == Self.conditionsKey { return settings.machine.tellsCondition }
+        if name == Self.conditionsKey { return settings.machine.reportsHealth }
         if name == Self.coldKey { return settings.machine.isCold }
         return name != Self.copyKey || settings.machine.copies || settings.sync.copyBytes == 0
     }
@@ -129,7 +129,7 @@ struct NodeKey: Sendable {
         duration("swim.announce_cap", \.membership.announceCap),
         duration("swim.join_retry_floor", \.membership.joinRetryFloor),
         duration("swim.join_retry_cap", \.membership.joinRetryCap),
-        flag(conditionsKey, \.machine.tellsCondition),
+        flag(conditionsKey, \.machine.reportsHealth),
     ]
 
     private static let broadcastKinds: [(name: String, kind: BroadcastConfiguration.Kind, shape: BroadcastConfiguration.Shape)] = [

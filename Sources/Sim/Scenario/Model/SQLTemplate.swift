@@ -38,7 +38,7 @@ package struct SQLTemplate: Hashable, Sendable {
     private static let numbers: ClosedRange<Int64> = -1_000_000_000_000_000_000...1_000_000_000_000_000_000
 
     /// Splits a text into statements at semicolons.
-    static func all(in text: String) throws(Condition.Mistake) -> [SQLTemplate] {
+    static func all(in text: String) throws(Condition.ParseError) -> [SQLTemplate] {
         let bytes = Array(text.utf8)
         var scanner = SQLScanner(bytes)
         var templates: [SQLTemplate] = []
@@ -57,13 +57,13 @@ package struct SQLTemplate: Hashable, Sendable {
                 continue
             }
             guard !"?:@$".utf8.contains(first) else {
-                throw Condition.Mistake(
+                throw Condition.ParseError(
                     message: "write parameters in braces, such as {key} or {n: 1..100}, not as ?, :name or $name")
             }
             if let written { sql += bytes[written.upperBound..<start] }
             if first == UInt8(ascii: "{") {
                 guard let end = bytes[start...].firstIndex(of: UInt8(ascii: "}")) else {
-                    throw Condition.Mistake(message: "a brace is opened and not closed")
+                    throw Condition.ParseError(message: "a brace is opened and not closed")
                 }
                 let (name, draw) = try parameter(String(decoding: bytes[(start + 1)..<end], as: UTF8.self))
                 if let draw { draws.append(draw) }
@@ -80,32 +80,32 @@ package struct SQLTemplate: Hashable, Sendable {
         return templates
     }
 
-    private static func parameter(_ written: String) throws(Condition.Mistake) -> (name: String, draw: Draw?) {
+    private static func parameter(_ written: String) throws(Condition.ParseError) -> (name: String, draw: Draw?) {
         let text = written.split(whereSeparator: \.isWhitespace).joined(separator: " ")
         let parts = text.split(separator: ":", maxSplits: 1, omittingEmptySubsequences: false)
         let name = Quantity.trim(parts[0])
         guard parts.count == 2 else { return (name, nil) }
         guard !name.isEmpty, name.allSatisfy({ $0.isLetter || $0.isNumber || $0 == "_" }), !builtIn.contains(name) else {
-            throw Condition.Mistake(
+            throw Condition.ParseError(
                 message: "{\(text)}: a random parameter needs a name of letters, digits and _, other than \(builtIn.joined(separator: ", "))"
             )
         }
         let words = parts[1].split(whereSeparator: \.isWhitespace)
         guard !words.isEmpty else {
-            throw Condition.Mistake(message: "{\(text)}: there are no values to choose from; expected {\(name): 1..100} or {\(name): a b c}")
+            throw Condition.ParseError(message: "{\(text)}: there are no values to choose from; expected {\(name): 1..100} or {\(name): a b c}")
         }
         // Treat 1-100 as a mistyped range, not as a word.
         let numerals = words[0].split(separator: "-")
         let isDashed = words.count == 1 && numerals.count == 2 && numerals.allSatisfy { Int64($0) != nil }
         guard isDashed || words.contains(where: { $0.contains("..") }) else {
             guard !words.contains(where: { $0.hasSuffix(",") || $0.hasPrefix("'") || $0.hasPrefix("\"") }) else {
-                throw Condition.Mistake(message: "{\(text)}: write the choices with neither quotes nor commas: {\(name): a b c}")
+                throw Condition.ParseError(message: "{\(text)}: write the choices with neither quotes nor commas: {\(name): a b c}")
             }
             return (name, Draw(name: name, values: .choices(words.map { Int64($0).map(Value.integer) ?? .text(String($0)) })))
         }
         let ends = parts[1].split(separator: "..", omittingEmptySubsequences: false).map { Int64(Quantity.trim($0)) }
         guard ends.count == 2, let low = ends[0], let high = ends[1], low <= high, numbers.contains(low), numbers.contains(high) else {
-            throw Condition.Mistake(message: "{\(text)}: a range is two whole numbers of up to 18 digits, the smaller one first: 1..100")
+            throw Condition.ParseError(message: "{\(text)}: a range is two whole numbers of up to 18 digits, the smaller one first: 1..100")
         }
         return (name, Draw(name: name, values: .numbers(low...high)))
     }
@@ -114,7 +114,7 @@ package struct SQLTemplate: Hashable, Sendable {
     ///
     /// - Parameter known: the parameter names that are already defined.
     func textWithParameter(known: [String]) -> String? {
-        SQLWords(sql).strings.first { string in
+        SQLAnalysis(sql).strings.first { string in
             string.split(separator: "{", omittingEmptySubsequences: false).dropFirst().contains { piece in
                 guard let end = piece.firstIndex(of: "}"), let (name, draw) = try? Self.parameter(String(piece[..<end])) else {
                     return false

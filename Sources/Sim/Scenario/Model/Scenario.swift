@@ -26,7 +26,7 @@ public struct Scenario: Hashable, Sendable {
     public var faults: [Fault]
     public var checks: [Check]
     /// The SQL checks. They are not included in `checks`.
-    package var rules: [OwnRule] = []
+    package var rules: [SQLCheck] = []
     /// The limit for SQL checks and `sql` workloads. Scenario files cannot set it.
     package var stepLimit = StepLimit.standard
     /// The enabled chaos points.
@@ -36,7 +36,7 @@ public struct Scenario: Hashable, Sendable {
     /// The tables that workloads write, as SQLite describes them.
     public internal(set) var tables: [WorkloadTable]
     /// The tables that `sql` workloads write. Their values do not encode write numbers.
-    package var ownTables: [WorkloadTable] = []
+    package var sqlTables: [WorkloadTable] = []
     /// The path as given, for messages. It is not part of the hash.
     public var file: String
     /// The cached analysis of the schema. It is stale once `schema` has changed.
@@ -125,7 +125,7 @@ public struct Workload: Hashable, Sendable {
     /// If true, the nodes of `at` write in round-robin order.
     package var isInTurn = false
     /// Set for kind `sql`, which the frozen `Kind` cannot express. `kind`, `table` and `shape` are then meaningless.
-    package var own: OwnWorkload?
+    package var own: SQLWorkload?
 
     /// What the transactions do. Each kind that writes has a `WorkloadScript`.
     public enum Kind: String, Hashable, Sendable, CaseIterable {

@@ -123,8 +123,8 @@ private struct Canonical {
         }
     }
 
-    private mutating func body(of workload: Workload, _ own: OwnWorkload) {
-        line("kind", quoted: OwnWorkload.kind)
+    private mutating func body(of workload: Workload, _ own: SQLWorkload) {
+        line("kind", quoted: SQLWorkload.kind)
         if own.isOnce {
             line("once", quoted: workload.from.text)
         } else {
@@ -142,7 +142,7 @@ private struct Canonical {
         if workload.confirmations > 0 { line("confirm", workload.confirmations) }
     }
 
-    mutating func append(_ rule: OwnRule) {
+    mutating func append(_ rule: SQLCheck) {
         header("[[check]]")
         line(rule.timing.key, quoted: "empty")
         line("name", quoted: rule.title)

@@ -33,7 +33,7 @@ extension ScenarioReader {
     private func readCondition(of check: Check, _ table: TableReader) throws(ScenarioError) -> Condition? {
         guard let text = try table.string("where") else { return nil }
         let condition: Condition
-        do throws(Condition.Mistake) {
+        do throws(Condition.ParseError) {
             condition = try Condition.parse(text)
         } catch {
             throw table.error("where", error.message, suggestion: error.suggestion)

@@ -12,7 +12,7 @@ extension ScenarioReader {
     private static let storelessFaults: [FaultKind] =
         FaultKind.partitions + FaultKind.links + FaultKind.processes + FaultKind.upgrades + FaultKind.clocks + FaultKind.clients
 
-    func validateShortCuts(_ scenario: Scenario) throws(ScenarioError) {
+    func validateLightNodes(_ scenario: Scenario) throws(ScenarioError) {
         guard scenario.sharesVersions else { return }
         let isLight = scenario.topology.realStores != nil
         func refusal(_ what: String, at path: [PathStep], _ reason: String) -> ScenarioError {
@@ -23,7 +23,7 @@ extension ScenarioReader {
                 "a fault of kind \(fault.kind)", at: [.key("fault"), .index(index), .key("kind")],
                 "it needs an independent SQLite database on every node")
         }
-        if scenario.hasOwnSQL {
+        if scenario.hasCustomSQL {
             let place: PathStep = .key(scenario.rules.isEmpty ? "workload" : "check")
             throw refusal("custom SQL", at: [place], "it needs an independent SQLite database on every node")
         }

@@ -1,6 +1,6 @@
 import PatinaProtocol
 
-/// Links and workloads.
+/// Parses the `[[link]]` sections.
 extension ScenarioReader {
     // MARK: [[link]]
 
@@ -27,7 +27,7 @@ extension ScenarioReader {
             }
             rules.append(rule)
         }
-        // The rule that catches what no other one matched.
+        // Add a default rule for pairs that no other rule matches.
         if rules.last?.from != .all || rules.last?.to != .all { rules.append(LinkRule()) }
         return rules
     }
@@ -119,7 +119,7 @@ extension ScenarioReader {
     /// Points that a measured distribution may have.
     private static let pointsMaximum = 10_000
 
-    /// A distribution: lines of `SHARE LATENCY`, such as `50% 12ms`, ascending, from 0% to 100%; what follows `#` is a comment.
+    /// Parses a distribution: ascending lines such as `50% 12ms`, from 0% to 100%. `#` starts a comment.
     private func readPoints(_ table: TableReader) throws(ScenarioError) -> [LinkModel.Latency.Point] {
         let key = table["file"] == nil ? "points" : "file"
         var lines = try table.strings("points") ?? []
@@ -137,7 +137,7 @@ extension ScenarioReader {
             guard !text.isEmpty else { continue }
             let words = text.split(separator: " ", omittingEmptySubsequences: true)
             guard words.count == 2, let share = Quantity.share(words[0]), let latency = Quantity.duration(words[1]) else {
-                let reason = Quantity.refusal(of: text, otherwise: "is no point of a distribution; expected something like \"50% 12ms\"")
+                let reason = Quantity.refusal(of: text, otherwise: "is not a point of a distribution; expected something like \"50% 12ms\"")
                 throw table.error(key, "\"\(text)\" \(reason)")
             }
             if let last = points.last, last.share >= share || last.latency > latency {

@@ -1,7 +1,7 @@
 import PatinaTOML
 
 extension ScenarioReader {
-    /// A pause of a table that nobody writes would show nothing.
+    /// Rejects a pause of a table that no workload writes, because it would test nothing.
     func validatePauses(of scenario: Scenario) throws(ScenarioError) {
         let names = scenario.writtenTables.map(\.name)
         for (index, fault) in scenario.faults.enumerated() {

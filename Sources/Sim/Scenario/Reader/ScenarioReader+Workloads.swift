@@ -12,7 +12,7 @@ extension ScenarioReader {
 
     func readWorkloads() throws(ScenarioError) -> [Workload] {
         var workloads: [Workload] = []
-        for table in try top.tables("workload", allowed: Self.workloadKeys + Self.ownWorkloadKeys) {
+        for table in try top.tables("workload", allowed: Self.workloadKeys + Self.sqlWorkloadKeys) {
             let (kind, own) = try readKind(table)
             let once = try anchor("once", of: table)
             let every = try table.duration("every")
@@ -27,11 +27,11 @@ extension ScenarioReader {
             }
             let at = try table.string("at") == "any" ? .all : try selector("at", of: table, fixed: true) ?? .all
             let workload = Workload(
-                kind: kind, table: try table.string("table") ?? (own == nil ? kind.usualTable : ""), interval: interval,
+                kind: kind, table: try table.string("table") ?? (own == nil ? kind.defaultTable : ""), interval: interval,
                 keys: try readKeys(table, of: kind), at: at,
                 from: try anchor("from", of: table) ?? once ?? TimeAnchor(.warmup),
                 to: try anchor("to", of: table) ?? TimeAnchor(once == nil ? .heal : .end),
-                rows: try table.integer("rows", in: 1...100_000) ?? 1, rowBytes: try table.bytes("row") ?? kind.usualRowBytes,
+                rows: try table.integer("rows", in: 1...100_000) ?? 1, rowBytes: try table.bytes("row") ?? kind.defaultRowBytes,
                 columns: try table.choice("columns", Workload.Columns.self) ?? .all,
                 schema: try table.string("schema"), query: try table.string("query"),
                 confirmations: try table.integer("confirm", in: 0...10_000) ?? 0, isPreloaded: try table.boolean("preloaded") ?? false,
@@ -40,26 +40,26 @@ extension ScenarioReader {
             guard workload.rows * workload.rowBytes <= 268_435_456 else {
                 throw table.error("rows", "a transaction may have at most 256MiB: \(workload.rows) rows of \(workload.rowBytes) bytes")
             }
-            try refuseStrangers(to: workload, table)
+            try rejectInapplicableKeys(to: workload, table)
             workloads.append(workload)
         }
         return workloads
     }
 
-    private func readKind(_ table: TableReader) throws(ScenarioError) -> (Workload.Kind, OwnWorkload?) {
-        let words = Workload.Kind.allCases.map(\.rawValue) + [OwnWorkload.kind]
+    private func readKind(_ table: TableReader) throws(ScenarioError) -> (Workload.Kind, SQLWorkload?) {
+        let words = Workload.Kind.allCases.map(\.rawValue) + [SQLWorkload.kind]
         let kinds = words.map { "\"\($0)\"" }.joined(separator: ", ")
         guard let word = try table.string("kind") else { throw table.error(nil, "a workload needs a kind: one of \(kinds)") }
-        if word == OwnWorkload.kind { return (.upsert, try readOwnWorkload(table)) }
+        if word == SQLWorkload.kind { return (.upsert, try readSQLWorkload(table)) }
         guard let kind = Workload.Kind(rawValue: word) else {
             throw table.error("kind", "kind = \"\(word)\" is not one of \(kinds)", suggestion: Spelling.nearest(to: word, among: words))
         }
-        for key in Self.ownWorkloadKeys where table[key] != nil { throw table.error(key, "only a workload of kind sql has \(key)") }
+        for key in Self.sqlWorkloadKeys where table[key] != nil { throw table.error(key, "only a workload of kind sql has \(key)") }
         return (kind, nil)
     }
 
     /// Rejects keys that apply only to other kinds of workload.
-    private func refuseStrangers(to workload: Workload, _ table: TableReader) throws(ScenarioError) {
+    private func rejectInapplicableKeys(to workload: Workload, _ table: TableReader) throws(ScenarioError) {
         let kind = workload.kind
         if kind != .upsert, workload.columns != .all { throw table.error("columns", "only a workload of kind upsert has columns") }
         if ![.upsert, .delete, .counter].contains(kind), workload.rows != 1 {
@@ -82,7 +82,7 @@ extension ScenarioReader {
     private enum KeyDistribution: String, CaseIterable { case uniform, zipf, sequential }
 
     private func readKeys(_ workload: TableReader, of kind: Workload.Kind) throws(ScenarioError) -> Workload.Keys {
-        guard let table = try workload.table("keys", allowed: ["dist", "n", "s"]) else { return kind.usualKeys }
+        guard let table = try workload.table("keys", allowed: ["dist", "n", "s"]) else { return kind.defaultKeys }
         guard let distribution = try table.choice("dist", KeyDistribution.self) else {
             throw table.error(nil, "keys need dist: \"uniform\", \"zipf\" or \"sequential\"")
         }
@@ -129,7 +129,7 @@ extension ScenarioReader {
 
 extension Workload.Kind {
     /// The default table.
-    fileprivate var usualTable: String {
+    fileprivate var defaultTable: String {
         switch self {
         case .upsert, .delete, .large, .hot, .subscribe: "items"
         case .counter: "counters"
@@ -138,9 +138,9 @@ extension Workload.Kind {
         }
     }
 
-    fileprivate var usualRowBytes: Int { self == .large ? 200 : 64 }
+    fileprivate var defaultRowBytes: Int { self == .large ? 200 : 64 }
 
-    fileprivate var usualKeys: Workload.Keys {
+    fileprivate var defaultKeys: Workload.Keys {
         switch self {
         case .upsert, .delete, .subscribe: .uniform(count: 1_000)
         case .counter: .uniform(count: 20)

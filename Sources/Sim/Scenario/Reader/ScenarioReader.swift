@@ -104,10 +104,10 @@ package struct ScenarioReader {
             links: links, node: node, nodeOverrides: overrides, schema: schema, workloads: workloads, faults: faults,
             checks: try readChecks(), rules: try readRules(), chaos: try readChaos(), swarm: try readSwarm(), tables: tables,
             file: source.file, probe: probes.first { $0.schema == schema })
-        try rehearse(&scenario, &probes)
+        try dryRun(&scenario, &probes)
         try validate(scenario)
         try validateTogether(scenario)
-        try validateShortCuts(scenario)
+        try validateLightNodes(scenario)
         return scenario
     }
 

@@ -31,7 +31,7 @@ package struct WorkloadPlan {
                 continue
             }
             if let statements = workload.own {
-                let script = OwnScript(statements, index: index, keys: workload.keys, nodes: nodes)
+                let script = SQLWorkloadScript(statements, index: index, keys: workload.keys, nodes: nodes)
                 sources.append(WorkloadSource(workload, script: script, from: from, to: to, random: own))
                 continue
             }

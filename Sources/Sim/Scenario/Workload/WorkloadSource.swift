@@ -10,7 +10,7 @@ package struct PlannedTransaction {
     /// If set, nodes change their schema instead of running a transaction.
     package var schema: SchemaStep?
     /// Set for a `sql` workload. The engine binds the statements when they are sent.
-    package var own: OwnTransaction?
+    package var own: SQLWorkloadTransaction?
     /// The number of other nodes that must confirm it.
     package fileprivate(set) var confirmations = 0
 

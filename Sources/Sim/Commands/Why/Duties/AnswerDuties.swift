@@ -11,12 +11,12 @@ struct AnswerDuties {
 
     private var asked: [Question: StoreTask] = [:]
 
-    mutating func lapse(in crossings: Crossings) -> String? {
-        for case (let host, .store(let operation, let token)) in crossings.effects {
+    mutating func lapse(in ioLog: NodeIOLog) -> String? {
+        for case (let host, .store(let operation, let token)) in ioLog.effects {
             let task = StoreTask(operation)
             if task.kind == .read || task.kind == .audit { asked[Question(life: Life(host), token: token)] = task }
         }
-        for case (let host, .stored(let token, let result)) in crossings.events {
+        for case (let host, .stored(let token, let result)) in ioLog.events {
             guard let task = asked.removeValue(forKey: Question(life: Life(host), token: token)) else { continue }
             let words: String?
             switch (task, StoreReply(result, answering: task.kind)) {

@@ -13,12 +13,12 @@ struct ChoreDuties {
     private var turn: Turn?
 
     /// Before a step. What comes to a machine that is slow or stands still may have to wait, and is not judged.
-    mutating func expect(_ happening: Happening, in simulation: Simulation) {
+    mutating func expect(_ pending: SimulatorEvent, in simulation: Simulation) {
         turn = nil
-        guard let host = simulation.node(at: happening).map({ simulation.hosts[$0] }), !host.isHindered else { return }
-        switch happening {
-        case .storeUpkeep(_, host.life): turn = .upkeep(host)
-        case .storeMaintains(_, host.life): turn = Self.newestForgotten(at: host).map { .maintenance(host, forgotten: $0) }
+        guard let host = simulation.node(at: pending).map({ simulation.hosts[$0] }), !host.isStalled else { return }
+        switch pending {
+        case .schemaWork(_, host.processID): turn = .upkeep(host)
+        case .storeMaintains(_, host.processID): turn = Self.newestForgotten(at: host).map { .maintenance(host, forgotten: $0) }
         default: break
         }
     }
@@ -27,7 +27,7 @@ struct ChoreDuties {
         switch turn {
         case .upkeep(let host):
             guard host.process?.store?.needsUpkeep == true, !host.hasFailingDisk,
-                !simulation.awaits({ if case .storeUpkeep(host.index, host.life) = $0 { true } else { false } })
+                !simulation.awaits({ if case .schemaWork(host.index, host.processID) = $0 { true } else { false } })
             else { return nil }
             return "the store of node:\(host.index) has versions or values that wait for it to take them, and does not go on with them"
         case .maintenance(let host, let before):
@@ -50,7 +50,7 @@ struct ChoreDuties {
 
 extension Simulation {
     /// Whether such a thing is going to happen.
-    func awaits(_ isMeant: (Happening) -> Bool) -> Bool {
+    func awaits(_ isMeant: (SimulatorEvent) -> Bool) -> Bool {
         var coming = timeline.heap
         while let entry = coming.pop() { if isMeant(entry.payload) { return true } }
         return false

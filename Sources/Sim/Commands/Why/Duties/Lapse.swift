@@ -19,18 +19,18 @@ struct Lapse: Equatable {
     /// The first up to the end of the journal; nil in a sound cluster.
     static func find(in run: FailingRun, _ journal: RunJournal) throws(Divergence) -> Lapse? {
         let simulation = run.begin()
-        let crossings = Crossings()
-        simulation.crossings = crossings
+        let ioLog = NodeIOLog()
+        simulation.ioLog = ioLog
         var (peers, answers, chores, lives) = (PeerDuties(), AnswerDuties(), ChoreDuties(), LifeDuties())
         for step in 1..<(journal.last + 1) {
-            guard let happening = simulation.nextHappening() else { throw Divergence(step: step) }
-            (crossings.events, crossings.effects) = ([], [])
-            chores.expect(happening, in: simulation)
-            simulation.process(happening)
+            guard let pending = simulation.nextEvent() else { throw Divergence(step: step) }
+            (ioLog.events, ioLog.effects) = ([], [])
+            chores.expect(pending, in: simulation)
+            simulation.process(pending)
             guard simulation.timeline.trace.digest.low == journal.steps[step].trace else { throw Divergence(step: step) }
-            let words = peers.lapse(in: crossings) ?? answers.lapse(in: crossings) ?? chores.lapse(in: simulation)
+            let words = peers.lapse(in: ioLog) ?? answers.lapse(in: ioLog) ?? chores.lapse(in: simulation)
             if let words { return Lapse(step: step, words: words) }
-            if let lapse = lives.lapse(after: happening, at: step, in: simulation) { return lapse }
+            if let lapse = lives.lapse(after: pending, at: step, in: simulation) { return lapse }
         }
         return nil
     }
@@ -41,7 +41,7 @@ struct Life: Hashable {
     let host: Int
     let number: Int
 
-    init(_ host: Host) { (self.host, number) = (host.index, host.life) }
+    init(_ host: Host) { (self.host, number) = (host.index, host.processID) }
 }
 
 extension Host {

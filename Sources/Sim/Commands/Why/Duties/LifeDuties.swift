@@ -23,16 +23,16 @@ struct LifeDuties {
     private var seen: [Int: Seen] = [:]
 
     /// After a step. What a process has left undone may show at the next start only, and is laid at the step that ended it.
-    mutating func lapse(after happening: Happening, at step: Int, in simulation: Simulation) -> Lapse? {
-        if case .parts(let node, let life, let parting) = happening, parting.step == .giveUpIdentity, seen[node]?.life.number == life {
+    mutating func lapse(after pending: SimulatorEvent, at step: Int, in simulation: Simulation) -> Lapse? {
+        if case .resolvesClone(let node, let life, let parting) = pending, parting.step == .giveUpIdentity, seen[node]?.life.number == life {
             let host = simulation.hosts[node]
             if host.identity != seen[node]?.identity {
                 seen[node]?.parted = (parting.floor, host.identity)
-            } else if host.isUp, !host.isHindered, !simulation.awaitsParting(of: host, from: parting.copy) {
+            } else if host.isUp, !host.isStalled, !simulation.awaitsParting(of: host, from: parting.copy) {
                 return Lapse(step: step, words: "node:\(node) had to leave its identity to a copy of itself, and kept it")
             }
         }
-        let hosts = simulation.node(at: happening).map { [simulation.hosts[$0]] } ?? simulation.hosts
+        let hosts = simulation.node(at: pending).map { [simulation.hosts[$0]] } ?? simulation.hosts
         for host in hosts {
             if let lapse = follow(host, at: step) { return lapse }
             if let words = unheededCopy(at: host, in: simulation) { return Lapse(step: step, words: words) }
@@ -80,6 +80,6 @@ struct LifeDuties {
 
 extension Simulation {
     fileprivate func awaitsParting(of host: Host, from copy: UInt64) -> Bool {
-        awaits { if case .parts(host.index, host.life, let parting) = $0 { parting.copy == copy } else { false } }
+        awaits { if case .resolvesClone(host.index, host.processID, let parting) = $0 { parting.copy == copy } else { false } }
     }
 }

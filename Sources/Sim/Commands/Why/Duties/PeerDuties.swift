@@ -7,11 +7,11 @@ struct PeerDuties {
     /// Sync sessions that each process has opened.
     private var opened: [Life: UInt64] = [:]
 
-    mutating func lapse(in crossings: Crossings) -> String? {
-        for case (let host, .openSession) in crossings.effects { opened[Life(host), default: 0] += 1 }
+    mutating func lapse(in ioLog: NodeIOLog) -> String? {
+        for case (let host, .openSession) in ioLog.effects { opened[Life(host), default: 0] += 1 }
         // Whoever speaks another major version understands nothing, and rightly.
-        for (host, event) in crossings.events where host.isUp && host.wire != .otherMajor {
-            if let words = lapse(of: host, given: event, effects: crossings.effects.filter { $0.host === host }.map(\.effect)) {
+        for (host, event) in ioLog.events where host.isUp && host.wire != .otherMajor {
+            if let words = lapse(of: host, given: event, effects: ioLog.effects.filter { $0.host === host }.map(\.effect)) {
                 return "node:\(host.index) \(words)"
             }
         }

@@ -1,10 +1,10 @@
 import PatinaProtocol
 
 /// Summarises what one fault of the scenario did in a run, for the report.
-package struct FaultAccount: Hashable, Sendable {
+package struct FaultSummary: Hashable, Sendable {
     package let id: String
     package let kind: String
-    package private(set) var strikes = 0
+    package private(set) var firings = 0
     /// The affected nodes in ascending order, or nil if the kind does not select nodes.
     package private(set) var nodes: [Int]?
     /// For a partition, the sides of each of its first `cutsMaximum` firings.
@@ -25,11 +25,11 @@ package struct FaultAccount: Hashable, Sendable {
 
     /// - Parameter end: the end of the firing's last action.
     fileprivate mutating func add(_ whole: FaultPlan.Whole, until end: Instant, nodeCount: Int) {
-        strikes += 1
+        firings += 1
         lasted = lasted + (end - min(whole.start, end))
-        guard let struck = whole.nodes else { return }
+        guard let affected = whole.nodes else { return }
         var mask = [Bool](repeating: false, count: nodeCount)
-        for node in struck + (nodes ?? []) { mask[node] = true }
+        for node in affected + (nodes ?? []) { mask[node] = true }
         nodes = mask.indices.filter { mask[$0] }
     }
 
@@ -48,12 +48,12 @@ package struct FaultAccount: Hashable, Sendable {
 }
 
 /// Finds the faults of a run that had no effect, or less than the scenario specifies.
-private struct FaultJudge {
+private struct FaultEvaluator {
     let plan: FaultPlan
     let scenario: Scenario
-    let marks: StrikeMarks?
+    let marks: FaultEffects?
 
-    typealias Finding = FaultAccount.Finding
+    typealias Finding = FaultSummary.Finding
 
     private var heal: Duration { scenario.duration - scenario.drain }
     private var tooLate: String { "it would begin after all faults have healed (at \(Quantity.print(heal)); see run.drain)" }
@@ -99,18 +99,18 @@ private struct FaultJudge {
     }
 
     /// Compares the only firing of a fault with its specification.
-    private func shortfall(of fault: Fault, _ strike: FaultPlan.Occurrence) -> Finding? {
-        let whole = strike.whole
+    private func shortfall(of fault: Fault, _ firing: FaultPlan.Occurrence) -> Finding? {
+        let whole = firing.whole
         if whole.start >= .zero + scenario.duration { return Finding(words: "it would begin after the end of the run") }
         if whole.nodes?.isEmpty ?? false { return Finding(words: "no node is left to select") }
-        if let cut = strike.action as? PartitionAction, !cut.partition.isSplit { return Finding(words: "all nodes are on one side") }
+        if let cut = firing.action as? PartitionAction, !cut.partition.isSplit { return Finding(words: "all nodes are on one side") }
         guard let end = whole.end, FaultKind.named(fault.kind)?.lasts ?? false else { return nil }
         switch fault.length {
         case .forever: return nil
         case .untilHeal: return end == whole.start ? Finding(words: tooLate, isIdle: !isDrawn) : nil
         case .uniform(let range):
             guard end - whole.start < range.lowerBound else { return nil }
-            if end == whole.start, strike.action.needsTime { return Finding(words: tooLate) }
+            if end == whole.start, firing.action.needsTime { return Finding(words: tooLate) }
             let length = Quantity.print(end - whole.start)
             return .init(
                 words: "it ended after \(length), because all faults heal at \(Quantity.print(heal)) (see run.drain)", isIdle: false)
@@ -122,9 +122,9 @@ extension FaultPlan {
     /// Summarises each fault, in scenario order.
     ///
     /// - Parameter marks: the observed effects of the firings. If nil, only the plan is evaluated.
-    package func accounts(of scenario: Scenario, marks: StrikeMarks? = nil) -> [FaultAccount] {
+    package func accounts(of scenario: Scenario, marks: FaultEffects? = nil) -> [FaultSummary] {
         let last = Instant.zero + scenario.duration
-        var accounts = scenario.faults.map { FaultAccount($0) }
+        var accounts = scenario.faults.map { FaultSummary($0) }
         var own = [[Int]](repeating: [], count: accounts.count)
         // One firing may consist of many occurrences, interleaved with those of other faults.
         var open: [(whole: Whole, end: Instant)?] = .init(repeating: nil, count: accounts.count)
@@ -132,10 +132,10 @@ extension FaultPlan {
             if let (whole, end) = open[fault] { accounts[fault].add(whole, until: end, nodeCount: scenario.topology.nodes) }
             open[fault] = nil
         }
-        for (strike, occurrence) in occurrences.enumerated() {
+        for (firing, occurrence) in occurrences.enumerated() {
             let fault = occurrence.fault
-            own[fault].append(strike)
-            accounts[fault].add(occurrence.action, datagrams: marks?.datagrams(of: strike))
+            own[fault].append(firing)
+            accounts[fault].add(occurrence.action, datagrams: marks?.datagrams(of: firing))
             let end = min(occurrence.end ?? last, last)
             if let present = open[fault], present.whole == occurrence.whole {
                 open[fault]?.end = max(present.end, end)
@@ -144,7 +144,7 @@ extension FaultPlan {
             close(fault)
             open[fault] = (occurrence.whole, end)
         }
-        let judge = FaultJudge(plan: self, scenario: scenario, marks: marks)
+        let judge = FaultEvaluator(plan: self, scenario: scenario, marks: marks)
         for fault in accounts.indices {
             close(fault)
             for finding in judge.findings(scenario.faults[fault], own[fault]) { accounts[fault].find(finding) }

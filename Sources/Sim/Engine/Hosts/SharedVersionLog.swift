@@ -2,7 +2,7 @@ import PatinaProtocol
 import PatinaSimScenario
 
 /// Holds one copy of every version of a run, as it was written. Light stores refer to positions in it instead of storing rows.
-final class VersionShelf {
+final class SharedVersionLog {
     struct Version {
         let chunks: [Chunk]
         /// The rows that it wrote, as indexes into `histories`.

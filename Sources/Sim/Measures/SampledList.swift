@@ -2,7 +2,7 @@
 ///
 /// The sequence is divided into stretches of equal length, and every `stride`-th stretch is kept. When the list is full, it drops every
 /// second stretch and doubles the stride.
-package struct SpreadList<Element> {
+package struct SampledList<Element> {
     private let length: Int
     private let capacity: Int
     private var stride = 1

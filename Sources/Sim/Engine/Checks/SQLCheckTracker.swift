@@ -6,7 +6,7 @@ import PatinaStore
 /// Evaluates a scenario's SQL checks. The engine runs the queries on the nodes and reports the results here.
 ///
 /// It cannot see a node's state between two queries. The simulator queries after every change, but a live run can only poll.
-package struct RuleBoard: Sendable {
+package struct SQLCheckTracker: Sendable {
     /// The outcome of a query on one node.
     package enum Reply: Sendable {
         case rows(QueryAnswer)
@@ -17,7 +17,7 @@ package struct RuleBoard: Sendable {
     }
 
     private struct Entry {
-        let rule: OwnRule
+        let rule: SQLCheck
         let nodes: [Int]
         /// When the check applies; nil if that time is not reached in this run.
         var window: ClosedRange<Instant>?
@@ -25,7 +25,7 @@ package struct RuleBoard: Sendable {
         var replies: [Reply]
         /// Set once the result is final.
         var verdict: (valid: Bool, detail: String)?
-        var looks = 0
+        var evaluations = 0
         /// True once it has been evaluated with replies from all nodes.
         var hasBegun = false
         /// True if the query itself failed, which fails the check in any cluster state.
@@ -89,7 +89,7 @@ package struct RuleBoard: Sendable {
         let finding = self.finding(entry)
         entries[rule].hasBegun = true
         if case .failure = finding { entries[rule].isFaulty = true }
-        if finding != .nobody { entries[rule].looks += 1 }
+        if finding != .nobody { entries[rule].evaluations += 1 }
         switch (entry.rule.timing, finding) {
         case (.eventually, .nothing):
             entries[rule].verdict = (true, "\(Instant.zero + (now - window.lowerBound)) after \(window.lowerBound)")
@@ -124,7 +124,7 @@ package struct RuleBoard: Sendable {
             }
         }
         guard !answers.isEmpty else { return .nobody }
-        guard entry.rule.isOfWhole else {
+        guard entry.rule.isClusterWide else {
             let offending = answers.first { !$0.answer.rows.isEmpty }
             return offending.map { .offence("invariant violated on node:\($0.node), \(Self.shown($0.answer))") } ?? .nothing
         }
@@ -175,9 +175,9 @@ package struct RuleBoard: Sendable {
                 return result
             }
             guard entry.window != nil else { return unjudged("\(entry.rule.timing.after?.text ?? "") is not reached in this run") }
-            guard entry.looks > 0 else { return unjudged("no node could be queried") }
+            guard entry.evaluations > 0 else { return unjudged("no node could be queried") }
             guard hasWrites else { return unjudged("nothing was written") }
-            let held = entry.rule.timing == .atRest ? "no rows at the end" : "no rows in any of \(entry.looks) evaluations"
+            let held = entry.rule.timing == .atRest ? "no rows at the end" : "no rows in any of \(entry.evaluations) evaluations"
             return SimulationReport.CheckResult(name: entry.rule.name, valid: true, detail: entry.verdict?.detail ?? held)
         }
     }

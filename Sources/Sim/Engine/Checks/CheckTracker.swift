@@ -3,7 +3,7 @@ import PatinaSimMeasures
 import PatinaSimScenario
 
 /// Tracks the state of each built-in check of a scenario during a run, and produces the results for the report.
-package struct CheckBoard {
+package struct CheckTracker {
     private struct Entry {
         let check: Check
         /// The name in the report.
@@ -18,7 +18,7 @@ package struct CheckBoard {
         /// Set once the result is final.
         var verdict: Verdict?
         /// Why the check is inconclusive.
-        var doubt: String?
+        var inconclusiveReason: String?
         /// The latest reason why the goal is not reached yet.
         var reason = "it was never evaluated"
         var isWatched = true
@@ -59,7 +59,7 @@ package struct CheckBoard {
             if case .eventually(_, let after, let within) = check {
                 if let begin = faults.time(of: after).map({ max(.zero, $0) }) {
                     if begin <= end { entry.window = begin...min(end, begin + within) }
-                    if begin > end { entry.doubt = "this time is after the end of the run" }
+                    if begin > end { entry.inconclusiveReason = "this time is after the end of the run" }
                 } else if faults.neverEnds(after) {
                     entry.verdict = Verdict(valid: false, detail: "\(after.text) is never reached: the fault fires and does not end")
                 }
@@ -143,9 +143,9 @@ package struct CheckBoard {
     }
 
     /// Marks an invariant as inconclusive. A violation takes precedence.
-    mutating func doubted(_ invariant: Check.Invariant, _ detail: String) {
+    mutating func markInconclusive(_ invariant: Check.Invariant, _ detail: String) {
         for index in entries.indices {
-            if case .always(invariant) = entries[index].check { entries[index].doubt = entries[index].doubt ?? detail }
+            if case .always(invariant) = entries[index].check { entries[index].inconclusiveReason = entries[index].inconclusiveReason ?? detail }
         }
     }
 
@@ -183,7 +183,7 @@ package struct CheckBoard {
     }
 
     /// Evaluates a goal. `judge` returns why it is not reached yet, or nil if it is.
-    package mutating func look(_ index: Int, at now: Instant, judge: (inout GoalTracker) -> String?) {
+    package mutating func evaluate(_ index: Int, at now: Instant, judge: (inout GoalTracker) -> String?) {
         guard var goal = entries[index].goal, let window = entries[index].window, entries[index].verdict == nil else { return }
         let obstacle = judge(&goal)
         entries[index].goal = goal
@@ -215,13 +215,13 @@ package struct CheckBoard {
             switch entry.check {
             case .always:
                 result.valid = entry.verdict?.valid ?? true
-                result.isJudged = entry.verdict != nil || entry.doubt == nil
-                result.detail = entry.verdict?.detail ?? entry.doubt.map { "not judged: \($0)" } ?? "passed at every check"
+                result.isJudged = entry.verdict != nil || entry.inconclusiveReason == nil
+                result.detail = entry.verdict?.detail ?? entry.inconclusiveReason.map { "not judged: \($0)" } ?? "passed at every check"
             case .eventually(_, let after, _):
                 result.valid = entry.verdict?.valid ?? (entry.window == nil)
-                result.isJudged = entry.doubt == nil
+                result.isJudged = entry.inconclusiveReason == nil
                 result.detail =
-                    entry.verdict?.detail ?? entry.doubt.map { "not judged: \(after.text): \($0)" }
+                    entry.verdict?.detail ?? entry.inconclusiveReason.map { "not judged: \(after.text): \($0)" }
                     ?? (entry.window == nil ? "\(after.text) is not reached in this run" : entry.reason)
             case .never(.declaredDown, let grace):
                 let found = declarations[index]

@@ -1,7 +1,7 @@
 import PatinaProtocol
 
 /// A workload of kind `sql`: each client runs an optional query and then one transaction, both written by the user.
-package struct OwnWorkload: Hashable, Sendable {
+package struct SQLWorkload: Hashable, Sendable {
     package static let kind = "sql"
 
     /// The query. Its first row supplies parameters to the statements, and if it returns none the client writes nothing.
@@ -23,10 +23,10 @@ package struct OwnWorkload: Hashable, Sendable {
 }
 
 /// One transaction of a `sql` workload, with its random parameters chosen. The engine supplies those that depend on the cluster.
-package final class OwnTransaction: Sendable {
+package final class SQLWorkloadTransaction: Sendable {
     /// The index of its workload in the scenario.
     package let index: Int
-    package let workload: OwnWorkload
+    package let workload: SQLWorkload
     package let think: Duration
     private let drawn: [Statement.NamedValue]
 
@@ -39,7 +39,7 @@ package final class OwnTransaction: Sendable {
         package init(wall: Int64, now: Instant) { (self.wall, self.now) = (wall, now) }
     }
 
-    init(index: Int, workload: OwnWorkload, think: Duration, drawn: [Statement.NamedValue]) {
+    init(index: Int, workload: SQLWorkload, think: Duration, drawn: [Statement.NamedValue]) {
         (self.index, self.workload, self.think, self.drawn) = (index, workload, think, drawn)
     }
 

@@ -4,7 +4,7 @@ import PatinaSimScenario
 
 /// Counts the outcomes of the transactions of `sql` workloads, for the implicit check `own SQL runs`. An SQL check proves nothing if it
 /// passes only because the workload's statements failed.
-package struct OwnTally: Sendable {
+package struct SQLWorkloadTally: Sendable {
     private struct Counts {
         var (changed, unchanged, constrained) = (0, 0, 0)
         var firstConstraint: String?
@@ -22,12 +22,12 @@ package struct OwnTally: Sendable {
     }
 
     /// - Parameter changed: whether the transaction changed data. It is false if the client's query returned no row.
-    package mutating func done(_ client: OwnTransaction, changed: Bool) {
+    package mutating func done(_ client: SQLWorkloadTransaction, changed: Bool) {
         if changed { counts[client.index]?.changed += 1 } else { counts[client.index]?.unchanged += 1 }
     }
 
     /// Records a failed statement. Constraint violations and errors caused by a schema rollout are expected, and do not fail the check.
-    package mutating func refused(_ client: OwnTransaction, by node: Int, at now: Instant, _ reason: String) {
+    package mutating func refused(_ client: SQLWorkloadTransaction, by node: Int, at now: Instant, _ reason: String) {
         if reason.contains("constraint failed") {
             counts[client.index]?.constrained += 1
             if counts[client.index]?.constrained == 1 { counts[client.index]?.firstConstraint = reason }

@@ -4,7 +4,7 @@ import PatinaStore
 /// The check `ledger-matches-store`: at the end of a run, a node's in-memory ledger equals that of its store.
 ///
 /// A node with a store operation in progress is skipped, because the two may legitimately differ until the reply arrives.
-enum LedgerCopy {
+enum LedgerComparison {
     static func difference(_ node: borrowing Node, _ store: Store) -> String? {
         node.status.storeOperations == 0 ? difference(node.ledger, store.ledger) : nil
     }

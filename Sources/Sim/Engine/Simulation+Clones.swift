@@ -19,7 +19,7 @@ extension Simulation {
     }
 
     /// Adopts the actor ID of the host's database, which may have changed with the disk.
-    func follow(_ actor: ActorID, at host: Host) {
+    func adopt(_ actor: ActorID, at host: Host) {
         guard host.identity != actor else { return }
         host.identity = actor
         if hostOf[actor] == nil { hostOf[actor] = host.index }
@@ -28,12 +28,12 @@ extension Simulation {
     /// Queues clone resolution for the writer.
     func schedule(_ parting: Parting, at host: Host) {
         guard mutant != .twinOverlooked, mutant != .twinUnheardOf || parting.address != nil else { return }
-        timeline.heap.push(.parts(host: host.index, life: host.life, parting), at: write(at: host).nanoseconds)
+        timeline.heap.push(.resolvesClone(host: host.index, processID: host.processID, parting), at: write(at: host).nanoseconds)
     }
 
-    func carryOut(_ parting: Parting, at host: Host, life: Int) {
-        guard host.life == life, let store = host.process?.store else { return }
-        timeline.trace.record(.upkeep, host: host.index, at: clock.now)
+    func carryOut(_ parting: Parting, at host: Host, processID: Int) {
+        guard host.processID == processID, let store = host.process?.store else { return }
+        timeline.trace.record(.schemaWork, host: host.index, at: clock.now)
         var parting = parting
         let floor = parting.floor
         if mutant == .twinStays { parting.step = .renumber }
@@ -55,7 +55,7 @@ extension Simulation {
             }
         } catch {
             noteFailure(of: error, at: host, "clone resolution")
-            timeline.heap.push(.parts(host: host.index, life: life, parting), at: (clock.now + Store.partingPause).nanoseconds)
+            timeline.heap.push(.resolvesClone(host: host.index, processID: processID, parting), at: (clock.now + Store.partingPause).nanoseconds)
         }
     }
 }

@@ -1,14 +1,14 @@
 import PatinaProtocol
 
-/// `sql`: draws the node and the parameters. What the cluster answers changes nothing about the next draw.
-struct OwnScript: WorkloadScript {
+/// The workload `sql`: chooses the node and the parameters of each transaction, independently of any query result.
+struct SQLWorkloadScript: WorkloadScript {
     private let index: Int
-    private let workload: OwnWorkload
+    private let workload: SQLWorkload
     private let draws: [SQLTemplate.Draw]
     private let nodes: [Int]
     private var keys: KeyChooser
 
-    init(_ workload: OwnWorkload, index: Int, keys: Workload.Keys, nodes: [Int]) {
+    init(_ workload: SQLWorkload, index: Int, keys: Workload.Keys, nodes: [Int]) {
         (self.index, self.workload, self.nodes) = (index, workload, nodes)
         draws = workload.draws
         self.keys = KeyChooser(keys)
@@ -23,7 +23,7 @@ struct OwnScript: WorkloadScript {
             Statement.NamedValue(name: "id", value: .integer(Int64(number))),
         ]
         for draw in draws { drawn.append(Statement.NamedValue(name: draw.name, value: draw.value(using: &random))) }
-        transaction.own = OwnTransaction(index: index, workload: workload, think: random.duration(in: workload.think), drawn: drawn)
+        transaction.own = SQLWorkloadTransaction(index: index, workload: workload, think: random.duration(in: workload.think), drawn: drawn)
         return transaction
     }
 }

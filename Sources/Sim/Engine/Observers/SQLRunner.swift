@@ -4,9 +4,9 @@ import PatinaSimScenario
 import PatinaStore
 
 /// Runs the queries of a scenario's SQL workloads and SQL checks on the simulated hosts, and keeps their results.
-final class OwnSQLState {
-    private(set) var rules: RuleBoard
-    var tally: OwnTally
+final class SQLRunner {
+    private(set) var rules: SQLCheckTracker
+    var tally: SQLWorkloadTally
     /// The step limits, indexed by workload and by rule.
     let workloadBounds: [StepBound]
     private let ruleBounds: [StepBound]
@@ -16,8 +16,8 @@ final class OwnSQLState {
     private let referee: Referee
 
     init(scenario: Scenario, faults: FaultPlan, hosts: [Host], clock: VirtualClock, referee: Referee) {
-        rules = RuleBoard(scenario: scenario, faults: faults)
-        tally = OwnTally(scenario)
+        rules = SQLCheckTracker(scenario: scenario, faults: faults)
+        tally = SQLWorkloadTally(scenario)
         workloadBounds = scenario.workloads.map { _ in scenario.stepLimit.makeBound() }
         ruleBounds = scenario.rules.map { _ in scenario.stepLimit.makeBound() }
         stepLimit = scenario.stepLimit
@@ -25,7 +25,7 @@ final class OwnSQLState {
     }
 
     /// Runs a query as a client would: on committed data, through a read connection.
-    func ask(_ query: Statement, at host: Host, within bound: StepBound, isFirstEnough: Bool = false) -> RuleBoard.Reply {
+    func ask(_ query: Statement, at host: Host, within bound: StepBound, isFirstEnough: Bool = false) -> SQLCheckTracker.Reply {
         guard let process = host.process, let store = process.store else { return .silence }
         do throws(StoreError) {
             let reader = if let open = process.reader { open } else { try store.makeReader() }

@@ -1,7 +1,7 @@
 import PatinaStore
 
 /// Static analysis of a user's SQL statement from its tokens: the table that it writes, and any non-deterministic functions.
-struct SQLWords {
+struct SQLAnalysis {
     private let bytes: [UInt8]
     private let scanner: SQLScanner
     private let tokens: [SQLScanner.Token]

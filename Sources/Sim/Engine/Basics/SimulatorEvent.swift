@@ -5,10 +5,10 @@ import PatinaSimScenario
 ///
 /// An event for a process carries the process ID, and is dropped if that process has ended. Every entry is as large as the largest case and
 /// many are pending at once, so rare large cases are indirect.
-package enum Happening {
+package enum SimulatorEvent {
     /// A host starts its process.
     case hostStarts(Int)
-    case timer(host: Int, life: Int, Timer)
+    case timer(host: Int, processID: Int, Timer)
     case datagram(from: Int, to: Int, bytes: [UInt8])
     case message(Message)
     /// Retries a message that could not be sent.
@@ -17,23 +17,23 @@ package enum Happening {
     /// Retries the unsent items of a session.
     case sessionRetry(session: Int, serial: UInt64, direction: Int, attempt: Int)
     /// The transport reports `sessionLost` or `peerLost` to a process.
-    case transportEvent(host: Int, life: Int, Event)
+    case transportEvent(host: Int, processID: Int, Event)
     /// The idle timeout of a connection whose peer has crashed.
     case connectionExpires(connection: Int, epoch: UInt64)
-    case storeFinishes(host: Int, life: Int, StoreTask, StoreToken)
+    case storeFinishes(host: Int, processID: Int, StoreTask, StoreToken)
     /// A fatal storage error in a write that no caller waits for.
-    case storeBreaks(host: Int, life: Int, reason: String)
+    case storeBreaks(host: Int, processID: Int, reason: String)
     /// A step of background schema work.
-    case storeUpkeep(host: Int, life: Int)
+    case schemaWork(host: Int, processID: Int)
     /// A step of periodic store maintenance.
-    case storeMaintains(host: Int, life: Int)
+    case storeMaintains(host: Int, processID: Int)
     /// A step of clone resolution.
-    indirect case parts(host: Int, life: Int, Parting)
+    indirect case resolvesClone(host: Int, processID: Int, Parting)
     /// A WAL checkpoint.
-    case logMoves(host: Int, life: Int)
+    case checkpoint(host: Int, processID: Int)
     case transactionArrives(source: Int)
     /// The writer commits the waiting transactions.
-    case transactionFinishes(host: Int, life: Int)
+    case transactionFinishes(host: Int, processID: Int)
     /// A client of a `sql` workload runs its query, and later sends the transaction built from the result.
     indirect case clientReads(PlannedTransaction)
     indirect case clientWrites(PlannedTransaction, QueryAnswer)
@@ -45,27 +45,27 @@ package enum Happening {
     case checkBegins(Int)
     case poll
     /// The periodic check of the `always` invariants.
-    case look
+    case invariantCheck
     /// A host that was paused or busy handles the next event in its inbox.
     case hostResumes(Int)
     /// A host updates its subscriptions.
-    case subscriptionTurn(host: Int, life: Int)
+    case subscriptionTurn(host: Int, processID: Int)
     /// A node receives its periodic health report.
-    case tellsCondition(host: Int, life: Int)
+    case reportsHealth(host: Int, processID: Int)
     /// The recorder takes a sample for the time series.
     case sample
 
     /// A reliable message in flight.
     package struct Message {
         package let from: Int
-        let fromLife: Int
+        let fromProcessID: Int
         package let to: Int
         package let connection: Int
         let epoch: UInt64
         package let bytes: [UInt8]
         package var attempt = 0
         /// The receiver's process ID; 0 until the message is sent.
-        var toLife = 0
+        var toProcessID = 0
     }
 
     /// An item that arrives on a session.
@@ -73,7 +73,7 @@ package enum Happening {
         package let session: Int
         package let serial: UInt64
         package let direction: Int
-        let toLife: Int
+        let toProcessID: Int
         package let item: SessionItem
     }
 }

@@ -5,18 +5,18 @@ import PatinaStore
 
 /// The clients of `sql` workloads.
 extension Simulation {
-    func clientArrives(_ transaction: PlannedTransaction, _ client: OwnTransaction) {
+    func clientArrives(_ transaction: PlannedTransaction, _ client: SQLWorkloadTransaction) {
         // Go through the inbox, because a paused host does not answer queries.
         if client.workload.read == nil { clientWrites(transaction, after: nil) } else { process(.clientReads(transaction)) }
     }
 
     func clientReads(_ transaction: PlannedTransaction) {
         let host = hosts[transaction.node]
-        guard let ownSQL, let client = transaction.own, let query = client.query(at: moment(at: host)) else { return }
-        switch ownSQL.ask(query, at: host, within: ownSQL.workloadBounds[client.index], isFirstEnough: true) {
+        guard let sqlRunner, let client = transaction.own, let query = client.query(at: moment(at: host)) else { return }
+        switch sqlRunner.ask(query, at: host, within: sqlRunner.workloadBounds[client.index], isFirstEnough: true) {
         case .silence: refuse(at: host)
         case .failure(let reason): clientRefused(client, at: host, reason)
-        case .rows(let answer) where answer.rows.isEmpty: ownSQL.tally.done(client, changed: false)
+        case .rows(let answer) where answer.rows.isEmpty: sqlRunner.tally.done(client, changed: false)
         case .rows(let answer): timeline.heap.push(.clientWrites(transaction, answer), at: (clock.now + client.think).nanoseconds)
         }
     }
@@ -28,15 +28,15 @@ extension Simulation {
     }
 
     func bounded(_ transaction: PlannedTransaction, in store: Store) -> SharedTransaction {
-        guard let ownSQL, let client = transaction.own else { return SharedTransaction(transaction.statements) }
-        return ownSQL.workloadBounds[client.index].transaction(transaction.statements, in: store)
+        guard let sqlRunner, let client = transaction.own else { return SharedTransaction(transaction.statements) }
+        return sqlRunner.workloadBounds[client.index].transaction(transaction.statements, in: store)
     }
 
-    func clientRefused(_ client: OwnTransaction, at host: Host, _ reason: String) {
+    func clientRefused(_ client: SQLWorkloadTransaction, at host: Host, _ reason: String) {
         refuse(at: host)
-        ownSQL?.tally.refused(client, by: host.index, at: clock.now, reason)
-        if let failure = ownSQL?.tally.firstFailure { referee.checks.violatedElsewhere(at: failure.at) }
+        sqlRunner?.tally.refused(client, by: host.index, at: clock.now, reason)
+        if let failure = sqlRunner?.tally.firstFailure { referee.checks.violatedElsewhere(at: failure.at) }
     }
 
-    private func moment(at host: Host) -> OwnTransaction.Moment { OwnTransaction.Moment(wall: host.wall.nanoseconds, now: clock.now) }
+    private func moment(at host: Host) -> SQLWorkloadTransaction.Moment { SQLWorkloadTransaction.Moment(wall: host.wall.nanoseconds, now: clock.now) }
 }

@@ -1,7 +1,7 @@
 import PatinaProtocol
 
 /// Measures, for each crash, how long it takes until 99% of the continuously running nodes have declared the crashed node down.
-package struct CrashWitnesses {
+package struct CrashDetection {
     private struct Crash {
         let at: Instant
         /// For each node, true if it has been up since the crash and has not yet declared it.

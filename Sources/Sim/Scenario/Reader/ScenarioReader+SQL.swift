@@ -1,13 +1,13 @@
 import PatinaProtocol
 import PatinaTOML
 
-/// Parses SQL workloads and SQL checks. `SQLRehearsal` later validates them against the schema.
+/// Parses SQL workloads and SQL checks. `SQLDryRun` later validates them against the schema.
 extension ScenarioReader {
     // MARK: [[workload]]
 
-    static let ownWorkloadKeys = ["sql", "read", "think", "once"]
+    static let sqlWorkloadKeys = ["sql", "read", "think", "once"]
 
-    func readOwnWorkload(_ table: TableReader) throws(ScenarioError) -> OwnWorkload {
+    func readSQLWorkload(_ table: TableReader) throws(ScenarioError) -> SQLWorkload {
         for key in ["table", "rows", "row", "columns", "schema", "query", "preloaded", "in_turn"] where table[key] != nil {
             throw table.error(key, "a workload of kind sql has no \(key); put its statements in sql, and an optional query in read")
         }
@@ -19,7 +19,7 @@ extension ScenarioReader {
         guard !statements.isEmpty else { throw table.error(nil, "a workload of kind sql needs sql: the statements of its transaction") }
         let read = try query("read", of: table)
         if read == nil, table["think"] != nil { throw table.error("think", "think is the time between read and sql, and there is no read") }
-        let workload = OwnWorkload(
+        let workload = SQLWorkload(
             read: read, think: try table.durationRange("think") ?? .zero ... .zero, statements: statements, isOnce: isOnce)
         if let read { try validateNames(in: read, of: workload, "read", table) }
         for statement in statements { try validateNames(in: statement, of: workload, "sql", table) }
@@ -27,7 +27,7 @@ extension ScenarioReader {
     }
 
     private func validateNames(
-        in template: SQLTemplate, of workload: OwnWorkload, _ key: String, _ table: TableReader
+        in template: SQLTemplate, of workload: SQLWorkload, _ key: String, _ table: TableReader
     ) throws(ScenarioError) {
         let known = SQLTemplate.builtIn + workload.draws.map(\.name)
         for name in template.names {
@@ -54,10 +54,10 @@ extension ScenarioReader {
     private func templates(_ key: String, of table: TableReader) throws(ScenarioError) -> [SQLTemplate] {
         var templates: [SQLTemplate] = []
         for text in try table.strings(key) ?? [] {
-            do throws(Condition.Mistake) { templates += try SQLTemplate.all(in: text) } catch { throw table.error(key, error.message) }
+            do throws(Condition.ParseError) { templates += try SQLTemplate.all(in: text) } catch { throw table.error(key, error.message) }
         }
         for template in templates {
-            guard let (what, instead) = SQLWords(template.sql).nondeterminism else { continue }
+            guard let (what, instead) = SQLAnalysis(template.sql).nondeterminism else { continue }
             throw table.error(key, "\(what) is not deterministic, so a seed would not reproduce the run; \(instead)")
         }
         return templates
@@ -67,7 +67,7 @@ extension ScenarioReader {
         guard table[key] != nil else { return nil }
         let templates = try templates(key, of: table)
         guard templates.count == 1 else { throw table.error(key, "\(key) is one SELECT, not \(templates.count) statements") }
-        guard SQLWords(templates[0].sql).beginsAsQuery else { throw table.error(key, "\(key) must be a SELECT") }
+        guard SQLAnalysis(templates[0].sql).beginsAsQuery else { throw table.error(key, "\(key) must be a SELECT") }
         return templates[0]
     }
 
@@ -79,14 +79,14 @@ extension ScenarioReader {
         ["at-rest", "query", "each"].contains { table[$0] != nil } || ["always", "eventually"].contains { table[$0] == .string("empty") }
     }
 
-    func readRules() throws(ScenarioError) -> [OwnRule] {
-        var rules: [OwnRule] = []
+    func readRules() throws(ScenarioError) -> [SQLCheck] {
+        var rules: [SQLCheck] = []
         for table in try checkTables() where Self.isRule(table) {
             let timing = try readTiming(table)
             guard let query = try plainQuery("query", of: table) else {
                 throw table.error(nil, "\"empty\" needs query: a SELECT of the rows that must not exist")
             }
-            let rule = OwnRule(
+            let rule = SQLCheck(
                 title: try table.string("name") ?? "rule \(rules.count + 1)", timing: timing,
                 at: try selector("at", of: table, fixed: true) ?? .all, each: try plainQuery("each", of: table), query: query)
             guard !rules.contains(where: { $0.name == rule.name }) else { throw table.error("name", "two checks are called \(rule.name)") }
@@ -95,7 +95,7 @@ extension ScenarioReader {
         return rules
     }
 
-    private func readTiming(_ table: TableReader) throws(ScenarioError) -> OwnRule.Timing {
+    private func readTiming(_ table: TableReader) throws(ScenarioError) -> SQLCheck.Timing {
         let present = ["always", "eventually", "at-rest"].filter { table[$0] != nil }
         guard present.count == 1, let quantifier = present.first, table[quantifier] == .string("empty") else {
             throw table.error(present.first, "a check with a query has exactly one of always, eventually, at-rest, and that is \"empty\"")

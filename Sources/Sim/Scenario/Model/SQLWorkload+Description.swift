@@ -2,7 +2,7 @@ import PatinaProtocol
 import PatinaStore
 
 /// Describes the transactions of a `sql` workload for reports.
-extension OwnWorkload {
+extension SQLWorkload {
     /// The statements as they were written, on one line.
     package var text: String {
         statements.map { $0.text.split(whereSeparator: \.isWhitespace).joined(separator: " ") }.joined(separator: "; ")

@@ -2,7 +2,7 @@ import CSQLite
 import PatinaStore
 
 /// For the mutant `foreign-hand`: another program that drops a guard trigger and writes to a node's database directly.
-enum ForeignHand {
+enum ExternalWriter {
     /// Deletes the row of `items` with the greatest key, if any, from an in-memory database.
     static func deleteRow(at name: String) {
         guard let connection = try? Connection.unguarded(.memory(name: name)) else { return }

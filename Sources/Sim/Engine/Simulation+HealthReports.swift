@@ -4,23 +4,23 @@ import PatinaSimScenario
 /// Node health reports, for scenarios with `swim.conditions`.
 extension Simulation {
     /// The same period as in an agent.
-    private static let conditionPeriod = Duration.seconds(3)
+    private static let healthReportPeriod = Duration.seconds(3)
     /// Until the faults end, each node's free disk space changes this often, so that there is always something to report.
-    private static let roomPeriod = Duration.seconds(12)
+    private static let freeSpacePeriod = Duration.seconds(12)
 
-    func scheduleCondition(at host: Host) {
-        timeline.heap.push(.tellsCondition(host: host.index, life: host.life), at: (clock.now + Self.conditionPeriod).nanoseconds)
+    func scheduleHealthReport(at host: Host) {
+        timeline.heap.push(.reportsHealth(host: host.index, processID: host.processID), at: (clock.now + Self.healthReportPeriod).nanoseconds)
     }
 
-    func tellCondition(at host: Host, life: Int) {
-        guard host.life == life, let process = host.process else { return }
+    func reportHealth(at host: Host, processID: Int) {
+        guard host.processID == processID, let process = host.process else { return }
         let time = min(clock.now - .zero, scenario.duration - scenario.drain) + .seconds(host.index)
         var condition = MemberCondition()
-        condition.build = "life \(life)"
+        condition.build = "life \(processID)"
         condition.missingVersions = process.node.lack.versions
-        condition.freeBytes = 1 << (30 + time.nanoseconds / Self.roomPeriod.nanoseconds % 8)
+        condition.freeBytes = 1 << (30 + time.nanoseconds / Self.freeSpacePeriod.nanoseconds % 8)
         timeline.trace.record(.timer, host: host.index, at: clock.now)
         deliver(input: .command(.report(condition)), to: host)
-        scheduleCondition(at: host)
+        scheduleHealthReport(at: host)
     }
 }

@@ -3,7 +3,7 @@ import PatinaStore
 import PatinaTOML
 
 /// Runs a scenario's SQL against an empty store before the simulation, so that errors are reported with their line in the file.
-final class SQLRehearsal {
+final class SQLDryRun {
     /// Longer statements are left to the real run, which has actual parameter values.
     private static let limit = StepLimit(steps: 100_000)
 
@@ -29,7 +29,7 @@ final class SQLRehearsal {
     }
 
     /// An error in the SQL, with the scenario key that contains it.
-    struct Objection: Error {
+    struct Problem: Error {
         let key: String
         let message: String
         var suggestion: String?
@@ -38,14 +38,14 @@ final class SQLRehearsal {
     }
 
     /// - Returns: the table that each statement writes.
-    func rehearse(_ workload: OwnWorkload) throws(Objection) -> [WorkloadTable?] {
+    func dryRun(_ workload: SQLWorkload) throws(Problem) -> [WorkloadTable?] {
         var columns: [String] = []
         if let read = workload.read { columns = try self.columns(of: read.bound { _ in .null }, "read") }
         let readable = columns.map { SQLTemplate.readPrefix + $0 }
         var targets: [WorkloadTable?] = []
         for template in workload.statements {
             for name in template.names where name.hasPrefix(SQLTemplate.readPrefix) && !readable.contains(name) {
-                throw Objection(
+                throw Problem(
                     key: "sql", message: "{\(name)}: the columns of read are \(columns.joined(separator: ", ")); use AS to name a column",
                     suggestion: Spelling.nearest(to: name, among: readable))
             }
@@ -53,10 +53,10 @@ final class SQLRehearsal {
             do throws(StoreError) {
                 try transact(statement)
             } catch {
-                if !Self.dependsOnValues(error) { throw Objection(key: "sql", message: "\(error), in: \(template.text)") }
+                if !Self.dependsOnValues(error) { throw Problem(key: "sql", message: "\(error), in: \(template.text)") }
             }
             try demandColumns(in: statement.sql, "sql") { sql throws(StoreError) in try transact(Statement(sql, statement.parameters)) }
-            let words = SQLWords(template.sql)
+            let words = SQLAnalysis(template.sql)
             let table = probe.tables.first { $0.lowercased() == words.target }
             if let table, let named = words.insertedColumns { try demandFixedDefaults(of: table, besides: named) }
             targets.append(table.flatMap(probe.shape))
@@ -64,9 +64,9 @@ final class SQLRehearsal {
         return targets
     }
 
-    func rehearse(_ rule: OwnRule) throws(Objection) {
-        let columns = try columns(of: rule.question, rule.isOfWhole ? "each" : "query")
-        guard rule.isOfWhole else { return }
+    func dryRun(_ rule: SQLCheck) throws(Problem) {
+        let columns = try columns(of: rule.question, rule.isClusterWide ? "each" : "query")
+        guard rule.isClusterWide else { return }
         func ask(_ query: String) throws(StoreError) {
             var rule = rule
             rule.query = query
@@ -76,7 +76,7 @@ final class SQLRehearsal {
             try ask(rule.query)
         } catch {
             let table = "answers (\((["node"] + columns).joined(separator: ", ")))"
-            if error != .interrupted { throw Objection(key: "query", message: "\(error); when each is set, query can read only one table: \(table)") }
+            if error != .interrupted { throw Problem(key: "query", message: "\(error); when each is set, query can read only one table: \(table)") }
         }
         try demandColumns(in: rule.query, "query", ask)
     }
@@ -87,22 +87,22 @@ final class SQLRehearsal {
     }
 
     /// Rejects unknown double-quoted names. SQLite would treat them as strings, and the check would pass vacuously.
-    private func demandColumns(in sql: String, _ key: String, _ run: (String) throws(StoreError) -> Void) throws(Objection) {
-        guard let strict = SQLWords(sql).withBackquotes else { return }
+    private func demandColumns(in sql: String, _ key: String, _ run: (String) throws(StoreError) -> Void) throws(Problem) {
+        guard let strict = SQLAnalysis(sql).withBackquotes else { return }
         do throws(StoreError) {
             try run(strict)
         } catch {
             guard case .sqlite(_, let message, _) = error, message.hasPrefix("no such column") else { return }
-            throw Objection(key: key, message: "\(message), in \(key); use double quotes for names and single quotes for strings")
+            throw Problem(key: key, message: "\(message), in \(key); use double quotes for names and single quotes for strings")
         }
     }
 
-    private func columns(of query: Statement, _ key: String) throws(Objection) -> [String] {
+    private func columns(of query: Statement, _ key: String) throws(Problem) -> [String] {
         let columns: [String]
         do throws(StoreError) {
             columns = try reader.prepare(query).columns
         } catch {
-            throw Objection(key: key, message: error == .notReadOnly ? "\(key) must be a SELECT" : "\(error), in \(key)")
+            throw Problem(key: key, message: error == .notReadOnly ? "\(key) must be a SELECT" : "\(error), in \(key)")
         }
         try demandColumns(in: query.sql, key) { sql throws(StoreError) in _ = try reader.prepare(Statement(sql, query.parameters)) }
         return columns
@@ -114,15 +114,15 @@ final class SQLRehearsal {
         return code & 0xFF != 1 || !message.hasPrefix("no such") && message.lowercased().contains("json")
     }
 
-    private func demandFixedDefaults(of table: String, besides named: [String]) throws(Objection) {
+    private func demandFixedDefaults(of table: String, besides named: [String]) throws(Problem) {
         let query = Statement("SELECT name, dflt_value FROM pragma_table_info(?1) ORDER BY cid", .positional([.text(table)]))
         for row in (try? QueryAnswer(to: query, from: reader))?.rows ?? [] {
             guard case .text(let name) = row[0], case .text(let fallback) = row[1] else { continue }
             let column = String(decoding: name, as: UTF8.self)
             guard !named.contains(column.lowercased()),
-                let (what, instead) = SQLWords(String(decoding: fallback, as: UTF8.self)).nondeterminism
+                let (what, instead) = SQLAnalysis(String(decoding: fallback, as: UTF8.self)).nondeterminism
             else { continue }
-            throw Objection(
+            throw Problem(
                 key: "sql",
                 message: "\(table).\(column) would take its default, and \(what) is not deterministic; give it a value: \(instead)",
                 isFinal: true)
@@ -132,34 +132,34 @@ final class SQLRehearsal {
 
 extension ScenarioReader {
     /// Validates all SQL against the initial schema or that of some fault, and records the tables that it writes.
-    func rehearse(_ scenario: inout Scenario, _ probes: inout [SchemaProbe]) throws(ScenarioError) {
-        guard scenario.hasOwnSQL else { return }
-        var stages: [SQLRehearsal] = []
+    func dryRun(_ scenario: inout Scenario, _ probes: inout [SchemaProbe]) throws(ScenarioError) {
+        guard scenario.hasCustomSQL else { return }
+        var stages: [SQLDryRun] = []
         for schema in [scenario.schema] + scenario.faults.map(\.schemaFiles) where !schema.isEmpty {
-            do throws(StoreError) { stages.append(try SQLRehearsal(try probe(schema, &probes))) } catch {
+            do throws(StoreError) { stages.append(try SQLDryRun(try probe(schema, &probes))) } catch {
                 throw top.error("schema", "the schema is refused: \(error)")
             }
         }
-        func attempt<T>(at path: [PathStep], _ body: (SQLRehearsal) throws(SQLRehearsal.Objection) -> T) throws(ScenarioError) -> T {
-            var (results, objections): ([T], [SQLRehearsal.Objection]) = ([], [])
+        func attempt<T>(at path: [PathStep], _ body: (SQLDryRun) throws(SQLDryRun.Problem) -> T) throws(ScenarioError) -> T {
+            var (results, problems): ([T], [SQLDryRun.Problem]) = ([], [])
             for stage in stages {
-                do throws(SQLRehearsal.Objection) { results.append(try body(stage)) } catch { objections.append(error) }
+                do throws(SQLDryRun.Problem) { results.append(try body(stage)) } catch { problems.append(error) }
             }
-            let decisive = objections.first(where: \.isFinal)
+            let decisive = problems.first(where: \.isFinal)
             if decisive == nil, let result = results.first { return result }
-            let objection = decisive ?? objections[0]
-            throw source.error(at: path + [.key(objection.key)], objection.message, suggestion: objection.suggestion)
+            let problem = decisive ?? problems[0]
+            throw source.error(at: path + [.key(problem.key)], problem.message, suggestion: problem.suggestion)
         }
         for (index, workload) in scenario.workloads.enumerated() {
             guard let own = workload.own else { continue }
-            let targets = try attempt(at: [.key("workload"), .index(index)]) { stage throws(SQLRehearsal.Objection) in
-                try stage.rehearse(own)
+            let targets = try attempt(at: [.key("workload"), .index(index)]) { stage throws(SQLDryRun.Problem) in
+                try stage.dryRun(own)
             }
             scenario.workloads[index].own?.targets = targets.map { $0?.name }
-            for case let table? in targets where !scenario.ownTables.contains(table) { scenario.ownTables.append(table) }
+            for case let table? in targets where !scenario.sqlTables.contains(table) { scenario.sqlTables.append(table) }
         }
         for (table, rule) in zip(try checkTables().filter(Self.isRule), scenario.rules) {
-            try attempt(at: table.path) { stage throws(SQLRehearsal.Objection) in try stage.rehearse(rule) }
+            try attempt(at: table.path) { stage throws(SQLDryRun.Problem) in try stage.dryRun(rule) }
         }
     }
 }

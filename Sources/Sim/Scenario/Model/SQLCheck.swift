@@ -2,7 +2,7 @@ import PatinaProtocol
 import PatinaStore
 
 /// A user-defined check: an SQL query that must return no rows.
-package struct OwnRule: Hashable, Sendable {
+package struct SQLCheck: Hashable, Sendable {
     package enum Timing: Hashable, Sendable {
         case always(after: TimeAnchor)
         case eventually(after: TimeAnchor, within: Duration)
@@ -38,7 +38,7 @@ package struct OwnRule: Hashable, Sendable {
     package var name: String { "\(timing.key) empty (\(title))" }
     /// The query that runs on each node.
     package var question: Statement { Statement(each ?? query) }
-    package var isOfWhole: Bool { each != nil }
+    package var isClusterWide: Bool { each != nil }
 
     /// Runs the query of a cluster-wide check over the nodes' results, which must not be empty.
     package func rows(over answers: [(node: Int, answer: QueryAnswer)], limit: StepLimit) throws(StoreError) -> QueryAnswer {
@@ -112,8 +112,8 @@ package struct QueryAnswer: Hashable, Sendable {
 
 extension Scenario {
     /// True if the scenario has SQL workloads or SQL checks.
-    package var hasOwnSQL: Bool { !rules.isEmpty || workloads.contains { $0.own != nil } }
+    package var hasCustomSQL: Bool { !rules.isEmpty || workloads.contains { $0.own != nil } }
 
     /// All tables that are written: `tables`, followed by those that only `sql` workloads write.
-    package var writtenTables: [WorkloadTable] { tables + ownTables.filter { !tables.contains($0) } }
+    package var writtenTables: [WorkloadTable] { tables + sqlTables.filter { !tables.contains($0) } }
 }

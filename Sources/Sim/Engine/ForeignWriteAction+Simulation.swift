@@ -5,7 +5,7 @@ import PatinaStore
 
 /// Simulates another program that writes to a node's database directly, bypassing the guard triggers.
 extension ForeignWriteAction: SimulatedFault {
-    package func begin(in simulation: Simulation, strike: Int) {
+    package func begin(in simulation: Simulation, firing: Int) {
         guard let table = simulation.scenario.writtenTables.first else { return }
         for node in nodes {
             let host = simulation.hosts[node]
@@ -16,7 +16,7 @@ extension ForeignWriteAction: SimulatedFault {
             // Disabling triggers disables the guards.
             _ = patina_sqlite3_db_config_flag(database, SQLITE_DBCONFIG_ENABLE_TRIGGER, 0)
             for _ in 0..<rows { sqlite3_exec(database, statement(table, UInt64(host.diskRandom.below(1 << 30))), nil, nil, nil) }
-            if sqlite3_total_changes(database) > 0 { simulation.strikes.mark(strike) }
+            if sqlite3_total_changes(database) > 0 { simulation.faultEffects.mark(firing) }
         }
     }
 

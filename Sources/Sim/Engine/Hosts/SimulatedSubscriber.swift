@@ -6,7 +6,7 @@ import PatinaStore
 /// A simulated client that subscribes to a query on one node, and resumes its subscription when the node restarts.
 ///
 /// Concurrency checks are off because a simulation runs on one thread.
-final class FollowingClient: SubscriptionSink, @unchecked Sendable {
+final class SimulatedSubscriber: SubscriptionSink, @unchecked Sendable {
     let subscriber: Subscriber
     private(set) var result = ReplayedResult()
     /// The ID with which it resumes.
@@ -60,7 +60,7 @@ final class FollowingClient: SubscriptionSink, @unchecked Sendable {
 }
 
 /// The subscription state of one simulated process.
-final class FollowedQueries {
+final class HostSubscriptions {
     let feed: CommitFeed
     let subscriptions: Subscriptions
     let reader: StoreReader

@@ -9,8 +9,8 @@ extension Simulation {
     /// The check results that are already final.
     package var settledChecks: [SimulationReport.CheckResult] {
         let settled = referee.checks.settled + exceededCounts
-        guard let ownSQL else { return settled }
-        return settled + (ownSQL.rules.results(in: self, hasWrites: true) + ownSQL.tally.results).filter { !$0.valid }
+        guard let sqlRunner else { return settled }
+        return settled + (sqlRunner.rules.results(in: self, hasWrites: true) + sqlRunner.tally.results).filter { !$0.valid }
     }
 
     /// The metric checks whose counter already exceeds its upper bound.
@@ -25,7 +25,7 @@ extension Simulation {
     }
 
     /// Describes a problem in a node's queues or ledger. Returns nil if there is none or the node is down.
-    package func flawOfNode(at host: Host) -> String? {
+    package func problemInNode(at host: Host) -> String? {
         guard let process = host.process else { return nil }
         let (believed, status) = (process.node.ledger, process.node.status)
         if let problem = QueueBounds.problem(status, host.limits) ?? ByteBounds.problem(status, host.limits) { return "it has \(problem)" }
@@ -33,14 +33,14 @@ extension Simulation {
         if !host.hasLostData, let missing = referee.acknowledged.missing(from: stored, onlyHost: host.index) {
             return "it lacks \(missing)"
         }
-        return LedgerCopy.difference(believed, stored)
+        return LedgerComparison.difference(believed, stored)
     }
 
     /// Reads all rows of a node and describes a problem. Returns nil if there is none or they cannot be read.
     ///
     /// A correct node may show a problem briefly, because sync omits overwritten cells and the version that overwrote them may arrive
     /// later.
-    package func flawOfRows(at host: Host) -> String? {
+    package func problemInRows(at host: Host) -> String? {
         guard let store = host.process?.store else { return nil }
         if let problem = (try? store.verify())?.first { return problem }
         guard referee.checks.watches(.matchesOracle) else { return nil }
@@ -51,11 +51,11 @@ extension Simulation {
     }
 
     /// The violation that an SQL check would report if it were evaluated now.
-    package func objection(of rule: OwnRule) -> String? {
+    package func objection(of rule: SQLCheck) -> String? {
         var alone = scenario
         alone.rules = [rule]
         alone.rules[0].timing = .always(after: TimeAnchor(.beginning))
-        var board = RuleBoard(scenario: alone, faults: faults)
+        var board = SQLCheckTracker(scenario: alone, faults: faults)
         for (index, question, nodes) in board.due(at: clock.now) {
             for node in nodes {
                 guard let reader = try? hosts[node].process?.store?.makeReader() else { continue }

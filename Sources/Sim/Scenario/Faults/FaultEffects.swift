@@ -1,0 +1,21 @@
+/// Records which fault occurrences had an effect in a run, by their index in the `FaultPlan`. The report uses it to flag faults that did
+/// nothing.
+package struct FaultEffects {
+    /// The number of datagrams that each occurrence dropped, changed or delayed; nil if it has had no effect yet.
+    private var datagrams: [UInt64?] = []
+
+    package init() {}
+
+    package mutating func mark(_ firing: Int, datagrams count: UInt64 = 0) {
+        while datagrams.count <= firing { datagrams.append(nil) }
+        datagrams[firing] = (datagrams[firing] ?? 0) + count
+    }
+
+    package func isMarked(_ firing: Int) -> Bool { firing < datagrams.count && datagrams[firing] != nil }
+
+    package func datagrams(of firing: Int) -> UInt64 { firing < datagrams.count ? datagrams[firing] ?? 0 : 0 }
+
+    package mutating func add(_ other: FaultEffects) {
+        for (firing, count) in other.datagrams.enumerated() { if let count { mark(firing, datagrams: count) } }
+    }
+}

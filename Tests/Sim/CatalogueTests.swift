@@ -8,7 +8,7 @@ import Testing
 @testable import PatinaSimMeasures
 
 @Suite struct CatalogueTests {
-    private func table(_ name: String, in document: String = "scenarios") throws -> String {
+    private func table(_ name: String, in document: String = "reference/scenarios") throws -> String {
         let path = String(#filePath.dropLast("Tests/Sim/CatalogueTests.swift".count)) + "docs/\(document).md"
         let text = try FileAccess.read(path)
         let begin = try #require(text.firstRange(of: "<!-- \(name) -->\n"))
@@ -32,11 +32,11 @@ import Testing
 
     @Test("catalogue: the tables of metrics are the code's, and each has a name of its own")
     func metrics() throws {
-        #expect(try table("distributions", in: "metrics") == Catalogue.distributions)
-        #expect(try table("metrics", in: "metrics") == Catalogue.plainMetrics)
-        #expect(try table("series", in: "metrics") == Catalogue.series)
-        #expect(try table("calibration", in: "live") == Catalogue.table(of: LiveTimings.distributions))
-        #expect(try table("exactness", in: "live") == Catalogue.table(of: LiveTimings.exactness))
+        #expect(try table("distributions", in: "reference/simulation-metrics") == Catalogue.distributions)
+        #expect(try table("metrics", in: "reference/simulation-metrics") == Catalogue.plainMetrics)
+        #expect(try table("series", in: "reference/simulation-metrics") == Catalogue.series)
+        #expect(try table("calibration", in: "guides/live-runs") == Catalogue.table(of: LiveTimings.distributions))
+        #expect(try table("exactness", in: "guides/live-runs") == Catalogue.table(of: LiveTimings.exactness))
         let names = ReportMetrics.names + LiveTimings.metrics.map(\.name)
         #expect(names.count > 50 && Set(names).count == names.count)
         #expect(ReportMetrics.onlySimulated.isSubset(of: names))

@@ -81,7 +81,7 @@ import Testing
         // Either writer may have won each column; the second column's last write by node 0 is number 1.
         for marks in [[3, 2], [2, 2], [3, 1], [2, 1]] as [[UInt64]] { #expect(record.wrong(table: 0, rows: [(7, marks)]) == nil) }
         #expect(try #require(record.wrong(table: 0, rows: [(7, [1, 2])])).contains("the same node wrote 3"))
-        #expect(try #require(record.wrong(table: 0, rows: [(7, [9, 2])])).contains("nobody was told"))
+        #expect(try #require(record.wrong(table: 0, rows: [(7, [9, 2])])).contains("never acknowledged"))
         // Write 3 did not touch the second column.
         #expect(record.wrong(table: 0, rows: [(7, [3, 3])]) != nil)
         // A default holds no mark and proves nothing.
@@ -92,7 +92,7 @@ import Testing
     func lostRow() throws {
         var record = AcknowledgedWrites()
         record.record(host: 0, actor: alice, version: 1, rows: [upsert(7, 1)])
-        #expect(try #require(record.wrong(table: 0, rows: [])).contains("key 7 is gone"))
+        #expect(try #require(record.wrong(table: 0, rows: [])).contains("key 7 is missing"))
         record.record(host: 1, actor: bob, version: 1, rows: [delete(7, 2)])
         #expect(record.wrong(table: 0, rows: []) == nil)
         // Bob wrote the row again: his own deletion explains nothing any more.

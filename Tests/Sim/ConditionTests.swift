@@ -36,14 +36,14 @@ import Testing
         arguments: [
             ("never = \"suspected\"\nwhere = \"durin(cut)\"", "did you mean \"during\"?"),
             ("never = \"suspected\"\nwhere = \"during(cutt)\"", "did you mean \"cut\"?"),
-            ("never = \"suspected\"\nwhere = \"during(cut, soon)\"", "\"soon\" is no time"),
-            ("never = \"suspected\"\nwhere = \"observer in 2 random\"", "no fixed selection"),
+            ("never = \"suspected\"\nwhere = \"during(cut, soon)\"", "\"soon\" is not a duration"),
+            ("never = \"suspected\"\nwhere = \"observer in 2 random\"", "not a fixed selection"),
             ("never = \"suspected\"\nwhere = \"target in node:7\"", "numbered from 0 to 2"),
             ("never = \"refuted\"\nwhere = \"target.up\"", "has an observer and no target"),
             ("never = \"suspected\"\nwhere = \"partitioned(observer)\"", "did you mean \"partitioned(observer, target)\"?"),
-            ("metric = \"faults\"\nat_most = 1\nwhere = \"during(cut)\"", "a number of the whole run"),
+            ("metric = \"faults\"\nat_most = 1\nwhere = \"during(cut)\"", "covers the whole run"),
             ("always = \"queues-bounded\"\nwhere = \"during(cut)\"", "only never, sometimes, metric and eventually have where"),
-            ("eventually = \"converged\"\nafter = \"heal\"\nwithin = \"1s\"\nwhere = \"during(cut)\"", "narrowed to some nodes"),
+            ("eventually = \"converged\"\nafter = \"heal\"\nwithin = \"1s\"\nwhere = \"during(cut)\"", "only to select nodes"),
         ])
     func mistakes(lines: String, message: String) throws {
         let error = try #require(throws: ScenarioError.self) { _ = try Self.check(lines) }

@@ -55,7 +55,7 @@ import Testing
     func idle(text: String) throws {
         let report = try report(fault(Self.down) + fault("id: it, " + text))
         let check = try #require(report.checks.first { $0.name == SimulationReport.idleFaultsCheck }, "\(report.faults)")
-        #expect(!check.valid && check.detail.hasPrefix("it did nothing: "), "\(check.detail)")
+        #expect(!check.valid && check.detail.hasPrefix("it had no effect: "), "\(check.detail)")
         #expect(report.faults[1].shortfall != nil && report.faults[0].shortfall == nil)
     }
 
@@ -73,7 +73,7 @@ import Testing
     @Test("faults: what times that are drawn lead to is said, and is no mistake of the file")
     func drawn() throws {
         let report = try report(fault("kind: crash, select: node:2, every: exp(1h), for: 1s"))
-        #expect(report.valid && report.faults[0].strikes == 0 && report.faults[0].shortfall == "it did not strike in this run")
+        #expect(report.valid && report.faults[0].strikes == 0 && report.faults[0].shortfall == "it did not fire in this run")
     }
 
     @Test("faults: a report has whom a partition cut, and how many datagrams each fault touched")
@@ -82,7 +82,7 @@ import Testing
         let text = fault("kind: partition" + time) + "sides = [[\"node:0\"], [\"node:0\", \"node:1\"]]\n"
         let sides = try report(text).faults[0]
         #expect(sides.cuts == [[[0], [1]]] && sides.place == "0 | 1")
-        #expect(try #require(sides.shortfall).contains("node:0 is named on two sides"))
+        #expect(try #require(sides.shortfall).contains("node:0 is listed on two sides"))
         let halves = try report(fault("kind: partition-halves" + time))
         #expect(halves.faults[0].cuts.first?.map(\.count) == [2, 2])
         #expect(try #require(halves.faults[0].datagrams) > 0)

@@ -51,10 +51,10 @@ import Testing
     @Test(
         "own SQL: each kind of rule objects, and says where, when and to which rows",
         arguments: [
-            ("rule-always", "node:2 finds what must not be, 1 row: (id = 1)"),
-            ("rule-eventually", "not within 1s after 2.000000s: node:0 finds what must not be, 1 row: (notes = 0)"),
-            ("rule-at-rest", "at 8.000000s node:0 finds"), ("rule-of-the-whole", "1 row: (node = 0, notes = "),
-            ("rule-of-every-kind", "node:2 finds what must not be, 1 row: (awaited = 0)"), ("counter-forgotten", "counted = "),
+            ("rule-always", "the invariant is violated on node:2, 1 row: (id = 1)"),
+            ("rule-eventually", "not within 1s after 2.000000s: the invariant is violated on node:0, 1 row: (notes = 0)"),
+            ("rule-at-rest", "at 8.000000s the invariant is violated on node:0"), ("rule-of-the-whole", "1 row: (node = 0, notes = "),
+            ("rule-of-every-kind", "the invariant is violated on node:2, 1 row: (awaited = 0)"), ("counter-forgotten", "counted = "),
             ("statement-fails", "cannot run workload.0: malformed JSON"),
         ])
     func problems(name: String, words: String) throws {
@@ -96,7 +96,8 @@ import Testing
             \(Self.atRest)query = "SELECT * FROM t"
             """)
         #expect(report.checks[0].detail.hasSuffix("1 row: (id = 1, a = 1000, b = 1250)"), "\(report.failures)")
-        #expect(report.checks[1].detail == "workload.0: 1 changed rows, 0 did not; workload.1: 0 changed rows, 1 did not")
+        #expect(report.checks[1].detail == "workload.0: 1 transactions changed data, 0 changed nothing; "
++ "workload.1: 0 transactions changed data, 1 changed nothing")
     }
 
     @Test("own SQL: a constraint takes the whole transaction back, and is no failure")
@@ -104,7 +105,7 @@ import Testing
         let report = try run(
             Self.workload + "at = \"node:0\"\nsql = [\"INSERT INTO t (id) VALUES ({id})\", \"INSERT INTO t (id) VALUES (0)\"]\n"
                 + Self.atRest + "query = \"SELECT count(*) AS n FROM t HAVING n <> 2\"")
-        #expect(report.valid && report.checks[1].detail.hasSuffix("met a constraint"), "\(report.checks)")
+        #expect(report.valid && report.checks[1].detail.hasSuffix("violated a constraint"), "\(report.checks)")
     }
 
     @Test("own SQL: a rule is not judged without writes, nor at rest while nodes differ")
@@ -165,14 +166,14 @@ import Testing
             ("UPDATE t SET a = strftime('%s')", "without a time"), ("UPDATE t SET a = date(b, 'localtime')", "time zone"),
             ("INSERT INTO stamped (id) VALUES (1)", "stamped.made would take its default"),
             ("UPDATE t SET a = {kye}", "did you mean \"key\""), ("UPDATE t SET a = 'user-{key}'", "bound, not pasted"),
-            ("UPDATE t SET a = {n: 1..2}, b = {n: 1..3}", "drawn in two ways"), ("UPDATE t SET a = {n: 3..1}", "smaller one first"),
-            ("UPDATE t SET a = {n:}", "nothing to draw"), ("UPDATE t SET a = {key", "not closed"), ("UPDATE t SET a = {}", "is none of"),
-            ("UPDATE t SET a = ?1", "in braces"), ("UPDATE t SET a = {read.a}", "there is none"), ("UPDATE t SET c = 1", "no such column"),
+            ("UPDATE t SET a = {n: 1..2}, b = {n: 1..3}", "defined in two ways"), ("UPDATE t SET a = {n: 3..1}", "smaller one first"),
+            ("UPDATE t SET a = {n:}", "no values to choose"), ("UPDATE t SET a = {key", "not closed"), ("UPDATE t SET a = {}", "is not one of"),
+            ("UPDATE t SET a = ?1", "in braces"), ("UPDATE t SET a = {read.a}", "no read query"), ("UPDATE t SET c = 1", "no such column"),
             ("UPDATE {choice: t} SET a = 1", "syntax error"), ("DROP TABLE t", "DROP TABLE t"),
             ("UPDATE t SET a = 'u{amount: 1..5}'", "bound, not pasted"), ("UPDATE t SET a = 'u{ key }'", "bound, not pasted"),
             ("UPDATE t SET a = '[{colour: red green}]'", "json_object"), ("UPDATE t SET a = {c: 'a' 'b'}", "neither quotes nor commas"),
             ("UPDATE t SET a = {c: a, b}", "neither quotes nor commas"), ("UPDATE t SET a = {n: 1-100}", "smaller one first"),
-            ("UPDATE t SET a = `current_date`()", "CURRENT_DATE is not"), (#"UPDATE t SET a = date(\"now\")"#, "double quotes are for"),
+            ("UPDATE t SET a = `current_date`()", "CURRENT_DATE is not"), (#"UPDATE t SET a = date(\"now\")"#, "use double quotes"),
         ].map { (harmless + workload + "sql = \"\($0.0)\"", $0.1) } + others
 
     private static let others: [(String, String)] = [
@@ -184,7 +185,7 @@ import Testing
         (atRest + "each = \"SELECT a FROM t\"\nquery = \"SELECT * FROM t\"", "answers (node, a)"), (harmless + "within = \"1s\"", "has no"),
         (harmless + "[[check]]\neventually = \"converged\"\nwithin = \"1s\"\nafter = \"none.end\"", "no fault"),
         (atRest + #"query = 'SELECT * FROM t WHERE "c" < 0'"#, "no such column: c, in query; double quotes"),
-        (atRest + "each = 'SELECT a FROM t'\n" + #"query = 'SELECT * FROM answers WHERE "b" < 0'"#, "double quotes are for"),
+        (atRest + "each = 'SELECT a FROM t'\n" + #"query = 'SELECT * FROM answers WHERE "b" < 0'"#, "use double quotes"),
         (atRest + "query = \"SELECT * FROM t WHERE a = '{node}'\"", "no parameters"), (atRest + "query = 'PRAGMA page_size'", "a SELECT"),
         (harmless + laterDefault + insertion.dropLast(), "t.c would take its default"),
     ]
@@ -262,7 +263,7 @@ import Testing
     func nothingComesThrough() throws {
         let twice = "sql = 'INSERT INTO t (id) VALUES (-1), (-1)'\n"
         let result = try run(Self.insertion + Self.workload + twice + Self.harmless).checks[1]
-        #expect(!result.isJudged && result.detail.contains("no client of workload.1 came through: UNIQUE constraint"), "\(result)")
+        #expect(!result.isJudged && result.detail.contains("no transaction of workload.1 completed: UNIQUE constraint"), "\(result)")
     }
 
     @Test("own SQL: what only looks like the clock is taken")

@@ -160,7 +160,7 @@ extension String {
     @Test("where: a core without a node says so")
     func emptyCore() throws {
         let check = "[[check]]\neventually = \"converged\"\nafter = \"1s\"\nwithin = \"1s\"\nwhere = \"not observer in node:0-2\"\n"
-        #expect(try Folder().run("run", Folder.sound + check).contains("no live node is among those that where names"))
+        #expect(try Folder().run("run", Folder.sound + check).contains("no live node matches the where clause"))
     }
 }
 

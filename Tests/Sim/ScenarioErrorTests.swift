@@ -38,27 +38,27 @@ import Testing
         Mistake(from: "nodes = 3", to: "nodes = 0", says: "from 1 to 10000"),
         Mistake(from: "nodes = 3", to: "nodes = \"3\"", says: "whole number"),
         Mistake(from: "latency = \"1ms..2ms\"", to: "latency = \"2ms..1ms\"", says: "not understood"),
-        Mistake(from: "latency = \"1ms..2ms\"", to: "latency = { model = \"gea\" }", says: "none of", suggests: "geo"),
+        Mistake(from: "latency = \"1ms..2ms\"", to: "latency = { model = \"gea\" }", says: "not one of", suggests: "geo"),
         Mistake(from: "latency = \"1ms..2ms\"", to: "latency = { model = \"geo\" }", says: "needs topology.regions"),
         Mistake(
             from: "latency = \"1ms..2ms\"", to: "latency = { model = \"exp\", mean = \"1ms\", jitter = \"5%\" }", says: "has no jitter"),
         Mistake(from: "latency = \"1ms..2ms\"", to: "from = \"2 random\"", says: "random selection is not possible"),
         Mistake(from: "latency = \"1ms..2ms\"", to: "from = \"region:ams\"", says: "no region \"ams\""),
-        Mistake(from: "kind = \"upsert\"", to: "kind = \"upset\"", says: "none of", suggests: "upsert"),
+        Mistake(from: "kind = \"upsert\"", to: "kind = \"upset\"", says: "not one of", suggests: "upsert"),
         Mistake(from: "table = \"items\"", to: "table = \"itmes\"", says: "no table \"itmes\"", suggests: "items"),
         Mistake(from: "rate = \"20/s\"", to: "rate = \"20\"", says: "expected something like \"200/s\""),
         Mistake(from: "rate = \"20/s\"", to: "rows = 5", says: "needs either rate"),
-        Mistake(from: "kind = \"partition\"", to: "kind = \"partiton\"", says: "none of", suggests: "partition"),
+        Mistake(from: "kind = \"partition\"", to: "kind = \"partiton\"", says: "not one of", suggests: "partition"),
         Mistake(from: "sides = [[\"node:0\"], [\"rest\"]]", to: "sides = [[\"node:0\"]]", says: "2 to 16 sides"),
         Mistake(from: "sides = [[\"node:0\"], [\"rest\"]]", to: "sides = [[\"node:7\"], [\"rest\"]]", says: "numbered from 0 to 2"),
-        Mistake(from: "at = \"5s\"", to: "at = \"25s\"", says: "outside of the run"),
-        Mistake(from: "at = \"5s\"", to: "at = \"cut.end\"", says: "stands earlier in the file"),
+        Mistake(from: "at = \"5s\"", to: "at = \"25s\"", says: "outside the run"),
+        Mistake(from: "at = \"5s\"", to: "at = \"cut.end\"", says: "appears earlier in the file"),
         Mistake(from: "at = \"5s\"", to: "at = \"cot.end\"", says: "no fault \"cot\"", suggests: "cut"),
-        Mistake(from: "at = \"5s\"", to: "at = \"soon\"", says: "no point in time"),
+        Mistake(from: "at = \"5s\"", to: "at = \"soon\"", says: "not a point in time"),
         Mistake(from: "at = \"5s\"", to: "every = \"1ms\"", says: "at least 10ms"),
         Mistake(from: "for = \"3s\"", to: "for = \"forevr\"", says: "not understood"),
         Mistake(from: "always =", to: "allways =", says: "unknown key \"allways\"", suggests: "always"),
-        Mistake(from: "no-acked-write-lost", to: "no-acked-writes-lost", says: "none of", suggests: "no-acked-write-lost"),
+        Mistake(from: "no-acked-write-lost", to: "no-acked-writes-lost", says: "not one of", suggests: "no-acked-write-lost"),
         Mistake(
             from: "always = \"no-acked-write-lost\"", to: "metric = \"propagation.p50\"\nat_most = 5", says: "no metric",
             suggests: "propagation.p50_ms"),
@@ -136,7 +136,7 @@ import Testing
         #expect(failure(of: Sample.text, overrides: ["run.duration"])?.message == "expected path=value")
         #expect(failure(of: Sample.text, overrides: ["link.5.loss=1%"])?.message.contains("no element \"5\"") == true)
         #expect(failure(of: Sample.text, overrides: ["fault.cat.for=1s"])?.suggestion == "cut")
-        #expect(failure(of: Sample.text, overrides: ["name.first=x"])?.message.contains("nothing inside") == true)
+        #expect(failure(of: Sample.text, overrides: ["name.first=x"])?.message.contains("no keys or elements") == true)
     }
 
     @Test("scenario errors: random damage is refused or read, and never traps (400 seeds)")

@@ -40,13 +40,13 @@ private func directory() throws -> String {
         let details = [
             "not within 6s after 14.000000s: the ledgers differ: 2 groups; node:0 has 73fc",
             "not within 6s after 14.000000s: the rows differ",
-            "not within 6s after 14.000000s: no node is live", "at 20.000000s node:0 lacks what no live node has: {1-21}",
-            "at 20.000000s node:0 lacks what others have: {1-21}", "3 times; first at 5.100000s node:1 suspects 10.0.0.2",
+            "not within 6s after 14.000000s: no node is live", "at 20.000000s node:0 lacks versions that no live node has: {1-21}",
+            "at 20.000000s node:0 lacks versions that other nodes have: {1-21}", "3 times; first at 5.100000s node:1 suspects 10.0.0.2",
             "3 times; first at 5.100000s node:1, pending-chunks",
         ]
         #expect(Set(details.map(violation)).count == details.count)
         #expect(violation(details[0]) == violation("not within 500ms after 3.250000s: the ledgers differ: 3 groups; node:2 has 0a1b"))
-        #expect(violation(details[3]) == violation("at 7.000000s node:3 lacks what no live node has: {4}"))
+        #expect(violation(details[3]) == violation("at 7.000000s node:3 lacks versions that no live node has: {4}"))
     }
 
     @Test("shrink: of two things that keep nodes apart the one is kept that the run failed with")

@@ -56,7 +56,7 @@ import Testing
 
     @Test("why: a witness is the first row or its first column, and is not found in a longer value")
     func witness() throws {
-        let objection = "at 2s node:1 finds what must not be, 2 rows: (seat = 1, n = 2), (seat = 3, n = 2)"
+        let objection = "at 2s the invariant is violated on node:1, 2 rows: (seat = 1, n = 2), (seat = 3, n = 2)"
         let witness = try #require(Witness(objection: objection, isWhole: false))
         #expect(witness.words == "seat = 1")
         #expect(witness.isShown(in: "2 rows: (seat = 0, n = 2), (seat = 1, n = 3)"))

@@ -134,7 +134,7 @@ import Testing
         #expect(record.wrong(table: 0, rows: [(7, [3])]) == nil && record.wrong(table: 0, rows: [(7, [4])]) == nil)
         #expect(try #require(record.wrong(table: 0, rows: [(7, [2])])).contains("node:0 alone added more"))
         #expect(try #require(record.wrong(table: 0, rows: [(7, [5])])).contains("together added 4 only"))
-        #expect(try #require(record.wrong(table: 0, rows: [])).contains("is gone"))
+        #expect(try #require(record.wrong(table: 0, rows: [])).contains("is missing"))
         // A commit of unknown fate may have counted.
         record.recordUncertain(host: 1, rows: [RowWrite(table: 0, key: 7, number: 5, kind: .count(column: 0))])
         #expect(record.wrong(table: 0, rows: [(7, [5])]) == nil && record.wrong(table: 0, rows: [(7, [3])]) == nil)
@@ -163,13 +163,13 @@ import Testing
     @Test(
         "workload: what does not fit a kind is refused, with its line",
         arguments: [
-            ("kind = \"hot\"\nrate = \"1/s\"\nrows = 3", "draws its rows itself"),
+            ("kind = \"hot\"\nrate = \"1/s\"\nrows = 3", "its own number of rows"),
             ("kind = \"counter\"\nrate = \"1/s\"\ncolumns = \"one\"", "only a workload of kind upsert"),
-            ("kind = \"schema-growth\"\nrate = \"1/s\"\nat = \"node:1\"", "at all nodes"),
-            ("kind = \"schema-growth\"\nrate = \"1/s\"\ntable = \"items\"", "a table of its own"),
-            ("kind = \"service\"\nrate = \"1/s\"\nkeys = { dist = \"sequential\" }", "each node has"),
+            ("kind = \"schema-growth\"\nrate = \"1/s\"\nat = \"node:1\"", "to all nodes"),
+            ("kind = \"schema-growth\"\nrate = \"1/s\"\ntable = \"items\"", "its own table"),
+            ("kind = \"service\"\nrate = \"1/s\"\nkeys = { dist = \"sequential\" }", "services per node"),
             ("kind = \"conter\"\nrate = \"1/s\"", "did you mean \"counter\"?"),
-            ("kind = \"counter\"\nrate = \"1/s\"\n[[workload]]\nkind = \"delete\"\ntable = \"counters\"\nrate = \"1/s\"", "nothing else"),
+            ("kind = \"counter\"\nrate = \"1/s\"\n[[workload]]\nkind = \"delete\"\ntable = \"counters\"\nrate = \"1/s\"", "no other workload"),
         ])
     func mistakes(workload: String, message: String) throws {
         let error = try #require(throws: ScenarioError.self) { _ = try Self.scenario(workload) }

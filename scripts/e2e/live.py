@@ -323,9 +323,9 @@ def test_own_sql(workspace: Workspace) -> None:
         check_equal((tally["name"], tally["valid"]), ("own SQL runs", True), f"{name}: {tally['detail']}")
         if holds:
             # A busy machine may not have come to rest.
-            check(rule["valid"] is not False and "met a constraint" in tally["detail"], f"{name}: {rule}, {tally}")
+            check(rule["valid"] is not False and "violated a constraint" in tally["detail"], f"{name}: {rule}, {tally}")
         else:
-            check(rule["valid"] is False and "finds what must not be" in rule["detail"], f"{name}: {rule}")
+            check(rule["valid"] is False and "invariant is violated" in rule["detail"], f"{name}: {rule}")
 
 
 def test_every_rule(workspace: Workspace) -> None:

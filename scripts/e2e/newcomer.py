@@ -77,12 +77,12 @@ def test_tutorial(workspace: Workspace) -> None:
     check("the stock adds up" in report.read_text(), "the report does not name the rule")
     offered = re.findall(r"(?m)^E +(?:replay|shrink|explain): +(.*)", message.replace(f"--seed {seed} ", "--seed 1 "))
     check_equal(offered, [line.removesuffix("  # fails") for line in said][-3:], "the commands of the message")
-    check("finds what must not be" in replayed, f"the replay shows no rows\n{replayed}")
+    check("invariant is violated" in replayed, f"the replay shows no rows\n{replayed}")
 
     small = report.with_name("small.toml")
     check_equal(tomllib.loads(small.read_text())["topology"]["nodes"], 2, "nodes of the shrunk scenario")
     code, output = home.type(f"patina sim run '{small}'")
-    check(code == 1 and re.search(rf"{re.escape(RULE)}.*finds what must not be", output), f"the shrunk scenario does not fail so\n{output}")
+    check(code == 1 and re.search(rf"{re.escape(RULE)}.*invariant is violated", output), f"the shrunk scenario does not fail so\n{output}")
     check("the stock adds up" in explained, f"the explanation does not name the rule\n{explained}")
     check(json.loads(report.with_name("why.json").read_text()) and report.with_name("why.html").exists(), "the explanation is not kept")
 

@@ -96,8 +96,9 @@ import Testing
             \(Self.atRest)query = "SELECT * FROM t"
             """)
         #expect(report.checks[0].detail.hasSuffix("1 row: (id = 1, a = 1000, b = 1250)"), "\(report.failures)")
-        #expect(report.checks[1].detail == "workload.0: 1 transactions changed data, 0 changed nothing; "
-+ "workload.1: 0 transactions changed data, 1 changed nothing")
+        #expect(
+            report.checks[1].detail == "workload.0: 1 transactions changed data, 0 changed nothing; "
+                + "workload.1: 0 transactions changed data, 1 changed nothing")
     }
 
     @Test("own SQL: a constraint takes the whole transaction back, and is no failure")
@@ -167,7 +168,8 @@ import Testing
             ("INSERT INTO stamped (id) VALUES (1)", "stamped.made would take its default"),
             ("UPDATE t SET a = {kye}", "did you mean \"key\""), ("UPDATE t SET a = 'user-{key}'", "bound, not pasted"),
             ("UPDATE t SET a = {n: 1..2}, b = {n: 1..3}", "defined in two ways"), ("UPDATE t SET a = {n: 3..1}", "smaller one first"),
-            ("UPDATE t SET a = {n:}", "no values to choose"), ("UPDATE t SET a = {key", "not closed"), ("UPDATE t SET a = {}", "is not one of"),
+            ("UPDATE t SET a = {n:}", "no values to choose"), ("UPDATE t SET a = {key", "not closed"),
+            ("UPDATE t SET a = {}", "is not one of"),
             ("UPDATE t SET a = ?1", "in braces"), ("UPDATE t SET a = {read.a}", "no read query"), ("UPDATE t SET c = 1", "no such column"),
             ("UPDATE {choice: t} SET a = 1", "syntax error"), ("DROP TABLE t", "DROP TABLE t"),
             ("UPDATE t SET a = 'u{amount: 1..5}'", "bound, not pasted"), ("UPDATE t SET a = 'u{ key }'", "bound, not pasted"),

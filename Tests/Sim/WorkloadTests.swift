@@ -169,7 +169,10 @@ import Testing
             ("kind = \"schema-growth\"\nrate = \"1/s\"\ntable = \"items\"", "its own table"),
             ("kind = \"service\"\nrate = \"1/s\"\nkeys = { dist = \"sequential\" }", "services per node"),
             ("kind = \"conter\"\nrate = \"1/s\"", "did you mean \"counter\"?"),
-            ("kind = \"counter\"\nrate = \"1/s\"\n[[workload]]\nkind = \"delete\"\ntable = \"counters\"\nrate = \"1/s\"", "no other workload"),
+            (
+                "kind = \"counter\"\nrate = \"1/s\"\n[[workload]]\nkind = \"delete\"\ntable = \"counters\"\nrate = \"1/s\"",
+                "no other workload"
+            ),
         ])
     func mistakes(workload: String, message: String) throws {
         let error = try #require(throws: ScenarioError.self) { _ = try Self.scenario(workload) }

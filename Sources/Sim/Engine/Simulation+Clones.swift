@@ -55,7 +55,8 @@ extension Simulation {
             }
         } catch {
             noteFailure(of: error, at: host, "clone resolution")
-            timeline.heap.push(.resolvesClone(host: host.index, processID: processID, parting), at: (clock.now + Store.partingPause).nanoseconds)
+            timeline.heap.push(
+                .resolvesClone(host: host.index, processID: processID, parting), at: (clock.now + Store.partingPause).nanoseconds)
         }
     }
 }

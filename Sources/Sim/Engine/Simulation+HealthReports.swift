@@ -9,7 +9,8 @@ extension Simulation {
     private static let freeSpacePeriod = Duration.seconds(12)
 
     func scheduleHealthReport(at host: Host) {
-        timeline.heap.push(.reportsHealth(host: host.index, processID: host.processID), at: (clock.now + Self.healthReportPeriod).nanoseconds)
+        timeline.heap.push(
+            .reportsHealth(host: host.index, processID: host.processID), at: (clock.now + Self.healthReportPeriod).nanoseconds)
     }
 
     func reportHealth(at host: Host, processID: Int) {

@@ -86,7 +86,8 @@ extension Simulation {
                 ? transport.sessions[arrival.session].ends[1 - arrival.direction].host : nil
         case .sessionRetry(let session, let serial, let direction, _):
             transport.sessions.holds(session, serial: serial) ? transport.sessions[session].ends[direction].host : nil
-        case .hostStarts, .connectionExpires, .transactionArrives, .faultStarts, .faultEnds, .checkBegins, .poll, .invariantCheck, .hostResumes,
+        case .hostStarts, .connectionExpires, .transactionArrives, .faultStarts, .faultEnds, .checkBegins, .poll, .invariantCheck,
+            .hostResumes,
             .sample, .storeBreaks, .clientWrites, .rulesAsked:
             nil
         }

@@ -75,7 +75,8 @@ extension Simulation {
         return nil
     }
 
-    func noteForPauses(_ rows: [RowWrite], _ client: SQLWorkloadTransaction?, _ outcome: TransactionOutcome, version: UInt64, by host: Host) {
+    func noteForPauses(_ rows: [RowWrite], _ client: SQLWorkloadTransaction?, _ outcome: TransactionOutcome, version: UInt64, by host: Host)
+    {
         guard !referee.paused.isEmpty else { return }
         let own = zip(client?.workload.targets ?? [], outcome.results).compactMap { $1.rowsAffected > 0 ? $0 : nil }
         let tables = rows.map { workloads.tables[$0.table].name } + own

@@ -38,5 +38,7 @@ extension Simulation {
         if let failure = sqlRunner?.tally.firstFailure { referee.checks.violatedElsewhere(at: failure.at) }
     }
 
-    private func moment(at host: Host) -> SQLWorkloadTransaction.Moment { SQLWorkloadTransaction.Moment(wall: host.wall.nanoseconds, now: clock.now) }
+    private func moment(at host: Host) -> SQLWorkloadTransaction.Moment {
+        SQLWorkloadTransaction.Moment(wall: host.wall.nanoseconds, now: clock.now)
+    }
 }

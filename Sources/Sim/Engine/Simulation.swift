@@ -86,7 +86,8 @@ public final class Simulation {
         subscribers = SubscriberPool(hosts: hosts, timeline: timeline, referee: referee)
         oracle = OracleChecker(scenario: scenario, faults: faults, hosts: hosts, clock: clock, referee: referee)
         stores = StoreChecker(scenario: scenario, hosts: hosts, clock: clock, referee: referee)
-        sqlRunner = scenario.hasCustomSQL ? SQLRunner(scenario: scenario, faults: faults, hosts: hosts, clock: clock, referee: referee) : nil
+        sqlRunner =
+            scenario.hasCustomSQL ? SQLRunner(scenario: scenario, faults: faults, hosts: hosts, clock: clock, referee: referee) : nil
 
         transport.retriesAtOnce = mutant == .retryAtOnce
         for host in hosts { hostOf[host.identity] = host.index }

@@ -8,7 +8,9 @@ package struct DistributionDefinition<Source>: Sendable {
     package let statistics: [Histogram.Statistic]
     package let histogram: @Sendable (Source) -> Histogram
 
-    package init(_ name: String, _ meaning: String, _ statistics: [Histogram.Statistic], _ histogram: @escaping @Sendable (Source) -> Histogram) {
+    package init(
+        _ name: String, _ meaning: String, _ statistics: [Histogram.Statistic], _ histogram: @escaping @Sendable (Source) -> Histogram
+    ) {
         self.name = name
         self.meaning = meaning
         self.statistics = statistics

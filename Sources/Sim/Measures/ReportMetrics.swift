@@ -26,7 +26,8 @@ package enum ReportMetrics {
         [.count, .p50, .p99, .max]
     ) { $0.propagation }
     private static let undisturbed = DistributionDefinition<RunMetrics>(
-        "propagation.undisturbed", "the same, for writes made while no fault is active and delivered before the next one", [.count, .p50, .p99, .max]
+        "propagation.undisturbed", "the same, for writes made while no fault is active and delivered before the next one",
+        [.count, .p50, .p99, .max]
     ) { $0.undisturbed }
     private static let coverage = DistributionDefinition<RunMetrics>(
         "coverage", "a write is acknowledged … it is visible on every node that was up at the time", [.count, .p50, .p99]
@@ -72,7 +73,9 @@ package enum ReportMetrics {
         MetricDefinition("copies.made", "snapshots that nodes began to create for peers") { Double($0.copies.made) },
         MetricDefinition("copies.installed", "snapshots that nodes installed") { Double($0.copies.installed) },
         MetricDefinition("copies.resumed", "times that an interrupted snapshot transfer resumed") { Double($0.copies.resumed) },
-        MetricDefinition("copies.declined", "times that a node considered a snapshot transfer and none was started") { Double($0.copies.declined) },
+        MetricDefinition("copies.declined", "times that a node considered a snapshot transfer and none was started") {
+            Double($0.copies.declined)
+        },
         MetricDefinition("copies.abandoned", "snapshot transfers that were abandoned in favour of sync") { Double($0.copies.abandoned) },
     ]
 
@@ -88,10 +91,14 @@ package enum ReportMetrics {
     private static let network: [MetricDefinition<RunMetrics>] = [
         MetricDefinition("network.datagrams_lost", "datagrams that a link lost") { Double($0.datagramsLost) },
         MetricDefinition("network.datagrams_doubled", "datagrams that arrived twice") { Double($0.datagramsDoubled) },
-        MetricDefinition("network.datagrams_queue_full", "datagrams dropped because a link's queue was full") { Double($0.datagramsQueueFull) },
+        MetricDefinition("network.datagrams_queue_full", "datagrams dropped because a link's queue was full") {
+            Double($0.datagramsQueueFull)
+        },
         MetricDefinition("network.datagrams_cut", "datagrams dropped by a partition") { Double($0.datagramsCut) },
         MetricDefinition("network.datagrams_corrupted", "datagrams corrupted in transit") { Double($0.datagramsCorrupted) },
-        MetricDefinition("network.inbox_drops", "datagrams dropped because the inbox of a paused or slow node was full") { Double($0.inboxDrops) },
+        MetricDefinition("network.inbox_drops", "datagrams dropped because the inbox of a paused or slow node was full") {
+            Double($0.inboxDrops)
+        },
         MetricDefinition("network.messages_lost", "reliable messages lost with their connection or receiver") { Double($0.messagesLost) },
         MetricDefinition("network.connections_lost", "connections that were lost") { Double($0.connectionsLost) },
         MetricDefinition("network.handshakes_refused", "handshakes that a peer refused") { Double($0.handshakesRefused) },

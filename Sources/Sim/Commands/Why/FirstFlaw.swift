@@ -65,7 +65,9 @@ struct FirstFlaw {
                 objection = simulation.settledChecks.first { !$0.valid }.map { FirstFlaw(step: step, words: "\($0.name): \($0.detail)") }
             }
         }
-        for host in simulation.hosts where ofRows[host.index] != nil && simulation.problemInRows(at: host) == nil { ofRows[host.index] = nil }
+        for host in simulation.hosts where ofRows[host.index] != nil && simulation.problemInRows(at: host) == nil {
+            ofRows[host.index] = nil
+        }
         let flaws = (ofNodes + ofRows + [objection]).compactMap(\.self).filter { $0.step > 0 }
         return flaws.filter { $0.step >= start }.min { $0.step < $1.step } ?? flaws.max { $0.step < $1.step }
     }

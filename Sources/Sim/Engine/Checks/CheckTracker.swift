@@ -145,7 +145,9 @@ package struct CheckTracker {
     /// Marks an invariant as inconclusive. A violation takes precedence.
     mutating func markInconclusive(_ invariant: Check.Invariant, _ detail: String) {
         for index in entries.indices {
-            if case .always(invariant) = entries[index].check { entries[index].inconclusiveReason = entries[index].inconclusiveReason ?? detail }
+            if case .always(invariant) = entries[index].check {
+                entries[index].inconclusiveReason = entries[index].inconclusiveReason ?? detail
+            }
         }
     }
 
@@ -237,7 +239,8 @@ package struct CheckTracker {
             case .sometimes where entry.condition != nil:
                 let count = declarations[index]?.count ?? 0
                 result.occurrences = count
-                result.detail = count == 0 ? "did not occur in this run; it must occur with at least one of the scenario's seeds" : "\(count) times"
+                result.detail =
+                    count == 0 ? "did not occur in this run; it must occur with at least one of the scenario's seeds" : "\(count) times"
             case .never(let occasion, _):
                 let count = counts[occasion.ordinal]
                 result.valid = count == 0
@@ -246,7 +249,8 @@ package struct CheckTracker {
             case .sometimes(let occasion):
                 let count = counts[occasion.ordinal]
                 result.occurrences = count
-                result.detail = count == 0 ? "did not occur in this run; it must occur with at least one of the scenario's seeds" : "\(count) times"
+                result.detail =
+                    count == 0 ? "did not occur in this run; it must occur with at least one of the scenario's seeds" : "\(count) times"
             case .metric(let name, let atMost, let atLeast):
                 let value = entry.condition == nil ? metrics.first { $0.name == name }?.value ?? 0 : Self.value(of: name, entry.latencies)
                 (result.valid, result.detail) = MetricBound.judge(value, atMost: atMost, atLeast: atLeast)

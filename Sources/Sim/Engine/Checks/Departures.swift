@@ -84,7 +84,9 @@ package struct Departures {
     ) -> Bool {
         guard let gone = gone[Key(observer: observer, processID: processID, actor: record.actor)] else { return false }
         guard record.generation == gone.generation else { return record.generation < gone.generation }
-        guard let claimant = claimants[Name(actor: record.actor, generation: record.generation)], !claimant.isAmbiguous else { return false }
+        guard let claimant = claimants[Name(actor: record.actor, generation: record.generation)], !claimant.isAmbiguous else {
+            return false
+        }
         guard !gone.leftGracefully, claimant.process == gone.process else { return true }
         guard running() != claimant.process, let incarnation = incarnation() else { return false }
         return incarnation > claimant.incarnation || incarnation <= gone.incarnation ?? 0

@@ -167,7 +167,8 @@ package struct SQLCheckTracker: Sendable {
                 SimulationReport.CheckResult(name: entry.rule.name, valid: true, detail: "not judged: \(reason)", isJudged: false)
             }
             if entry.rule.timing == .atRest, !isAtRest, !entry.isFaulty {
-                return unjudged("the live nodes do not have the same versions at the end; increase run.drain so that faults and workloads end earlier")
+                return unjudged(
+                    "the live nodes do not have the same versions at the end; increase run.drain so that faults and workloads end earlier")
             }
             if let verdict = entry.verdict, !verdict.valid {
                 var result = SimulationReport.CheckResult(name: entry.rule.name, valid: false, detail: verdict.detail)

@@ -54,7 +54,8 @@ package struct SQLWorkloadTally: Sendable {
         let failure = firstFailure.map { "\(failures) times; first at \($0.at) \($0.detail)" }
         let (name, tally) = ("own SQL runs", parts.joined(separator: "; "))
         if failure == nil, let idle = counts.firstIndex(where: { $0.map { $0.changed + $0.unchanged } == 0 }) {
-            let reason = counts[idle]?.firstConstraint ?? "none was started, or its node was down or had a different schema, or the run ended first"
+            let reason =
+                counts[idle]?.firstConstraint ?? "none was started, or its node was down or had a different schema, or the run ended first"
             let detail = "not judged: no transaction of workload.\(idle) completed: \(reason); \(tally)"
             return [SimulationReport.CheckResult(name: name, valid: true, detail: detail, isJudged: false)]
         }

@@ -55,7 +55,9 @@ final class SharedVersionLog {
         precondition(id.version == UInt64(places(of: id.actor).count) + 1, "without simulated disks, an actor's versions are consecutive")
         var rows: [Int] = []
         for chunk in chunks {
-            guard let changeset = try? ChangesetCodec.decode(chunk.body) else { preconditionFailure("a chunk written by a store must be decodable") }
+            guard let changeset = try? ChangesetCodec.decode(chunk.body) else {
+                preconditionFailure("a chunk written by a store must be decodable")
+            }
             for change in changeset.rows {
                 let named = changeset.tables[change.table]
                 // Light stores write only workload tables.

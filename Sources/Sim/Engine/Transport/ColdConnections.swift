@@ -36,8 +36,12 @@ struct ColdConnections {
     /// The time at which data can leave for a running peer, or nil if it is lost because there is no connection.
     mutating func departure(from host: Host, to peer: Host, now: Instant, over network: inout Network) -> Instant? {
         let (pair, machine, isLeft) = (Pair(host, peer), host.settings.machine, host.index < peer.index)
-        let (processIDs, expiresAt) = (isLeft ? (host.processID, peer.processID) : (peer.processID, host.processID), now + machine.idleTimeout * 3 / 4)
-        if let known = connections[pair], known.isKept || now < known.expiresAt, host.processID == (isLeft ? known.processIDs.0 : known.processIDs.1) {
+        let (processIDs, expiresAt) = (
+            isLeft ? (host.processID, peer.processID) : (peer.processID, host.processID), now + machine.idleTimeout * 3 / 4
+        )
+        if let known = connections[pair], known.isKept || now < known.expiresAt,
+            host.processID == (isLeft ? known.processIDs.0 : known.processIDs.1)
+        {
             guard known.processIDs == processIDs else {
                 // The peer's new process does not know the connection and resets it.
                 connections[pair] = nil
@@ -49,7 +53,8 @@ struct ColdConnections {
         }
         guard peer.pausedBy == 0, !network.isCut(between: host.index, and: peer.index) else { return nil }
         let readyAt = Self.handshake(from: host, to: peer, now: now, over: &network)
-        connections[pair] = Connection(readyAt: readyAt, processIDs: processIDs, expiresAt: readyAt == nil ? now + machine.connectTimeout : expiresAt)
+        connections[pair] = Connection(
+            readyAt: readyAt, processIDs: processIDs, expiresAt: readyAt == nil ? now + machine.connectTimeout : expiresAt)
         return readyAt
     }
 

@@ -66,7 +66,8 @@ extension SimulatedTransport {
                 if case .bytes(let bytes) = item { recordSent(bytes, .session, from: host.index, to: to, arrival: arrival) }
                 timeline.heap.push(
                     .sessionItem(
-                        SimulatorEvent.SessionArrival(session: place, serial: serial, direction: direction, toProcessID: processID, item: item)),
+                        SimulatorEvent.SessionArrival(
+                            session: place, serial: serial, direction: direction, toProcessID: processID, item: item)),
                     at: arrival.nanoseconds)
                 sent += 1
                 continue
@@ -157,7 +158,9 @@ extension SimulatedTransport {
         let host = hosts[closing.host]
         guard let id = closing.id, host.isUp, host.processID == closing.processID else { return }
         host.sessions[id] = nil
-        if tell { timeline.heap.push(.transportEvent(host: host.index, processID: host.processID, .sessionLost(id)), at: clock.now.nanoseconds) }
+        if tell {
+            timeline.heap.push(.transportEvent(host: host.index, processID: host.processID, .sessionLost(id)), at: clock.now.nanoseconds)
+        }
     }
 
     /// Removes a session once both ends are closed. Returns true if it did.

@@ -70,7 +70,8 @@ package final class SimulatedTransport {
             return
         }
         let departure = departure(from: host, to: to)
-        switch departure.map({ network.sendDatagram(bytes.count, from: host.index, to: to, at: $0, isReceiverUp: hosts[to].isUp) }) ?? .lost {
+        switch departure.map({ network.sendDatagram(bytes.count, from: host.index, to: to, at: $0, isReceiverUp: hosts[to].isUp) }) ?? .lost
+        {
         case .delivered(let arrival):
             let at = arrival + host.transportTime()
             recordSent(bytes, .datagram, from: host.index, to: to, arrival: at)
@@ -105,7 +106,8 @@ package final class SimulatedTransport {
         let connection = connection(from: host, to: to)
         attempt(
             SimulatorEvent.Message(
-                from: host.index, fromProcessID: host.processID, to: to, connection: connection, epoch: connections[connection].epoch, bytes: bytes))
+                from: host.index, fromProcessID: host.processID, to: to, connection: connection, epoch: connections[connection].epoch,
+                bytes: bytes))
         if host.settings.machine.isCold, Envelope.isBroadcast(bytes) { coldConnections.keep(between: host, and: hosts[to]) }
     }
 
@@ -136,7 +138,9 @@ package final class SimulatedTransport {
     func connection(from host: Host, to: Int) -> Int {
         let known = network.connection(between: host.index, and: to)
         if known >= 0 {
-            if connections[known].isEstablished, connections[known].processID(of: host.index) != host.processID { lose(known, initiator: nil) }
+            if connections[known].isEstablished, connections[known].processID(of: host.index) != host.processID {
+                lose(known, initiator: nil)
+            }
             return known
         }
         connections.append(SimulatedConnection(left: min(host.index, to), right: max(host.index, to)))
@@ -240,7 +244,8 @@ package final class SimulatedTransport {
         for (host, other) in [(connection.left, connection.right), (connection.right, connection.left)] {
             let processID = connection.isEstablished ? connection.processID(of: host) : hosts[host].processID
             guard connection.isEstablished || host == initiator, hosts[host].processID == processID, hosts[host].isUp else { continue }
-            timeline.heap.push(.transportEvent(host: host, processID: processID, .peerLost(hosts[other].address)), at: clock.now.nanoseconds)
+            timeline.heap.push(
+                .transportEvent(host: host, processID: processID, .peerLost(hosts[other].address)), at: clock.now.nanoseconds)
         }
     }
 

@@ -102,7 +102,8 @@ extension FaultKind {
             return planning.whole(DiskAction(fault: .powerLoss(takesReservation: takesReservation), nodes: planning.nodes()))
         },
         FaultKind(
-            "torn-write", "the power fails during one of the next few writes, which is cut at a sector boundary; the machine stays off until "
+            "torn-write",
+            "the power fails during one of the next few writes, which is cut at a sector boundary; the machine stays off until "
                 + "the fault ends",
             keys: [.select], notLive: DiskFault.needsOwnDisk
         ) { planning in
@@ -131,7 +132,8 @@ extension FaultKind {
             return planning.whole(DiskAction(fault: .errors(operation, share: planning.share("share")), nodes: planning.nodes()))
         },
         FaultKind(
-            "disk-full", "no file can grow: writes fail with ENOSPC, and the node keeps running", keys: [.select], notLive: DiskFault.needsOwnDisk
+            "disk-full", "no file can grow: writes fail with ENOSPC, and the node keeps running", keys: [.select],
+            notLive: DiskFault.needsOwnDisk
         ) { planning in
             planning.whole(DiskAction(fault: .full, nodes: planning.nodes()))
         },
@@ -154,7 +156,9 @@ extension FaultKind {
         },
         FaultKind(
             "clone", "the machine restarts as a clone of another running machine, with its database and actor ID",
-            keys: [.select, FaultKey("of", .selector, .selector(.all), "the candidates to clone from, excluding the selected nodes"), .loses],
+            keys: [
+                .select, FaultKey("of", .selector, .selector(.all), "the candidates to clone from, excluding the selected nodes"), .loses,
+            ],
             notLive: "the checks of a live run identify agents by their actor IDs"
         ) { planning in
             let nodes = planning.nodes()
@@ -166,7 +170,8 @@ extension FaultKind {
         FaultKind(
             "foreign-write", "another program changes rows in the nodes' databases directly, bypassing the guard triggers",
             keys: [
-                .select, FaultKey("does", .word(["change", "delete"]), .word("change"), "`change` one value in each row, or `delete` the row"),
+                .select,
+                FaultKey("does", .word(["change", "delete"]), .word("change"), "`change` one value in each row, or `delete` the row"),
                 FaultKey("rows", .count(1...1_000), .count(1), "the number of rows, chosen separately on each node"),
             ], lasts: false, notLive: "a real agent's guard triggers block other programs"
         ) { planning in

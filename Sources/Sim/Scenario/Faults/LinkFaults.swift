@@ -3,7 +3,9 @@ import PatinaProtocol
 extension FaultKind {
     /// Link faults. They add to the impairments in the `[[link]]` rules.
     package static let links: [FaultKind] = [
-        link("loss", "datagrams are lost", keys: [FaultKey("share", .share, nil, "the percentage of datagrams affected")]) { .loss($0.share("share")) },
+        link("loss", "datagrams are lost", keys: [FaultKey("share", .share, nil, "the percentage of datagrams affected")]) {
+            .loss($0.share("share"))
+        },
         link(
             "burst-loss", "datagrams are lost in bursts (the two-state Gilbert-Elliott model)",
             keys: [
@@ -34,10 +36,13 @@ extension FaultKind {
             "bandwidth", "bandwidth is limited",
             keys: [
                 FaultKey("rate", .bandwidth, nil, "such as `\"1Mbit/s\"`"),
-                FaultKey("queue", .bytes(2_048...1_073_741_824), .bytes(65_536), "the number of bytes that can queue before datagrams are dropped"),
+                FaultKey(
+                    "queue", .bytes(2_048...1_073_741_824), .bytes(65_536),
+                    "the number of bytes that can queue before datagrams are dropped"),
             ]
         ) { .bandwidth($0.bandwidth("rate"), queueBytes: $0.bytes("queue")) },
-        link("latency", "latency increases", keys: [FaultKey("added", .durations, nil, "chosen at random for each datagram and transfer")]) {
+        link("latency", "latency increases", keys: [FaultKey("added", .durations, nil, "chosen at random for each datagram and transfer")])
+        {
             .latency($0.durations("added"))
         },
         link("clog", "all traffic is held, and delivered when the fault ends", keys: []) { .clog(until: $0.end) },
@@ -46,7 +51,9 @@ extension FaultKind {
             keys: [
                 FaultKey(
                     "size", .bytes(1_200...65_507), .bytes(1_300), "the maximum packet size, excluding UDP and IP headers"),
-                FaultKey("notice", .duration, .duration(.seconds(3)), "the time until simulated connections send smaller packets; real agents discover the MTU themselves"),
+                FaultKey(
+                    "notice", .duration, .duration(.seconds(3)),
+                    "the time until simulated connections send smaller packets; real agents discover the MTU themselves"),
             ]
         ) { .narrow(bytes: $0.bytes("size"), known: $0.start + $0.duration("notice")) },
         FaultKind(

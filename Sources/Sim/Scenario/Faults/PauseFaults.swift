@@ -17,7 +17,9 @@ extension FaultKind {
             "table-pause", "an operator pauses tables and resumes them when the fault ends; `tables.merged_while_paused` counts violations",
             keys: [
                 FaultKey("select", .selector, nil, "the tables are paused on the first of these nodes that is running"),
-                FaultKey("resume", .selector, .selector(.all), "they are resumed on the first of these nodes that has received the pause, or else on any other"),
+                FaultKey(
+                    "resume", .selector, .selector(.all),
+                    "they are resumed on the first of these nodes that has received the pause, or else on any other"),
                 FaultKey("tables", .statements, .statements(["items"]), "the names of tables that workloads write"),
                 FaultKey("within", .duration, .duration(.seconds(1)), "writes within this time after the pause begins are not counted"),
             ], notLive: "the checks of a live run know only the writes of its workloads, and a pause is not one of them"

@@ -27,7 +27,9 @@ extension FaultKind {
         ) { planning in
             var nodes = planning.nodes()
             planning.random.shuffle(&nodes)
-            guard let wire = WireVersion(rawValue: planning.word("wire")) else { preconditionFailure("the scenario reader has validated the wire version") }
+            guard let wire = WireVersion(rawValue: planning.word("wire")) else {
+                preconditionFailure("the scenario reader has validated the wire version")
+            }
             let heal = Instant.zero + (planning.scenario.duration - planning.scenario.drain)
             var firings: [TimedAction] = []
             var now = planning.start

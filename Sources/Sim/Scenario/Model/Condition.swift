@@ -77,7 +77,8 @@ public struct Condition: Hashable, Sendable {
             guard text.hasPrefix("\(role.rawValue) in ") else { continue }
             let word = Quantity.trim(text.dropFirst(role.rawValue.utf8.count + 4))
             guard let selector = Selector.parse(word), selector.isFixed else {
-                throw ParseError(message: "\"\(word)\" in \"\(text)\" is not a fixed selection; expected \"*\", \"node:3-7\" or \"region:ams\"")
+                throw ParseError(
+                    message: "\"\(word)\" in \"\(text)\" is not a fixed selection; expected \"*\", \"node:3-7\" or \"region:ams\"")
             }
             return Term(isNegated: false, test: .among(role, selector))
         }

@@ -87,12 +87,14 @@ package struct SQLTemplate: Hashable, Sendable {
         guard parts.count == 2 else { return (name, nil) }
         guard !name.isEmpty, name.allSatisfy({ $0.isLetter || $0.isNumber || $0 == "_" }), !builtIn.contains(name) else {
             throw Condition.ParseError(
-                message: "{\(text)}: a random parameter needs a name of letters, digits and _, other than \(builtIn.joined(separator: ", "))"
+                message:
+                    "{\(text)}: a random parameter needs a name of letters, digits and _, other than \(builtIn.joined(separator: ", "))"
             )
         }
         let words = parts[1].split(whereSeparator: \.isWhitespace)
         guard !words.isEmpty else {
-            throw Condition.ParseError(message: "{\(text)}: there are no values to choose from; expected {\(name): 1..100} or {\(name): a b c}")
+            throw Condition.ParseError(
+                message: "{\(text)}: there are no values to choose from; expected {\(name): 1..100} or {\(name): a b c}")
         }
         // Treat 1-100 as a mistyped range, not as a word.
         let numerals = words[0].split(separator: "-")

@@ -76,7 +76,9 @@ final class SQLDryRun {
             try ask(rule.query)
         } catch {
             let table = "answers (\((["node"] + columns).joined(separator: ", ")))"
-            if error != .interrupted { throw Problem(key: "query", message: "\(error); when each is set, query can read only one table: \(table)") }
+            if error != .interrupted {
+                throw Problem(key: "query", message: "\(error); when each is set, query can read only one table: \(table)")
+            }
         }
         try demandColumns(in: rule.query, "query", ask)
     }

@@ -54,7 +54,8 @@ extension ScenarioReader {
             let isOfNodes = condition.terms.allSatisfy { if case .among(.observer, _) = $0.test { true } else { false } }
             guard goal != .membersAgree, isOfNodes else {
                 throw table.error(
-                    "where", "eventually supports where only for converged and caught-up, and only to select nodes, as in \"observer in "
+                    "where",
+                    "eventually supports where only for converged and caught-up, and only to select nodes, as in \"observer in "
                         + "node:0-5\"")
             }
         case .always, .only: throw table.error("where", "only never, sometimes, metric and eventually have where")
@@ -126,7 +127,8 @@ extension ScenarioReader {
             if workload.from.faultID == nil, workload.to.faultID == nil, scenario.time(of: workload.from) >= scenario.time(of: workload.to)
             {
                 throw source.error(
-                    at: path, "there is no time between \"\(workload.from.text)\" and \"\(workload.to.text)\", so the workload would do nothing")
+                    at: path,
+                    "there is no time between \"\(workload.from.text)\" and \"\(workload.to.text)\", so the workload would do nothing")
             }
         }
         for (index, fault) in scenario.faults.enumerated() {

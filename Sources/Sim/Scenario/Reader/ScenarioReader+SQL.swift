@@ -102,7 +102,8 @@ extension ScenarioReader {
         }
         let times = quantifier == "always" ? ["after"] : quantifier == "eventually" ? ["after", "within"] : []
         for key in table.keys where key != quantifier && !Self.ruleKeys.contains(key) && !times.contains(key) {
-            throw table.error(key, "\(quantifier) = \"empty\" has no \(key)\(key == "where" ? "; use at to select the nodes to query" : "")")
+            throw table.error(
+                key, "\(quantifier) = \"empty\" has no \(key)\(key == "where" ? "; use at to select the nodes to query" : "")")
         }
         if quantifier == "at-rest" { return .atRest }
         let after = try anchor("after", of: table)

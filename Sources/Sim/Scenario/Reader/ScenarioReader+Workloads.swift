@@ -119,7 +119,8 @@ extension ScenarioReader {
                 }
                 if scenario.workloads.count(where: { $0.table == GrowthScript.table }) > 1 {
                     throw source.error(
-                        at: path + [.key("kind")], "there can be only one schema-growth workload, and no other workload may write its table")
+                        at: path + [.key("kind")], "there can be only one schema-growth workload, and no other workload may write its table"
+                    )
                 }
             case .upsert, .delete, .service, .large, .hot, .subscribe: break
             }

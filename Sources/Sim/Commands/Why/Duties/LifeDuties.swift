@@ -24,7 +24,8 @@ struct LifeDuties {
 
     /// After a step. What a process has left undone may show at the next start only, and is laid at the step that ended it.
     mutating func lapse(after pending: SimulatorEvent, at step: Int, in simulation: Simulation) -> Lapse? {
-        if case .resolvesClone(let node, let life, let parting) = pending, parting.step == .giveUpIdentity, seen[node]?.life.number == life {
+        if case .resolvesClone(let node, let life, let parting) = pending, parting.step == .giveUpIdentity, seen[node]?.life.number == life
+        {
             let host = simulation.hosts[node]
             if host.identity != seen[node]?.identity {
                 seen[node]?.parted = (parting.floor, host.identity)

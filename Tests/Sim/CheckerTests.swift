@@ -213,14 +213,14 @@ import Testing
             var board = try board(check)
             #expect(board.beginnings.map(\.at) == [.zero + .seconds(8)])
             board.begin(0, goal: tracker)
-            board.look(0, at: .zero + .milliseconds(8_500)) { _ in "not yet" }
-            board.look(0, at: .zero + .seconds(at)) { _ in nil }
+            board.evaluate(0, at: .zero + .milliseconds(8_500)) { _ in "not yet" }
+            board.evaluate(0, at: .zero + .seconds(at)) { _ in nil }
             #expect(board.results(metrics: [])[0].valid == valid)
         }
         var late = try board(check)
         late.begin(0, goal: tracker)
-        late.look(0, at: .zero + .seconds(10)) { _ in "the rows differ" }
-        late.look(0, at: .zero + .seconds(11)) { _ in nil }
+        late.evaluate(0, at: .zero + .seconds(10)) { _ in "the rows differ" }
+        late.evaluate(0, at: .zero + .seconds(11)) { _ in nil }
         let result = late.results(metrics: [])[0]
         #expect(!result.valid && result.detail.contains("not within 2s after 8.000000s: the rows differ"))
         // Nobody ever looked: not proven.

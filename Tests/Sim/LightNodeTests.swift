@@ -57,7 +57,7 @@ import Testing
             let parts = #"workload = [{ kind = "service", rate = "60/s", keys = { dist = "uniform", n = 1 } }]"#
             let simulation = Simulation(scenario: try Self.quiet(parts, "topology.real_stores=\(real)"), seed: 1)
             #expect(simulation.run().valid)
-            return Dictionary(uniqueKeysWithValues: try #require(simulation.shelf).versions.flatMap(\.chunks).map { ($0.id, $0.body) })
+            return Dictionary(uniqueKeysWithValues: try #require(simulation.versionLog).versions.flatMap(\.chunks).map { ($0.id, $0.body) })
         }
         let (real, light) = (try bodies(real: 4), try bodies(real: 1))
         #expect(real == light)
@@ -68,8 +68,8 @@ import Testing
     @Test("light nodes: what does not fit an answer is left over, newest first, and pieces make a version")
     func serving() throws {
         let scenario = try Self.quiet(#"workload = [{ kind = "upsert", rate = "50/s", rows = 3, keys = { dist = "sequential" } }]"#)
-        let (shelf, actor) = (SharedVersionLog(tables: scenario.tables), ActorID(high: 1, low: 1))
-        let (server, client) = (LightStore(shelf: shelf), LightStore(shelf: shelf))
+        let (versionLog, actor) = (SharedVersionLog(tables: scenario.tables), ActorID(high: 1, low: 1))
+        let (server, client) = (LightStore(versionLog: versionLog), LightStore(versionLog: versionLog))
         var plan = Simulation(scenario: scenario, seed: 1).workloads
         for _ in 0..<2 { #expect(server.transact(plan.take(source: 0), as: actor, wall: 0, chunkBytes: 1).chunks.count == 3) }
         var (wants, served, ledger) = ([ReadRequest.Want.versions(actor, 1...9)], [UInt64](), VersionLedger())

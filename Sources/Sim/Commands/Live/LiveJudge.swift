@@ -19,7 +19,7 @@ package final class LiveJudge: ClusterView {
         case network(change: Int)
         case checkBegins(Int)
         case poll
-        case look
+        case invariantCheck
         case sample
     }
 
@@ -207,7 +207,7 @@ package final class LiveJudge: ClusterView {
     private func lifeEnds(_ life: RecordedLife) {
         let agent = agents[life.node]
         guard agent.process === life else { return }
-        referee.ends(agent, isStill: agent.pausedBy > 0, at: now)
+        referee.ends(agent, isPaused: agent.pausedBy > 0, at: now)
         agent.process = nil
         agent.downSince = now
         agent.pausedBy = 0

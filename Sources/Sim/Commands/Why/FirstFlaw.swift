@@ -50,7 +50,7 @@ struct FirstFlaw {
             var (hosts, mayWrite) = (journal.steps[step].node.map { [simulation.hosts[$0]] } ?? [], false)
             switch pending {
             case .faultStarts, .faultEnds: (hosts, mayWrite) = (simulation.hosts, true)
-            case .storeFinishes, .transactionFinishes, .schemaWork, .storeMaintains, .parts, .hostResumes: mayWrite = true
+            case .storeFinishes, .transactionFinishes, .schemaWork, .storeMaintains, .resolvesClone, .hostResumes: mayWrite = true
             default: break
             }
             simulation.process(pending)

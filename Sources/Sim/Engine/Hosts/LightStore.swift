@@ -1,7 +1,7 @@
 import PatinaProtocol
 
-/// A stand-in for SQLite in very large simulations. It stores no rows, only one bit for each version in the `SharedVersionLog`, and survives
-/// restarts like a database.
+/// A stand-in for SQLite in very large simulations. It stores no rows, only one bit for each version in the `SharedVersionLog`, and
+/// survives restarts like a database.
 ///
 /// It differs from a real store in two ways. It never decodes a chunk that it receives, and it serves each version as originally written,
 /// whereas a real store omits cells that were overwritten since.

@@ -12,7 +12,7 @@ import Testing
 @Suite struct CheckProbeTests {
     private func look(_ json: String, backend: ScriptedBackend = ScriptedBackend()) async throws -> CheckResult {
         let check = try CheckDefinition(try JSONValue(json: Array("{\"Name\":\"c\",\(json)}".utf8)))
-        return try #require(await CheckProbe(backend, host: "here").look(check))
+        return try #require(await CheckProbe(backend, host: "here").run(check))
     }
 
     private static func always(_ answer: AnsweringServer.Answer) -> @Sendable (String) -> AnsweringServer.Answer { { _ in answer } }
@@ -132,8 +132,8 @@ import Testing
     @Test("checks: a place that is none is named, and the service is there all the same")
     func places() async throws {
         for (json, reason) in [
-            (#""HTTP":"localhost/health""#, "must begin with http://"), (#""TCP":"127.0.0.1""#, "is no host with a port"),
-            (#""GRPC":"127.0.0.1:0""#, "port 0"), (#""HTTP":"http:///health""#, "is no host with a port"),
+            (#""HTTP":"localhost/health""#, "must begin with http://"), (#""TCP":"127.0.0.1""#, "is not a host and port"),
+            (#""GRPC":"127.0.0.1:0""#, "port 0"), (#""HTTP":"http:///health""#, "is not a host and port"),
         ] {
             let result = try await look(json)
             #expect(result.status == .critical && result.output.contains(reason), "\(result.output)")

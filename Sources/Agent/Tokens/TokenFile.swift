@@ -3,12 +3,12 @@ import Glibc
 import PatinaIO
 import PatinaTOML
 
-/// The file that `api.tokens_file` names. Every call blocks.
+/// Reads and edits the file of named tokens (`api.tokens_file`). All calls block.
 package struct TokenFile: Sendable {
     static let byteLimit = 4 << 20
 
     package let path: String
-    /// Of the agent that is to read it, by which its user is known; nil: of none.
+    /// The agent's database, whose owner should own a new file.
     private let database: String?
 
     package init(path: String, database: String? = nil) {
@@ -16,58 +16,58 @@ package struct TokenFile: Sendable {
         self.database = database
     }
 
-    func tokens() throws(TokenFault) -> [NamedToken] { try read().tokens }
+    func tokens() throws(TokenError) -> [NamedToken] { try read().tokens }
 
-    package func grants() throws(TokenFault) -> [TokenGrant] { try tokens().map { TokenGrant($0.rights) } }
+    package func grants() throws(TokenError) -> [TokenGrant] { try tokens().map { TokenGrant($0.rights) } }
 
-    /// Adds a token, and makes the file if there is none.
+    /// Adds a token, creating the file if needed.
     ///
-    /// - Returns: the token, which is kept nowhere.
-    package func create(_ grant: TokenGrant) throws(TokenFault) -> String {
+    /// - Returns: the token, which is not stored anywhere.
+    package func create(_ grant: TokenGrant) throws(TokenError) -> String {
         let (token, kept) = NamedToken.make(grant.rights)
-        try change(makes: true) { (list) throws(TokenFault) in try list.adding(kept) }
+        try change(makes: true) { (list) throws(TokenError) in try list.adding(kept) }
         return token
     }
 
-    package func revoke(_ name: String) throws(TokenFault) {
-        try change(makes: false) { (list) throws(TokenFault) in try list.removing(name) }
+    package func revoke(_ name: String) throws(TokenError) {
+        try change(makes: false) { (list) throws(TokenError) in try list.removing(name) }
     }
 
-    /// Whether everybody on this host could put a token into it.
+    /// Whether the file is world-writable.
     var isWrittenByAll: Bool {
         var status = stat()
         return stat(path, &status) == 0 && status.st_mode & S_IWOTH != 0
     }
 
-    private func read() throws(TokenFault) -> TokenList {
+    private func read() throws(TokenError) -> TokenList {
         let bytes: [UInt8]
         do throws(SystemError) {
-            // A pipe would keep whoever reads it waiting.
+            // Reading from a pipe could block forever.
             guard case .file = try FileDestination(path) else { throw SystemError("read", code: ENOTSUP) }
             bytes = try Files.read(path, limit: Self.byteLimit)
         } catch {
             let reason =
                 switch error.code {
-                case ENOENT: "there is no such file; `patina token create` makes it"
-                case EACCES: "the user \(Account.current.name) may not; it should belong to the agent's user"
+                case ENOENT: "there is no such file; `patina token create` creates it"
+                case EACCES: "permission denied for the user \(Account.current.name); the file should belong to the agent's user"
                 case EFBIG: "it has more than \(Self.byteLimit) bytes"
-                case ENOTSUP: "it is no plain file"
+                case ENOTSUP: "it is not a regular file"
                 default: error.reason
                 }
-            throw TokenFault("cannot read the tokens in \(path): \(reason)")
+            throw TokenError("cannot read the tokens in \(path): \(reason)")
         }
         let text: String
-        do throws(SavedText.Mistake) { text = try SavedText.decode(bytes) } catch { throw TokenFault("\(path): \(error)") }
+        do throws(SavedText.Mistake) { text = try SavedText.decode(bytes) } catch { throw TokenError("\(path): \(error)") }
         return try TokenList(text, file: path)
     }
 
-    private func change(makes: Bool, _ edit: (TokenList) throws(TokenFault) -> TokenList) throws(TokenFault) {
-        // A link stays one.
+    private func change(makes: Bool, _ edit: (TokenList) throws(TokenError) -> TokenList) throws(TokenError) {
+        // Edit the target, so that a symbolic link is preserved.
         guard case .file(let real)? = try? FileDestination(path), let folder = Files.parent(of: real) else {
             _ = try read()
-            throw TokenFault("\(path) is no plain file")
+            throw TokenError("\(path) is not a regular file")
         }
-        // Of two commands at a time neither undoes the other. The folder is locked because the file is replaced.
+        // Serialize concurrent commands. The directory is locked, because the file itself gets replaced.
         let lock = open(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
         guard lock >= 0 else { throw fault(SystemError("open \(folder)")) }
         defer { close(lock) }
@@ -80,15 +80,15 @@ package struct TokenFile: Sendable {
         } catch {
             throw fault(error)
         }
-        // A token that was revoked does not come back with a power loss.
+        // Sync the directory, so that a power loss cannot bring a revoked token back.
         fsync(lock)
     }
 
-    /// As the keys of a member: for the agent's user alone.
+    /// Like a member's private key, the file is accessible only to the agent's user.
     private func make(_ real: String, in folder: String, _ bytes: [UInt8]) throws(SystemError) {
         let temporary = "\(folder)/.\(String(UInt64.random(in: 0...UInt64.max), radix: 36)).new"
         var files = NewFiles()
-        defer { files.takeBack() }
+        defer { files.rollBack() }
         try files.file(temporary, bytes, mode: 0o600, owner: geteuid() == 0 ? agentsUser : nil)
         guard rename(temporary, real) == 0 else { throw SystemError("rename to \(real)") }
     }
@@ -96,12 +96,12 @@ package struct TokenFile: Sendable {
     private var agentsUser: Account? {
         guard let database else { return nil }
         if let owner = Account.owner(of: database) { return owner }
-        // The folder of an agent of the package is made when it first starts.
+        // A packaged agent's directory does not exist before its first start.
         return Files.parent(of: database).flatMap(Account.owner) ?? Account.named("patina")
     }
 
-    private func fault(_ error: SystemError) -> TokenFault {
-        let advice = error.code == EACCES && geteuid() != 0 ? "; run this as root" : error.code == ENOENT ? "; make its folder" : ""
-        return TokenFault("cannot write the tokens in \(path): \(error.reason)\(advice)")
+    private func fault(_ error: SystemError) -> TokenError {
+        let advice = error.code == EACCES && geteuid() != 0 ? "; run this as root" : error.code == ENOENT ? "; create its directory" : ""
+        return TokenError("cannot write the tokens in \(path): \(error.reason)\(advice)")
     }
 }

@@ -2,30 +2,30 @@ import PatinaIO
 import PatinaProtocol
 import PatinaStore
 
-/// What callers may wait for, and ask about what is known.
+/// Waiting for versions to arrive here or to reach other members.
 extension NodeRuntime {
-    /// Whether this node has had everything that its peers knew when it started; stays true.
+    /// Whether this node has received everything that its peers knew when it started. Once true, it stays true.
     public func hasCaughtUp() async -> Bool { await ask { $0.hasCaughtUp } ?? false }
 
-    /// Waits until versions of any actors are here, so that queries see them. False when they are not within `patience`.
-    public func waitUntilSeen(_ versions: [ActorVersion], patience: Duration) async -> Bool {
-        let told = OneShot<Bool>()
-        driver.loop.execute { [driver] in driver.wait(for: versions, told) }
-        let isHere = await told.wait(atMost: patience) ?? false
-        // Whoever has stopped waiting is recognised by it.
-        told.complete(false)
+    /// Waits until the versions are visible to local queries. Returns false after `timeout`.
+    public func waitUntilSeen(_ versions: [ActorVersion], timeout: Duration) async -> Bool {
+        let promise = OneShot<Bool>()
+        driver.loop.execute { [driver] in driver.wait(for: versions, promise) }
+        let isHere = await promise.wait(atMost: timeout) ?? false
+        // Completing the promise marks the wait as abandoned.
+        promise.complete(false)
         return isHere
     }
 
-    /// Waits until other members have a version of this node on their disks, as durable as their configuration says.
+    /// Waits until other members have stored a version of this node, as durably as they are configured to.
     ///
-    /// - Returns: who has it; fewer than were wanted when `patience` is over.
+    /// - Returns: the members that have it. After `timeout` they may be fewer than requested.
     public func confirm(
-        _ version: UInt64, by wanted: ConfirmationRequest.Wanted, isRegional: Bool, patience: Duration
+        _ version: UInt64, by wanted: ConfirmationRequest.Wanted, isRegional: Bool, timeout: Duration
     ) async -> ConfirmedVersion {
-        let told = OneShot<ConfirmedVersion>()
-        let request = ConfirmationRequest(number: 0, version: version, wanted: wanted, isRegional: isRegional, patience: patience)
-        driver.loop.execute { [driver] in driver.confirm(request, told) }
-        return await told.wait() ?? ConfirmedVersion(version: version, holders: [], missing: [])
+        let promise = OneShot<ConfirmedVersion>()
+        let request = ConfirmationRequest(number: 0, version: version, wanted: wanted, isRegional: isRegional, patience: timeout)
+        driver.loop.execute { [driver] in driver.confirm(request, promise) }
+        return await promise.wait() ?? ConfirmedVersion(version: version, holders: [], missing: [])
     }
 }

@@ -1,51 +1,51 @@
 import PatinaIO
 import PatinaProtocol
 
-/// Who waits until versions are here, or confirmed by others. Belongs to the node's loop.
+/// The requests that wait for versions to arrive here, or to be confirmed by other members. Confined to the node's loop.
 struct VersionWaits {
-    /// Requests that wait for versions at the same time; one more is told at once that they are not here.
+    /// The maximum number of requests that wait for versions. Further ones fail immediately.
     static let limit = 65_536
 
     private struct Arrival {
         let versions: [ActorVersion]
-        let told: OneShot<Bool>
+        let promise: OneShot<Bool>
     }
 
     private var arrivals: [Arrival] = []
     private var confirmations: [UInt64: OneShot<ConfirmedVersion>] = [:]
     private var nextNumber: UInt64 = 0
-    /// What was known when `arrivals` were last looked at.
+    /// The ledger's fingerprint when `arrivals` were last checked.
     private var seen = Fingerprint.zero
 
-    /// Tells `told` true once the ledger has all versions.
-    mutating func add(_ versions: [ActorVersion], _ ledger: VersionLedger, _ told: OneShot<Bool>) {
-        // Versions count from 1: before the first there is nothing to wait for.
+    /// Completes `promise` with true once the ledger has all versions.
+    mutating func add(_ versions: [ActorVersion], _ ledger: VersionLedger, _ promise: OneShot<Bool>) {
+        // Versions start at 1, so version 0 needs no wait.
         let versions = versions.filter { $0.version > 0 }
-        if versions.allSatisfy({ ledger.isComplete($0.actor, $0.version) }) { return told.complete(true) }
-        // Who has stopped waiting makes room.
-        if arrivals.count >= Self.limit { arrivals.removeAll { $0.told.current != nil } }
-        guard arrivals.count < Self.limit else { return told.complete(false) }
+        if versions.allSatisfy({ ledger.isComplete($0.actor, $0.version) }) { return promise.complete(true) }
+        // Remove abandoned waits to make space.
+        if arrivals.count >= Self.limit { arrivals.removeAll { $0.promise.current != nil } }
+        guard arrivals.count < Self.limit else { return promise.complete(false) }
         seen = ledger.fingerprint
-        arrivals.append(Arrival(versions: versions, told: told))
+        arrivals.append(Arrival(versions: versions, promise: promise))
     }
 
     var isEmpty: Bool { arrivals.isEmpty }
 
-    mutating func look(at ledger: VersionLedger) {
+    mutating func update(with ledger: VersionLedger) {
         guard ledger.fingerprint != seen else { return }
         seen = ledger.fingerprint
         arrivals.removeAll { arrival in
-            if arrival.told.current != nil { return true }
+            if arrival.promise.current != nil { return true }
             guard arrival.versions.allSatisfy({ ledger.isComplete($0.actor, $0.version) }) else { return false }
-            arrival.told.complete(true)
+            arrival.promise.complete(true)
             return true
         }
     }
 
-    /// Returns the number of the request that `told` waits for.
-    mutating func addConfirmation(_ told: OneShot<ConfirmedVersion>) -> UInt64 {
+    /// Registers `promise`, and returns the number for its request.
+    mutating func addConfirmation(_ promise: OneShot<ConfirmedVersion>) -> UInt64 {
         nextNumber += 1
-        confirmations[nextNumber] = told
+        confirmations[nextNumber] = promise
         return nextNumber
     }
 
@@ -54,15 +54,15 @@ struct VersionWaits {
     }
 
     mutating func endAll() {
-        for arrival in arrivals { arrival.told.complete(false) }
+        for arrival in arrivals { arrival.promise.complete(false) }
         arrivals = []
         endConfirmations(missing: [])
     }
 
-    /// The node that was asked for them is gone.
+    /// Fails all confirmation requests, because their node has stopped or was replaced.
     mutating func endConfirmations(missing: [ActorID]) {
         // unordered: each is told the same.
-        for (_, told) in confirmations { told.complete(ConfirmedVersion(version: 0, holders: [], missing: missing)) }
+        for (_, promise) in confirmations { promise.complete(ConfirmedVersion(version: 0, holders: [], missing: missing)) }
         confirmations = [:]
     }
 }

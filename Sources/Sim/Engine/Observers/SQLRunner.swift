@@ -8,8 +8,8 @@ final class SQLRunner {
     private(set) var rules: SQLCheckTracker
     var tally: SQLWorkloadTally
     /// The step limits, indexed by workload and by rule.
-    let workloadBounds: [StepBound]
-    private let ruleBounds: [StepBound]
+    let workloadBounds: [InstructionLimit]
+    private let ruleBounds: [InstructionLimit]
     private let stepLimit: StepLimit
     private let hosts: [Host]
     private let clock: VirtualClock
@@ -25,7 +25,7 @@ final class SQLRunner {
     }
 
     /// Runs a query as a client would: on committed data, through a read connection.
-    func ask(_ query: Statement, at host: Host, within bound: StepBound, isFirstEnough: Bool = false) -> SQLCheckTracker.Reply {
+    func ask(_ query: Statement, at host: Host, within bound: InstructionLimit, isFirstEnough: Bool = false) -> SQLCheckTracker.Reply {
         guard let process = host.process, let store = process.store else { return .silence }
         do throws(StoreError) {
             let reader = if let open = process.reader { open } else { try store.makeReader() }

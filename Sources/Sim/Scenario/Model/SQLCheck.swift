@@ -77,7 +77,7 @@ package struct StepLimit: Hashable, Sendable {
 
     let steps: Int
 
-    package func makeBound() -> StepBound { StepBound(maximum: steps) }
+    package func makeBound() -> InstructionLimit { InstructionLimit(maximum: steps) }
 
     /// Formats the error of a limited statement for the user.
     package func reason(_ error: StoreError) -> String {

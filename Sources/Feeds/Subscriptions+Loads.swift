@@ -1,25 +1,25 @@
 import PatinaCore
 
-/// What following costs, and who does not keep up.
-package struct FollowingLoad: Hashable, Sendable {
+/// Statistics on the cost of subscriptions and on slow subscribers.
+package struct SubscriptionLoad: Hashable, Sendable {
     package struct Query: Hashable, Sendable {
         package var id: SubscriptionID
-        /// With its parameters written out.
+        /// With expanded parameters.
         package var sql: String
         /// Every table that the result may depend on.
         package var tables: [String]
         package var listeners: Int
         package var rows: Int
         package var cost: Duration
-        /// Changes that the listener has yet to take that is furthest behind.
+        /// How many changes the slowest subscriber is behind.
         package var backlog: UInt64
-        /// The longest time for which a listener has taken nothing although there was something.
+        /// The longest time that a subscriber has currently been stalled.
         package var stalled: Duration
     }
 
-    /// In the order in which they began.
+    /// Oldest first.
     package var queries: [Query] = []
-    /// Of all since the start, those that are gone included.
+    /// The total since the start, including removed subscriptions.
     package var cost = Duration.zero
     /// Memory of the results.
     package var resultBytes = 0
@@ -30,14 +30,14 @@ package struct FollowingLoad: Hashable, Sendable {
 }
 
 extension Subscriptions {
-    /// Reads nothing but memory.
-    package func loads() -> FollowingLoad {
+    /// Reads only in-memory state.
+    package func loads() -> SubscriptionLoad {
         let now = now()
-        var load = FollowingLoad()
+        var load = SubscriptionLoad()
         load.queries = all.map { subscription in
             let identity = subscription.identity
             let next = subscription.clients.lazy.map(\.next).min() ?? .max
-            return FollowingLoad.Query(
+            return SubscriptionLoad.Query(
                 id: subscription.id, sql: identity.utf8.firstIndex(of: 0).map { String(identity[..<$0]) } ?? identity,
                 tables: subscription.plan.tables, listeners: subscription.clients.count, rows: subscription.result.count,
                 cost: subscription.cost.total,
@@ -45,7 +45,7 @@ extension Subscriptions {
                 stalled: now - (subscription.clients.lazy.filter(\.isBusy).map(\.busySince).min() ?? now))
         }
         load.cost = load.queries.reduce(formerCost) { $0 + $1.cost }
-        load.resultBytes = limits.resultBytes - room.spare
+        load.resultBytes = limits.resultBytes - budget.spare
         (load.tableFollowers, load.changeFollowers) = (tables.count, changeClients.count)
         return load
     }

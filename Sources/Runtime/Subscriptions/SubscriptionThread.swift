@@ -11,7 +11,7 @@ final class SubscriptionThread: Sendable {
     private enum Command: Sendable {
         case subscribe(JobID, SubscriptionRequest, any SubscriptionSink, Bearer?)
         case follow(JobID, String, any TableSink, Bearer?)
-        case followChanges(JobID, UInt64?, any ChangeFeedSink, Bearer?)
+        case subscribeToChanges(JobID, UInt64?, any ChangeFeedSink, Bearer?)
         case resume(Subscriptions.ClientNumber)
         case finish(UInt64, LongRunResult, took: Duration)
         case leave(JobID)
@@ -28,7 +28,7 @@ final class SubscriptionThread: Sendable {
         var isStopping = false
         var longQueries: LongQueries?
         /// The thread's last load report, and the pending request for a new one.
-        var load = FollowingLoad()
+        var load = SubscriptionLoad()
         var weighing: OneShot<Void>?
         /// The commits that precede the snapshot just opened, and the error if it could not be opened.
         var snapshot: (commits: [CommittedChanges], error: StoreError?)?
@@ -131,9 +131,10 @@ final class SubscriptionThread: Sendable {
                     switch command {
                     case .subscribe(let id, let request, let sink, let bearer):
                         clients[id] = subscriptions.subscribe(request, sink, by: bearer)
-                    case .follow(let id, let table, let sink, let bearer): clients[id] = subscriptions.follow(table, sink, by: bearer)
-                    case .followChanges(let id, let last, let sink, let bearer):
-                        clients[id] = subscriptions.followChanges(after: last, sink, by: bearer)
+                    case .follow(let id, let table, let sink, let bearer):
+                        clients[id] = subscriptions.subscribeToTable(table, sink, by: bearer)
+                    case .subscribeToChanges(let id, let last, let sink, let bearer):
+                        clients[id] = subscriptions.subscribeToChanges(after: last, sink, by: bearer)
                     case .resume(let number): subscriptions.resume(number)
                     case .finish(let number, let result, let took): subscriptions.finish(number, result, took: took)
                     case .leave(let id): if let number = clients.removeValue(forKey: id) { subscriptions.leave(number) }
@@ -214,7 +215,7 @@ final class SubscriptionThread: Sendable {
             usleep(useconds_t(Self.restAfterFailure.nanoseconds / 1_000))
             evaluated = .now
         }
-        return TurnRest.after(evaluating: evaluated - began, telling: .now - evaluated, commits: snapshot.commits.count)
+        return TurnPause.after(evaluating: evaluated - began, notifying: .now - evaluated, commits: snapshot.commits.count)
     }
 
     /// Opens the snapshot on the committing thread while the subscription thread waits.
@@ -249,7 +250,7 @@ final class SubscriptionThread: Sendable {
         switch command {
         case .subscribe(_, _, let sink, _): sink.refuse(.unavailable(reason))
         case .follow(_, _, let sink, _): sink.refuse(.unavailable(reason))
-        case .followChanges(_, _, let sink, _): sink.refuse(.unavailable(reason))
+        case .subscribeToChanges(_, _, let sink, _): sink.refuse(.unavailable(reason))
         case .summarize(let promise): promise.complete(nil)
         case .weigh(let promise): promise.complete(())
         case .resume, .finish, .leave: break
@@ -269,8 +270,8 @@ final class SubscriptionThread: Sendable {
     }
 
     /// Like `subscribe`, for all changes. The store must keep its change history.
-    func followChanges(after last: UInt64?, by bearer: Bearer? = nil, into sink: any ChangeFeedSink) -> @Sendable () -> Void {
-        submit { .followChanges($0, last, sink, bearer) }
+    func subscribeToChanges(after last: UInt64?, by bearer: Bearer? = nil, into sink: any ChangeFeedSink) -> @Sendable () -> Void {
+        submit { .subscribeToChanges($0, last, sink, bearer) }
     }
 
     /// Nil if the thread has exited.
@@ -281,7 +282,7 @@ final class SubscriptionThread: Sendable {
     }
 
     /// Requests a load report. If the thread is busy for too long, the previous report is returned.
-    func loads() async -> FollowingLoad {
+    func loads() async -> SubscriptionLoad {
         let (promise, isNew) = state.withLock { state in
             let isNew = state.weighing == nil
             let promise = state.weighing ?? OneShot<Void>()

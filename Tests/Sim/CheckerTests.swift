@@ -81,7 +81,7 @@ import Testing
         // Either writer may have won each column; the second column's last write by node 0 is number 1.
         for marks in [[3, 2], [2, 2], [3, 1], [2, 1]] as [[UInt64]] { #expect(record.wrong(table: 0, rows: [(7, marks)]) == nil) }
         #expect(try #require(record.wrong(table: 0, rows: [(7, [1, 2])])).contains("the same node wrote 3"))
-        #expect(try #require(record.wrong(table: 0, rows: [(7, [9, 2])])).contains("nobody was told"))
+        #expect(try #require(record.wrong(table: 0, rows: [(7, [9, 2])])).contains("never acknowledged"))
         // Write 3 did not touch the second column.
         #expect(record.wrong(table: 0, rows: [(7, [3, 3])]) != nil)
         // A default holds no mark and proves nothing.
@@ -92,7 +92,7 @@ import Testing
     func lostRow() throws {
         var record = AcknowledgedWrites()
         record.record(host: 0, actor: alice, version: 1, rows: [upsert(7, 1)])
-        #expect(try #require(record.wrong(table: 0, rows: [])).contains("key 7 is gone"))
+        #expect(try #require(record.wrong(table: 0, rows: [])).contains("key 7 is missing"))
         record.record(host: 1, actor: bob, version: 1, rows: [delete(7, 2)])
         #expect(record.wrong(table: 0, rows: []) == nil)
         // Bob wrote the row again: his own deletion explains nothing any more.
@@ -151,10 +151,10 @@ import Testing
         {
             var departures = Departures()
             departures.speaks(alice, generation: 4, machine: 0, process: 1)
-            departures.declaredDown(record, incarnation: 0, at: 1, life: 1)
+            departures.declaredDown(record, incarnation: 0, at: 1, processID: 1)
             if startedAgain { departures.speaks(alice, generation: 4, machine: 0, process: 2, hasLostData: lostData) }
             if let objected { departures.speaks(alice, generation: 4, incarnation: objected, machine: 0, process: startedAgain ? 2 : 1) }
-            return departures.isResurrection(record, incarnation: incarnation, running: running, at: 1, life: 1)
+            return departures.isResurrection(record, incarnation: incarnation, running: running, at: 1, processID: 1)
         }
         #expect(!returns(objected: 1, reads: 1, running: 1))
         // It ended between its objection and the moment at which that is read.
@@ -176,20 +176,20 @@ import Testing
         for generation in 3...5 as ClosedRange<UInt64> {
             departures.speaks(alice, generation: generation, machine: 0, process: Int(generation))
         }
-        departures.left(record(4), at: 1, life: 1)
-        func returns(_ generation: UInt64, life: Int = 1) -> Bool {
-            departures.isResurrection(record(generation), incarnation: 1, running: Int(generation), at: 1, life: life)
+        departures.left(record(4), at: 1, processID: 1)
+        func returns(_ generation: UInt64, processID: Int = 1) -> Bool {
+            departures.isResurrection(record(generation), incarnation: 1, running: Int(generation), at: 1, processID: processID)
         }
         #expect(returns(3) && returns(4) && !returns(5))
         // Another process of the observer has not heard the farewell.
-        #expect(!returns(4, life: 2))
+        #expect(!returns(4, processID: 2))
     }
 
     // MARK: The board
 
-    private func board(_ checks: Check...) throws -> CheckBoard {
+    private func board(_ checks: Check...) throws -> CheckTracker {
         let scenario = try Sample.scenario()
-        return CheckBoard(checks: checks, faults: FaultPlan(scenario: scenario, random: Random(seed: 1)), end: .zero + scenario.duration)
+        return CheckTracker(checks: checks, faults: FaultPlan(scenario: scenario, random: Random(seed: 1)), end: .zero + scenario.duration)
     }
 
     @Test("checker always: the first violation stays, and names its time", arguments: Check.Invariant.allCases)
@@ -213,14 +213,14 @@ import Testing
             var board = try board(check)
             #expect(board.beginnings.map(\.at) == [.zero + .seconds(8)])
             board.begin(0, goal: tracker)
-            board.look(0, at: .zero + .milliseconds(8_500)) { _ in "not yet" }
-            board.look(0, at: .zero + .seconds(at)) { _ in nil }
+            board.evaluate(0, at: .zero + .milliseconds(8_500)) { _ in "not yet" }
+            board.evaluate(0, at: .zero + .seconds(at)) { _ in nil }
             #expect(board.results(metrics: [])[0].valid == valid)
         }
         var late = try board(check)
         late.begin(0, goal: tracker)
-        late.look(0, at: .zero + .seconds(10)) { _ in "the rows differ" }
-        late.look(0, at: .zero + .seconds(11)) { _ in nil }
+        late.evaluate(0, at: .zero + .seconds(10)) { _ in "the rows differ" }
+        late.evaluate(0, at: .zero + .seconds(11)) { _ in nil }
         let result = late.results(metrics: [])[0]
         #expect(!result.valid && result.detail.contains("not within 2s after 8.000000s: the rows differ"))
         // Nobody ever looked: not proven.

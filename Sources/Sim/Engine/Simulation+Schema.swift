@@ -5,34 +5,34 @@ import PatinaStore
 extension Simulation {
     func changeSchema(of host: Host, to change: SchemaChange) {
         host.schemaChange = change
-        host.lacksRoomForSchema = false
+        host.lacksSpaceForSchema = false
         guard let store = host.process?.store else { return }
         defer { if mutant == .backfillSent { backfill(host) } }
         do throws(StoreError) {
             _ = try store.applySchema(change.files, allowDestructive: change.allowDestructive)
             noteSchema(of: store, at: host)
         } catch {
-            // Whoever rolls the schema out is told, makes room, and does it again.
-            host.lacksRoomForSchema = error.isOutOfSpace && host.disk?.faults.capacity != nil
-            if host.lacksRoomForSchema { return }
-            // A process that ends with its disk gets the schema at its next start.
+            // The operator sees the error, frees disk space, and retries.
+            host.lacksSpaceForSchema = error.isOutOfSpace && host.disk?.faults.capacity != nil
+            if host.lacksSpaceForSchema { return }
+            // If the disk fault ended the process, the schema is applied at its next start.
             if storeFailed(at: host, "\(error)", failure: error.isFatal ? error : nil) { return }
-            storeFailures.append("node:\(host.index) at \(clock.now): the schema cannot be changed: \(error)")
+            stores.failures.append("node:\(host.index) at \(clock.now): the schema cannot be changed: \(error)")
         }
-        scheduleUpkeep(of: host)
+        scheduleSchemaWork(of: host)
         scheduleTurn(at: host)
     }
 
-    /// Gives a store that was just opened the schema of its machine, and lets it finish what an earlier process left.
+    /// Applies the host's schema to a newly opened store, and finishes schema work left by the previous process.
     func applySchema(to store: Store, of host: Host) throws(StoreError) {
-        // A copy of the template has the first one. A backup may have a later one than the machine that it is put back to.
-        if scenario.hasDisks, host.life == 0 || host.schemaChange == nil {
+        // The template already has the initial schema. A restored backup may have a newer schema than its host.
+        if scenario.hasDisks, host.processID == 0 || host.schemaChange == nil {
             _ = try store.applySchema(scenario.schema, allowDestructive: changesSchemas)
         }
         if let change = host.schemaChange { _ = try store.applySchema(change.files, allowDestructive: change.allowDestructive) }
         noteSchema(of: store, at: host)
         while store.needsUpkeep { _ = try store.upkeep() }
-        host.isUpkeepScheduled = false
+        host.isSchemaWorkScheduled = false
     }
 
     private func noteSchema(of store: Store, at host: Host) {
@@ -41,31 +41,31 @@ extension Simulation {
             store.tableAndColumnNames, forgone: store.forgoneNames, at: host.index, isNew: store.ledger.actors.isEmpty)
     }
 
-    /// Lets the store do a step of what it does by itself, once it is its turn.
-    func scheduleUpkeep(of host: Host) {
-        guard let store = host.process?.store, store.needsUpkeep || store.isResuming, !host.isUpkeepScheduled else { return }
-        host.isUpkeepScheduled = true
-        let turn = store.needsUpkeep ? write(at: host) : clock.now + Self.resumptionLook
-        heap.push(.storeUpkeep(host: host.index, life: host.life), at: turn.nanoseconds)
+    /// Schedules one step of the store's background schema work.
+    func scheduleSchemaWork(of host: Host) {
+        guard let store = host.process?.store, store.needsUpkeep || store.isResuming, !host.isSchemaWorkScheduled else { return }
+        host.isSchemaWorkScheduled = true
+        let turn = store.needsUpkeep ? write(at: host) : clock.now + Self.resumptionPollInterval
+        timeline.heap.push(.schemaWork(host: host.index, processID: host.processID), at: turn.nanoseconds)
     }
 
-    package func storeUpkeep(at host: Host, life: Int) {
-        guard host.life == life, let store = host.process?.store, mutant != .waitingForgotten else { return }
-        host.isUpkeepScheduled = false
+    package func schemaWork(at host: Host, processID: Int) {
+        guard host.processID == processID, let store = host.process?.store, mutant != .waitingForgotten else { return }
+        host.isSchemaWorkScheduled = false
         do throws(StoreError) {
             let done = try store.upkeep()
-            trace.record(.upkeep, host: host.index, at: clock.now)
-            trace.record(number: UInt64(done.changes.count))
+            timeline.trace.record(.schemaWork, host: host.index, at: clock.now)
+            timeline.trace.record(number: UInt64(done.changes.count))
             if !done.update.isEmpty, mutant != .waitingNotTold { deliver(input: .storeUpdated(done.update), to: host) }
             scheduleTurn(at: host)
         } catch {
             noteFailure(of: error, at: host, "upkeep")
-            guard host.life == life, host.isUp, error.isOutOfSpace else { return }
+            guard host.processID == processID, host.isUp, error.isOutOfSpace else { return }
         }
-        scheduleUpkeep(of: host)
+        scheduleSchemaWork(of: host)
     }
 
-    /// True for a transaction that names a table or column which this node does not have, in a scenario where nodes differ.
+    /// True if SQLite reports a missing table or column in a scenario with schema changes.
     func isRefusedForSchema(_ error: StoreError) -> Bool {
         guard changesSchemas, case .sqlite(_, let message, _) = error else { return false }
         return message.hasPrefix("no such table") || message.hasPrefix("no such column") || message.contains("has no column named")

@@ -1,8 +1,8 @@
 import CNghttp2
 
-/// The server's side of an HTTP/2 connection: libnghttp2 for the frames, and the rules for what requests may cost.
+/// The server side of an HTTP/2 connection. libnghttp2 does the framing, and this class enforces the resource limits.
 ///
-/// The library is never entered from one of its callbacks (`HTTP2Callbacks`): they take notes, and what follows from them comes after.
+/// libnghttp2 is never re-entered from its callbacks (`HTTP2Callbacks`). They only record events, which are acted on afterwards.
 final class HTTP2Session: WebSession {
     let limits: WebLimits
     let outbox: Outbox
@@ -12,16 +12,16 @@ final class HTTP2Session: WebSession {
 
     private var session: OpaquePointer?
     private var streams: [Int32: HTTP2Stream] = [:]
-    /// Whole requests for the handler, in their order.
+    /// Complete requests for the handler, in order.
     private var ready: [(number: Int32, request: Request)] = []
-    /// Exchanges that handlers have, also of streams that are gone: opening and resetting streams must not start ever more work.
+    /// The exchanges that handlers hold, including those of closed streams. Opening and resetting streams must not start unbounded work.
     private var running = 0
-    /// Exchanges that handlers have and whose clients left before the answer was complete.
+    /// The held exchanges whose clients left before the response was complete.
     private var lost: Set<Int32> = []
     private var waitingForRoom: Set<Int32> = []
     private var idle = Duration.zero
 
-    private(set) var ending: Ending?
+    private(set) var ending: CloseMode?
     let hasMore = false
 
     init(outbox: Outbox, limits: WebLimits, handler: any WebHandler, budget: BodyBudget, wake: @escaping @Sendable () -> Void) {
@@ -40,7 +40,7 @@ final class HTTP2Session: WebSession {
     func receive(_ bytes: UnsafeRawBufferPointer) {
         guard let session, ending == nil else { return }
         let used = nghttp2_session_mem_recv(session, bytes.bindMemory(to: UInt8.self).baseAddress, bytes.count)
-        // After a fatal error the library has nothing more to say.
+        // After a fatal error, libnghttp2 produces no more output.
         if used != bytes.count { ending = .linger }
     }
 
@@ -48,7 +48,7 @@ final class HTTP2Session: WebSession {
         if !waitingForRoom.isEmpty { lookForRoom() }
         while !ready.isEmpty {
             let next = ready.removeFirst()
-            // It may have been reset right behind its last byte.
+            // The stream may have been reset right after its last byte.
             guard isOpen(next.number) else { continue }
             running += 1
             return next
@@ -83,11 +83,11 @@ final class HTTP2Session: WebSession {
                 if waitingForRoom.contains(stream.id), stream.quiet > limits.bodyWait {
                     refuse(stream, HTTPFault(503, "too many large requests at once").response)
                 } else if stream.quiet > limits.bodyTimeout {
-                    refuse(stream, HTTPFault(408, "the body of the request did not come in time").response)
+                    refuse(stream, HTTPFault(408, "timed out waiting for the request body").response)
                 }
             case .answering, .streaming, .answered:
                 if case .answered = stream.phase, stream.response.isEmpty, !stream.isRequestWhole {
-                    // It has its answer and still does not stop sending. At once would be too early: some clients forget the answer.
+                    // The client keeps sending after its response. An immediate reset would make some clients discard the response.
                     stream.quiet += elapsed
                     if stream.quiet > limits.lingerTime { reset(stream.id, NGHTTP2_NO_ERROR) }
                 }
@@ -102,7 +102,8 @@ final class HTTP2Session: WebSession {
     }
 
     private func giveSign(_ stream: HTTP2Stream, _ elapsed: Duration) {
-        guard case .streaming = stream.phase, !stream.isHeadOnly, let sign = stream.pulse.pass(elapsed, atMost: limits.silence) else {
+        guard case .streaming = stream.phase, !stream.isHeadOnly, let sign = stream.keepAliveTimer.pass(elapsed, atMost: limits.silence)
+        else {
             return
         }
         stream.response.append(sign)
@@ -130,17 +131,17 @@ final class HTTP2Session: WebSession {
 
     // MARK: What callbacks tell
 
-    /// False when the stream is too much.
+    /// Returns false if there are too many streams.
     func streamBegan(_ id: Int32) -> Bool {
         guard running + streams.count < limits.streams * 2 else { return false }
         streams[id] = HTTP2Stream(id: id)
         return true
     }
 
-    /// False when the fields together are too much.
+    /// Returns false if the headers exceed their limits.
     func received(_ name: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer, on id: Int32) -> Bool {
         guard let stream = streams[id] else { return true }
-        // A trailer counts as well, and is dropped.
+        // Trailers count towards the limits and are discarded.
         stream.fields.add(name, value)
         return stream.fields.size <= limits.headBytes && stream.fields.count <= limits.fields
     }
@@ -149,7 +150,7 @@ final class HTTP2Session: WebSession {
     func headEnded(_ id: Int32, hasBody: Bool) {
         guard let stream = streams[id], case .head = stream.phase else { return }
         guard let head = stream.fields.finish() else { return refuse(stream, HTTPFault("the path is not valid").response) }
-        // Only CONNECT has none (RFC 9113, section 8.5).
+        // Only CONNECT has no path (RFC 9113, section 8.5).
         guard !head.layout.path.range.isEmpty else { return refuse(stream, HTTPFault.tunnel.response) }
         stream.isHeadOnly = head.method == .head
         switch handler.accept(head) {
@@ -167,7 +168,7 @@ final class HTTP2Session: WebSession {
     func received(_ data: UnsafeRawBufferPointer, on id: Int32) {
         guard let session else { return }
         guard let stream = streams[id], case .body(let head, let limit) = stream.phase else {
-            // Nobody wants it: the window of the stream closes, that of the connection must not shrink.
+            // The data is discarded. The stream's window closes, but the connection's window must not shrink.
             nghttp2_session_consume_connection(session, data.count)
             return
         }
@@ -197,7 +198,7 @@ final class HTTP2Session: WebSession {
         if let session, stream.unconsumedBytes > 0 { nghttp2_session_consume_connection(session, stream.unconsumedBytes) }
     }
 
-    /// Copies what there is of an answer into a frame. Returns nil when there is nothing yet.
+    /// Copies pending response bytes into a frame. Returns nil if there are none yet.
     func fill(_ buffer: UnsafeMutableRawBufferPointer, from id: Int32) -> (count: Int, isEnd: Bool)? {
         guard let stream = streams[id] else { return (0, true) }
         var count = 0
@@ -206,7 +207,7 @@ final class HTTP2Session: WebSession {
             stream.stalled = .zero
             if stream.response.count <= limits.queuedBytes / 2, let wanted = stream.wanted {
                 stream.wanted = nil
-                outbox.notices.call { wanted(.wanted) }
+                outbox.deferred.call { wanted(.wanted) }
             }
         }
         if case .answered = stream.phase, stream.response.isEmpty { return (count, true) }
@@ -218,7 +219,7 @@ final class HTTP2Session: WebSession {
 
     private func owner(_ id: Int32) -> BodyBudget.Owner { BodyBudget.Owner(session: ObjectIdentifier(self), number: id) }
 
-    /// Lets the client send more, if there is room for it.
+    /// Opens the flow control window if the body budget allows it.
     private func takeMore(_ stream: HTTP2Stream) {
         guard let session, budget.mayRead(owner(stream.id), wake: wake) else {
             waitingForRoom.insert(stream.id)
@@ -267,12 +268,12 @@ final class HTTP2Session: WebSession {
         guard let session, let stream = streams[number], case .answering = stream.phase else { return }
         HTTP2Callbacks.submit(head, length: nil, hasBody: !stream.isHeadOnly, date: outbox.date, on: number, of: session)
         giveBack(stream)
-        stream.pulse = Pulse(head.signOfLife)
+        stream.keepAliveTimer = KeepAliveTimer(head.keepAlive)
         stream.phase = .streaming
         guard stream.isHeadOnly else { return }
-        // More was not asked for: the handler need not go on, as if the client had left.
+        // A HEAD request wants no body, so the handler is stopped as if the client had disconnected.
         lost.insert(number)
-        if let gone = stream.gone { outbox.notices.call(gone) }
+        if let gone = stream.gone { outbox.deferred.call(gone) }
         stream.gone = nil
         complete(stream)
     }
@@ -280,7 +281,7 @@ final class HTTP2Session: WebSession {
     func write(_ number: Int32, _ bytes: [UInt8]) -> Bool {
         guard let stream = streams[number], case .streaming = stream.phase else { return false }
         stream.response.append(bytes)
-        stream.pulse.spoke()
+        stream.keepAliveTimer.spoke()
         resume(stream)
         return true
     }
@@ -314,7 +315,7 @@ final class HTTP2Session: WebSession {
 
     func setGone(_ number: Int32, _ body: @escaping @Sendable () -> Void) -> Bool {
         guard let stream = streams[number], stream.isOpen else { return !lost.contains(number) }
-        outbox.notices.drop(stream.gone)
+        outbox.deferred.drop(stream.gone)
         stream.gone = body
         return true
     }
@@ -322,7 +323,7 @@ final class HTTP2Session: WebSession {
     func isOpen(_ number: Int32) -> Bool { streams[number]?.isOpen ?? false }
 
     private func resume(_ stream: HTTP2Stream) {
-        // The library takes it for an error when nothing was deferred.
+        // libnghttp2 treats resuming a stream that is not deferred as an error.
         guard let session, stream.isDeferred else { return }
         stream.isDeferred = false
         nghttp2_session_resume_data(session, stream.id)
@@ -333,22 +334,22 @@ final class HTTP2Session: WebSession {
         nghttp2_submit_rst_stream(session, UInt8(NGHTTP2_FLAG_NONE.rawValue), id, code.rawValue)
     }
 
-    /// The handler has said all.
+    /// Called when the handler has produced the whole response.
     private func complete(_ stream: HTTP2Stream) {
         giveBack(stream)
         stream.phase = .answered
         stream.quiet = .zero
-        outbox.notices.drop(stream.gone)
+        outbox.deferred.drop(stream.gone)
         stream.gone = nil
     }
 
-    /// The stream is over for the client.
+    /// Cleans up a closed stream.
     private func forget(_ stream: HTTP2Stream) {
         if stream.isOpen {
             lost.insert(stream.id)
-            if let gone = stream.gone { outbox.notices.call(gone) }
+            if let gone = stream.gone { outbox.deferred.call(gone) }
         }
-        if let wanted = stream.wanted { outbox.notices.call { wanted(.gone) } }
+        if let wanted = stream.wanted { outbox.deferred.call { wanted(.gone) } }
         (stream.gone, stream.wanted) = (nil, nil)
         giveBack(stream)
         stream.phase = .answered

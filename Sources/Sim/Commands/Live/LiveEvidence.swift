@@ -23,8 +23,8 @@ package struct LiveEvidence: Sendable {
     /// The problems found by verifying each agent's database after the run, or nil if it was not verified.
     package var verification: [[String]?] = []
     /// The agents' results for the SQL checks, and the outcomes of the `sql` workloads.
-    package var rules: RuleBoard?
-    package var tally: OwnTally?
+    package var rules: SQLCheckTracker?
+    package var tally: SQLWorkloadTally?
     package var network = Network()
     /// The relay's delay error, as a distribution and per datagram.
     package var delayError = Histogram()

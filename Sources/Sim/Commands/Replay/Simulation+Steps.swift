@@ -8,14 +8,14 @@ extension Simulation {
     ///
     /// - Returns: how many entries were processed.
     @discardableResult
-    func advance(until isDone: (Simulation) -> Bool, watch: (Instant, Happening) -> Void) -> UInt64 {
+    func advance(until isDone: (Simulation) -> Bool, watch: (Instant, SimulatorEvent) -> Void) -> UInt64 {
         let end = (Instant.zero + scenario.duration).nanoseconds
         var steps: UInt64 = 0
-        while !isDone(self), let time = heap.firstTime, time <= end, let (_, happening) = heap.pop() {
+        while !isDone(self), let time = timeline.heap.firstTime, time <= end, let (_, pending) = timeline.heap.pop() {
             clock.now = Instant(nanoseconds: time)
-            watch(clock.now, happening)
-            process(happening)
-            referee.recorder?.traced(trace.digest)
+            watch(clock.now, pending)
+            process(pending)
+            referee.recorder?.traced(timeline.trace.digest)
             steps += 1
         }
         return steps
@@ -24,9 +24,9 @@ extension Simulation {
     /// Describes the state of a node.
     func state(of index: Int) -> [String] {
         let host = hosts[index]
-        guard let process = host.process else { return ["node \(index): down, \(host.life) starts so far"] }
+        guard let process = host.process else { return ["node \(index): down, \(host.processID) starts so far"] }
         let status = process.node.status
-        var lines = ["node \(index): up since \(host.upSince), start \(host.life), digest \(status.digest)"]
+        var lines = ["node \(index): up since \(host.upSince), start \(host.processID), digest \(status.digest)"]
         let present = process.node.members.filter { $0.state.isPresent }
         let others = process.node.members.filter { !$0.state.isPresent || $0.state == .suspect }
         lines.append("  members: \(present.count) present" + others.map { ", \(name(of: $0.record.actor)) \($0.state)" }.joined())
@@ -46,8 +46,8 @@ extension Simulation {
     private func name(of identity: ActorID) -> String { hostOf[identity].map { "node:\($0)" } ?? "\(identity)" }
 
     /// Describes a simulator event in one line.
-    func line(_ happening: Happening) -> String {
-        switch happening {
+    func line(_ pending: SimulatorEvent) -> String {
+        switch pending {
         case .hostStarts(let host): "node \(host) starts"
         case .timer(let host, _, let timer): "node \(host): deadline \(timer)"
         case .datagram(let from, let to, let bytes): "node \(to): datagram of \(bytes.count) bytes from node \(from)"
@@ -68,15 +68,15 @@ extension Simulation {
         case .faultEnds(let occurrence): "fault \(scenario.faults[faults.occurrences[occurrence].fault].id) ends"
         case .checkBegins(let check): "check \(check) begins"
         case .poll: "pending checks are evaluated"
-        case .look: "invariants are checked"
+        case .invariantCheck: "invariants are checked"
         case .subscriptionTurn(let host, _): "node \(host): subscriptions are updated"
-        case .tellsCondition(let host, _): "node \(host) reports its health"
+        case .reportsHealth(let host, _): "node \(host) reports its health"
         case .sample: "the recorder samples the nodes"
         case .storeBreaks(let host, _, let reason): "node \(host): the store is broken: \(reason)"
-        case .storeUpkeep(let host, _): "node \(host): a step of background schema work"
+        case .schemaWork(let host, _): "node \(host): a step of background schema work"
         case .storeMaintains(let host, _): "node \(host): a step of the store's maintenance"
-        case .logMoves(let host, _): "node \(host): WAL checkpoint"
-        case .parts(let host, _, let parting):
+        case .checkpoint(let host, _): "node \(host): WAL checkpoint"
+        case .resolvesClone(let host, _, let parting):
             parting.address.map { "node \(host) resolves a clone of itself at \($0)" }
                 ?? "node \(host) learns of an earlier clone of itself"
         case .hostResumes(let host): "node \(host) processes the next item in its inbox"
@@ -84,12 +84,12 @@ extension Simulation {
     }
 
     /// True if an event concerns a node. An event that belongs to no particular node concerns all of them.
-    func concerns(_ happening: Happening, node: Int) -> Bool {
-        switch happening {
+    func concerns(_ pending: SimulatorEvent, node: Int) -> Bool {
+        switch pending {
         case .hostStarts(let host), .hostResumes(let host), .timer(let host, _, _), .transportEvent(let host, _, _),
             .storeFinishes(let host, _, _, _), .storeBreaks(let host, _, _), .subscriptionTurn(let host, _),
-            .transactionFinishes(let host, _), .storeUpkeep(let host, _), .storeMaintains(let host, _), .logMoves(let host, _),
-            .parts(let host, _, _), .tellsCondition(let host, _):
+            .transactionFinishes(let host, _), .schemaWork(let host, _), .storeMaintains(let host, _), .checkpoint(let host, _),
+            .resolvesClone(let host, _, _), .reportsHealth(let host, _):
             host == node
         case .datagram(let from, let to, _): from == node || to == node
         case .message(let message), .messageRetry(let message): message.from == node || message.to == node

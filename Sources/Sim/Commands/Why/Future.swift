@@ -30,16 +30,16 @@ extension Simulation {
     private static let eventsOfStart = 200
 
     /// Removes the next event from the heap and advances the clock to it. Returns nil at the end of the run.
-    func nextHappening() -> Happening? {
-        guard let time = heap.firstTime, time <= scenario.duration.nanoseconds, let entry = heap.pop() else { return nil }
+    func nextEvent() -> SimulatorEvent? {
+        guard let time = timeline.heap.firstTime, time <= scenario.duration.nanoseconds, let entry = timeline.heap.pop() else { return nil }
         clock.now = Instant(nanoseconds: time)
         return entry.payload
     }
 
     func advance(steps: Int) {
         for _ in 0..<steps {
-            guard let happening = nextHappening() else { return }
-            process(happening)
+            guard let pending = nextEvent() else { return }
+            process(pending)
         }
     }
 
@@ -105,7 +105,7 @@ struct Future: Hashable {
         var done = steps
         let stored = simulation.workOfStores
         func spent() -> Int { simulation.work(steps: done) + max(0, simulation.workOfStores - stored) }
-        if kind == .shaken { simulation.network.reseed(Random(seed: number)) }
+        if kind == .shaken { simulation.transport.network.reseed(Random(seed: number)) }
         if kind == .omitting || kind == .shaken { done += goOn(with: simulation) }
         if kind != .same {
             simulation.branch(number)
@@ -114,8 +114,8 @@ struct Future: Hashable {
         }
         if kind == .calm { for host in simulation.hosts { host.uncommitted = [] } }
         var calm = kind == .same || kind == .open ? nil : Calm(simulation)
-        while let happening = simulation.nextHappening() {
-            if calm?.admits(happening, in: simulation) != false { simulation.process(happening) }
+        while let pending = simulation.nextEvent() {
+            if calm?.admits(pending, in: simulation) != false { simulation.process(pending) }
             done += 1
             guard done % Self.stride == 0 else { continue }
             let work = spent()
@@ -137,12 +137,12 @@ struct Future: Hashable {
     /// - Returns: the number of steps processed.
     private func goOn(with simulation: Simulation) -> Int {
         var done = 0
-        while let time = simulation.heap.firstTime, time <= until.nanoseconds, let happening = simulation.nextHappening() {
-            if kind == .omitting, done == 0, let node = simulation.node(at: happening) {
+        while let time = simulation.timeline.heap.firstTime, time <= until.nanoseconds, let pending = simulation.nextEvent() {
+            if kind == .omitting, done == 0, let node = simulation.node(at: pending) {
                 let host = simulation.hosts[node]
                 for place in host.uncommitted.indices { host.uncommitted[place].statements = [Statement("SELECT 1")] }
             }
-            simulation.process(happening)
+            simulation.process(pending)
             done += 1
         }
         return done
@@ -159,8 +159,8 @@ private struct Calm {
         finishesRollout = simulation.faults.occurrences.contains { $0.action is SchemaAction && $0.start < simulation.now }
     }
 
-    mutating func admits(_ happening: Happening, in simulation: Simulation) -> Bool {
-        switch happening {
+    mutating func admits(_ pending: SimulatorEvent, in simulation: Simulation) -> Bool {
+        switch pending {
         case .transactionArrives, .clientReads, .clientWrites: return false
         case .faultStarts(let occurrence):
             if finishesRollout, simulation.faults.occurrences[occurrence].action is SchemaAction { return true }

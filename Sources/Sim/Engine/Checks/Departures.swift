@@ -1,91 +1,94 @@
 import PatinaProtocol
 
-/// The checker `no-resurrection`.
+/// The check `no-resurrection`: an observer does not revive a member that left or was declared down.
 ///
-/// Verified, for each observer while its process lives: a member that left, or was declared down, does not come up again with the same or
-/// an older generation, unless its process still runs, or has objected before it ended: one that stood still, or was cut off, and was
-/// declared down meanwhile comes back as it was, and others may read its objection late. Not verified: what an observer forgot after a
-/// restart, or after `forget_down_after`; generations under which several machines have spoken, or one whose disk had lost the last ones.
+/// A member may come up again with the same generation only if its process is still running, or refuted the declaration before it ended. A
+/// paused or partitioned process returns unchanged, and its refutation may arrive late.
+///
+/// The check ignores what an observer forgot through a restart or `forget_down_after`. It also ignores generations that several hosts have
+/// used, or that a host reused after losing data.
 package struct Departures {
     private struct Key: Hashable {
         let observer: Int
-        let life: Int
+        let processID: Int
         let actor: ActorID
     }
 
     private struct Gone {
         let generation: UInt64
-        /// With which it was declared down; nil when that is not known, or when it left.
+        /// The incarnation that was declared down. Nil if it is unknown or the member left.
         let incarnation: UInt64?
-        let isFarewell: Bool
-        /// Counts the processes of the member's machine.
+        let leftGracefully: Bool
+        /// The process ID of the member at that time.
         let process: Int?
     }
 
-    /// What a process says of itself.
+    /// The identity under which a process takes part in membership.
     private struct Name: Hashable {
         let actor: ActorID
         let generation: UInt64
     }
 
-    private struct Speaker {
+    private struct Claimant {
         let machine: Int
         var process: Int
-        /// The highest with which it has objected.
+        /// The highest incarnation with which it has refuted a suspicion.
         var incarnation: UInt64 = 0
-        /// Nobody can tell who speaks.
+        /// True if several processes may have used this identity.
         var isAmbiguous = false
     }
 
     private var gone: [Key: Gone] = [:]
-    private var speakers: [Name: Speaker] = [:]
+    private var claimants: [Name: Claimant] = [:]
 
     package init() {}
 
-    /// A process begins to speak under a generation, or objects under it.
+    /// Records that a process uses a generation, or refuted a suspicion under it.
     ///
-    /// - Parameter hasLostData: its machine may have forgotten that the generation was used.
+    /// - Parameter hasLostData: the host may have forgotten that it used this generation before.
     package mutating func speaks(
         _ actor: ActorID, generation: UInt64, incarnation: UInt64 = 0, machine: Int, process: Int, hasLostData: Bool = false
     ) {
         let name = Name(actor: actor, generation: generation)
-        var speaker = speakers[name] ?? Speaker(machine: machine, process: process)
-        if speaker.machine != machine || speaker.process != process && hasLostData { speaker.isAmbiguous = true }
-        speaker.process = process
-        speaker.incarnation = max(speaker.incarnation, incarnation)
-        speakers[name] = speaker
+        var claimant = claimants[name] ?? Claimant(machine: machine, process: process)
+        if claimant.machine != machine || claimant.process != process && hasLostData { claimant.isAmbiguous = true }
+        claimant.process = process
+        claimant.incarnation = max(claimant.incarnation, incarnation)
+        claimants[name] = claimant
     }
 
-    /// - Parameter incarnation: with which the member was declared down; nil when the observer has heard more since.
-    package mutating func declaredDown(_ record: MemberRecord, incarnation: UInt64?, at observer: Int, life: Int) {
-        depart(record, incarnation: incarnation, isFarewell: false, at: observer, life: life)
+    /// - Parameter incarnation: the incarnation that was declared down, or nil if the observer has newer information.
+    package mutating func declaredDown(_ record: MemberRecord, incarnation: UInt64?, at observer: Int, processID: Int) {
+        depart(record, incarnation: incarnation, leftGracefully: false, at: observer, processID: processID)
     }
 
-    package mutating func left(_ record: MemberRecord, at observer: Int, life: Int) {
-        depart(record, incarnation: nil, isFarewell: true, at: observer, life: life)
+    package mutating func left(_ record: MemberRecord, at observer: Int, processID: Int) {
+        depart(record, incarnation: nil, leftGracefully: true, at: observer, processID: processID)
     }
 
-    private mutating func depart(_ record: MemberRecord, incarnation: UInt64?, isFarewell: Bool, at observer: Int, life: Int) {
-        let key = Key(observer: observer, life: life, actor: record.actor)
+    private mutating func depart(_ record: MemberRecord, incarnation: UInt64?, leftGracefully: Bool, at observer: Int, processID: Int) {
+        let key = Key(observer: observer, processID: processID, actor: record.actor)
         if let known = gone[key], known.generation > record.generation { return }
-        let speaker = speakers[Name(actor: record.actor, generation: record.generation)]
+        let claimant = claimants[Name(actor: record.actor, generation: record.generation)]
         gone[key] = Gone(
-            generation: record.generation, incarnation: incarnation, isFarewell: isFarewell, process: speaker?.process)
+            generation: record.generation, incarnation: incarnation, leftGracefully: leftGracefully, process: claimant?.process)
     }
 
-    /// Whether a member that comes up was gone for good.
+    /// True if a member that comes up should have stayed down.
     ///
     /// - Parameters:
-    ///   - incarnation: with which it comes up; asked for only when it matters, as `running` is.
-    ///   - running: the process that runs on its machine; nil when none does.
+    ///   - incarnation: the incarnation with which it comes up.
+    ///   - running: the process that runs on its host, if any. Both are evaluated only when needed.
     package func isResurrection(
-        _ record: MemberRecord, incarnation: @autoclosure () -> UInt64?, running: @autoclosure () -> Int?, at observer: Int, life: Int
+        _ record: MemberRecord, incarnation: @autoclosure () -> UInt64?, running: @autoclosure () -> Int?, at observer: Int, processID: Int
     ) -> Bool {
-        guard let gone = gone[Key(observer: observer, life: life, actor: record.actor)] else { return false }
+        guard let gone = gone[Key(observer: observer, processID: processID, actor: record.actor)] else { return false }
         guard record.generation == gone.generation else { return record.generation < gone.generation }
-        guard let speaker = speakers[Name(actor: record.actor, generation: record.generation)], !speaker.isAmbiguous else { return false }
-        guard !gone.isFarewell, speaker.process == gone.process else { return true }
-        guard running() != speaker.process, let incarnation = incarnation() else { return false }
-        return incarnation > speaker.incarnation || incarnation <= gone.incarnation ?? 0
+        guard let claimant = claimants[Name(actor: record.actor, generation: record.generation)], !claimant.isAmbiguous else {
+            return false
+        }
+        guard !gone.leftGracefully, claimant.process == gone.process else { return true }
+        guard running() != claimant.process, let incarnation = incarnation() else { return false }
+        return incarnation > claimant.incarnation || incarnation <= gone.incarnation ?? 0
     }
 }

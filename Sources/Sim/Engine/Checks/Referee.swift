@@ -2,38 +2,40 @@ import PatinaProtocol
 import PatinaSimMeasures
 import PatinaSimScenario
 
-/// Judges a run: hears what the nodes of a cluster notice and measure, looks at them in between, and keeps the metrics and the checks.
-/// It changes nothing of what happens, and knows no engine, only a `ClusterView`.
+/// Evaluates the checks and collects the metrics of a run.
+///
+/// It receives the notices and measurements of all nodes, and inspects them periodically through a `ClusterView`. It never affects the run,
+/// and works the same for simulated and live clusters.
 package final class Referee {
     let scenario: Scenario
     var faults: FaultPlan
     @exclusivity(unchecked) package var metrics: RunMetrics
-    @exclusivity(unchecked) package var checks: CheckBoard
+    @exclusivity(unchecked) package var checks: CheckTracker
     package var acknowledged: AcknowledgedWrites
     var paused = PausedWrites()
-    /// Versions that every node has had from the beginning.
+    /// The number of versions that every node has from the start.
     var preloadedVersions: UInt64 = 0
-    /// Nil unless a check asks: it is a second ledger for each node.
+    /// Nil unless the scenario checks `no-duplicate-apply`, because it costs a second ledger per node.
     @exclusivity(unchecked) private var applications: AppliedOnce?
     private let placement: [Int]
     private var departures = Departures()
     private var incarnations = Incarnations()
-    /// Faults that are active at present, and when the last one ended.
+    /// The number of active faults, and when the last one ended.
     private var activeFaults = 0
     private var lastFaultEnd = Instant(nanoseconds: -1)
-    /// Nodes that are up; only counted and looked up.
+    /// The nodes that are up. Never iterated.
     private var live: Set<Int> = []
     /// Heals and restarts that the cluster has not recovered from yet.
     var catchUps: [GoalTracker] = []
     var pollIsScheduled = false
-    private var looks = 0
-    /// What the strikes of faults changed; nil where the engine does not know.
-    package var marks: StrikeMarks?
-    /// Nil in a run that nobody wants a report page of.
+    private var evaluations = 0
+    /// The effects of each fault firing, or nil if the engine cannot observe them.
+    package var marks: FaultEffects?
+    /// Nil unless the run writes a report page.
     @exclusivity(unchecked) package var recorder: RunRecorder?
 
-    /// How often the invariants of `always` are looked at, one node at a time.
-    package static let lookInterval: Duration = .seconds(1)
+    /// How often the `always` invariants are checked. Each check covers one node.
+    package static let checkInterval: Duration = .seconds(1)
 
     package init(scenario: Scenario, faults: FaultPlan) {
         self.scenario = scenario
@@ -42,10 +44,10 @@ package final class Referee {
         applications = scenario.checks.contains(.always(.noDuplicateApply)) ? AppliedOnce() : nil
         metrics = RunMetrics(nodes: scenario.topology.nodes)
         acknowledged = AcknowledgedWrites(tables: scenario.tables)
-        checks = CheckBoard(checks: scenario.checks, faults: faults, end: .zero + scenario.duration)
+        checks = CheckTracker(checks: scenario.checks, faults: faults, end: .zero + scenario.duration)
     }
 
-    /// The name of a node's region; nil where there are none.
+    /// The name of a node's region, or nil if the topology has no regions.
     func region(of node: Int) -> String? { placement.isEmpty ? nil : scenario.topology.regions[placement[node]].name }
 
     // MARK: What happens to nodes
@@ -55,21 +57,21 @@ package final class Referee {
         live.insert(node.index)
         metrics.witnesses.started(node.index)
         speaks(node)
-        // Who starts for the first time has something to catch up with only where others have written.
-        if node.life > 1 || metrics.versionsAcknowledged > 0 { catchUpBegins(in: cluster) }
+        // On its first start, a node has to catch up only if other nodes have already written.
+        if node.processID > 1 || metrics.versionsAcknowledged > 0 { catchUpBegins(in: cluster) }
     }
 
-    /// So long after a pause, a cut or a clog others may still miss somebody because of it.
+    /// For this long after a pause, partition or clog, peers may still suspect a node because of it.
     private static let aftermath: Duration = .seconds(10)
 
-    /// Called while the process can still be looked at.
+    /// Called when a process ends, while its state can still be read.
     ///
-    /// - Parameter isStill: the machine stands still, so that others have begun to miss it.
-    package func ends(_ machine: some ObservedNode, isStill: Bool, at now: Instant) {
-        let (node, lastHindered) = (machine.index, machine.lastHindered)
+    /// - Parameter isStill: the host is paused, so its peers may already suspect it.
+    package func ends(_ machine: some ObservedNode, isPaused: Bool, at now: Instant) {
+        let (node, lastStalled) = (machine.index, machine.lastStalled)
         speaks(machine)
         live.remove(node)
-        let isMissed = isStill || lastHindered >= .zero && lastHindered > now - Self.aftermath
+        let isMissed = isPaused || lastStalled >= .zero && lastStalled > now - Self.aftermath
         metrics.crashed(node, at: isMissed ? nil : now)
         metrics.witnesses.crashed(node, at: now, counts: !isMissed, others: (0..<scenario.topology.nodes).map(live.contains))
         recorder?.changed(node, to: .down, at: now)
@@ -78,18 +80,18 @@ package final class Referee {
     package func faultStarted(_ occurrence: Int, at now: Instant) {
         recorder?.faultStarted(occurrence, id: scenario.faults[faults.occurrences[occurrence].fault].id, at: now)
         metrics.faults += 1
-        troubleBegins()
+        disturbanceBegins()
     }
 
     package func faultEnded(_ occurrence: Int, at now: Instant) {
         recorder?.faultEnded(occurrence, at: now)
-        troubleEnds(at: now)
+        disturbanceEnds(at: now)
     }
 
-    /// A fault, planned or not: what is written while it lasts counts as disturbed.
-    package func troubleBegins() { activeFaults += 1 }
+    /// Starts a planned or unplanned disturbance. Writes during it are excluded from `propagation.undisturbed`.
+    package func disturbanceBegins() { activeFaults += 1 }
 
-    package func troubleEnds(at now: Instant) {
+    package func disturbanceEnds(at now: Instant) {
         activeFaults -= 1
         lastFaultEnd = now
     }
@@ -99,29 +101,28 @@ package final class Referee {
         recorder?.note(node, .broadcast, "commits version \(version)", at: now)
     }
 
-    // MARK: What nodes say
+    // MARK: Notices and measurements
 
     func copied(_ news: CopyNews, at node: Int, now: Instant) {
         let text: String
         switch news {
         case .begun(let giver, let offset, _):
             if offset > 0 { metrics.copies.resumed += 1 }
-            text =
-                "takes a copy from \(Host.index(of: giver, among: scenario.topology.nodes).map { "node:\($0)" } ?? "\(giver)"), "
-                + "from byte \(offset) on"
+            let sender = SimulatedAddress.index(of: giver, among: scenario.topology.nodes).map { "node:\($0)" } ?? "\(giver)"
+            text = "receives a snapshot from \(sender), starting at byte \(offset)"
         case .installed(_, let bytes):
             metrics.copies.installed += 1
-            text = "has installed a copy of \(bytes) bytes"
+            text = "installed a snapshot of \(bytes) bytes"
         case .declined(let reason):
             metrics.copies.declined += 1
-            text = "takes no copy: \(reason)"
+            text = "does not start a snapshot transfer: \(reason)"
         case .abandoned(let reason):
             metrics.copies.abandoned += 1
-            text = "gives up a copy: \(reason)"
+            text = "abandons a snapshot transfer: \(reason)"
         case .making:
             metrics.copies.made += 1
-            text = "makes a copy"
-        case .notMade(let reason): text = "cannot make a copy: \(reason)"
+            text = "creates a snapshot"
+        case .notMade(let reason): text = "cannot create a snapshot: \(reason)"
         }
         recorder?.note(node, .sync, text, at: now)
     }
@@ -133,7 +134,7 @@ package final class Referee {
         }
         switch notice {
         case .versionApplied(let origin, let version):
-            if applications?.record(origin, version, at: node.index, life: node.life) == true {
+            if applications?.record(origin, version, at: node.index, processID: node.processID) == true {
                 checks.violated(.noDuplicateApply, at: now, "node:\(node.index) applied version \(version) of \(origin) twice")
             }
             if !paused.isEmpty, paused.holds(ActorVersion(origin, version)) { metrics.mergedWhilePaused += 1 }
@@ -143,7 +144,7 @@ package final class Referee {
                 for machine in cluster.observed where machine.isUp && machine.identity == record.actor { speaks(machine) }
                 let member = member(record, at: node)
                 departures.declaredDown(
-                    record, incarnation: member?.state == .down ? member?.incarnation : nil, at: node.index, life: node.life)
+                    record, incarnation: member?.state == .down ? member?.incarnation : nil, at: node.index, processID: node.processID)
             }
             declaredDown(record, by: node, in: cluster)
         case .memberSuspected(let record):
@@ -152,7 +153,7 @@ package final class Referee {
             occurred(.refuted, at: node, in: cluster, "")
             let generation = generation(of: node) ?? 0
             speaks(node, incarnation: incarnation)
-            if let problem = incarnations.refuted(incarnation, at: node.index, life: node.life, generation: generation) {
+            if let problem = incarnations.refuted(incarnation, at: node.index, processID: node.processID, generation: generation) {
                 checks.violated(.incarnationAscends, at: now, "node:\(node.index) \(problem)")
             }
         case .malformed(let from, let reason): occurred(.malformedInput, at: node, in: cluster, " from \(from): \(reason)")
@@ -161,59 +162,59 @@ package final class Referee {
         case .memberUp(let record):
             let isResurrection = departures.isResurrection(
                 record, incarnation: member(record, at: node)?.incarnation, running: process(of: record, in: cluster), at: node.index,
-                life: node.life)
+                processID: node.processID)
             if isResurrection {
                 checks.violated(
                     .noResurrection, at: now,
-                    "node:\(node.index) takes back \(record.address) with generation \(record.generation), which was gone")
+                    "node:\(node.index) revived \(record.address) with generation \(record.generation), which had departed")
             }
-        case .memberLeft(let record): departures.left(record, at: node.index, life: node.life)
+        case .memberLeft(let record): departures.left(record, at: node.index, processID: node.processID)
         case .confirmed(_, let confirmation): confirmed(confirmation, to: node, in: cluster)
         case .left: break
         }
     }
 
-    /// Which of its machine's processes a member is; nil when that has ended.
+    /// The ID of a member's process, or nil if it has ended.
     private func process<Cluster: ClusterView>(of record: MemberRecord, in cluster: Cluster) -> Int? {
         guard let index = cluster.node(of: record.actor) else { return nil }
         let node = cluster.observed[index]
-        return node.isUp && node.identity == record.actor ? node.life : nil
+        return node.isUp && node.identity == record.actor ? node.processID : nil
     }
 
-    /// The generation under which a process speaks at present: an objection may have raised it.
+    /// The generation that a process currently uses in membership. A refutation may have raised it.
     private func generation(of node: some ObservedNode) -> UInt64? {
         node.aliveMembers.first { $0.actor == node.identity }?.generation
     }
 
-    /// A process that finds its region takes a generation without a word. So it is asked whenever that matters: when it is declared down,
-    /// and when it ends.
+    /// Records the generation that a process uses. A process that discovers its region raises its generation without a notice, so this is
+    /// also called when the process is declared down and when it ends.
     private func speaks(_ node: some ObservedNode, incarnation: UInt64 = 0) {
         guard checks.watches(.noResurrection), let generation = generation(of: node) else { return }
         departures.speaks(
-            node.identity, generation: generation, incarnation: incarnation, machine: node.index, process: node.life,
+            node.identity, generation: generation, incarnation: incarnation, machine: node.index, process: node.processID,
             hasLostData: node.hasLostData)
     }
 
-    /// What a node knows of another one now.
+    /// A node's current record of another member.
     private func member(_ record: MemberRecord, at node: some ObservedNode) -> Member? {
         node.members.first { $0.record.actor == record.actor && $0.record.generation == record.generation }
     }
 
-    /// Whoever says that it has a version has it.
+    /// Checks that every node that confirmed a version has it.
     private func confirmed<Cluster: ClusterView>(_ confirmation: ConfirmedVersion, to node: Cluster.Observed, in cluster: Cluster) {
         let now = cluster.now
         metrics.confirmed(version: confirmation.version, by: node.index, holders: confirmation.holders.count, at: now)
         guard checks.watches(.confirmedIsHeld) else { return }
         for actor in confirmation.holders {
-            // Either of a machine and its copy may have answered, and they have different versions.
+            // Either a host or its clone may have confirmed, and the two have different versions.
             guard !cluster.isShared(actor), let index = cluster.node(of: actor) else { continue }
             let holder = cluster.observed[index]
-            // What a disk lost after that is no lie.
+            // The confirmation may have been true before the disk lost data.
             guard holder.identity == actor, !holder.hasLostData, let ledger = holder.ledger else { continue }
             guard !ledger.isComplete(node.identity, confirmation.version) else { continue }
             checks.violated(
                 .confirmedIsHeld, at: now,
-                "node:\(index) said to node:\(node.index) that it has version \(confirmation.version), and has not")
+                "node:\(index) confirmed version \(confirmation.version) to node:\(node.index), but does not have it")
         }
     }
 
@@ -239,8 +240,8 @@ package final class Referee {
         guard let latency = applied else { return }
         recorder?.applied(after: latency, at: now)
         guard checks.hasConditions else { return }
-        let happened = Happened(observer: node.index, target: origin, from: now - latency, to: now)
-        for (check, condition) in checks.latencyConditions where holds(condition, for: happened, in: cluster) {
+        let subject = ConditionSubject(observer: node.index, target: origin, from: now - latency, to: now)
+        for (check, condition) in checks.latencyConditions where holds(condition, for: subject, in: cluster) {
             checks.measured(latency, inCheck: check)
         }
     }
@@ -253,39 +254,39 @@ package final class Referee {
         let target = cluster.observed[index]
         guard target.isUp else {
             metrics.witnesses.declared(index, by: observer.index, at: now)
-            // Whoever did not hear it before the crash began to miss it earlier.
+            // Skip observers that could not reach the node before the crash, because they began to suspect it earlier.
             guard let crash = metrics.crash(of: index),
                 cluster.wasWhole(between: index, and: observer.index, since: crash - Self.aftermath)
             else { return }
-            return metrics.detected(index, at: now, watching: max(observer.upSince, observer.lastHindered))
+            return metrics.detected(index, at: now, watching: max(observer.upSince, observer.lastStalled))
         }
-        // Of an earlier process, or of whoever wrote there before the disk was wiped: that one is down indeed.
+        // A declaration about an earlier process, or about the actor from before a wipe, is correct.
         guard record.actor == target.identity, record.generation == target.generation || record.generation == generation(of: target) else {
             return
         }
         for (check, grace) in checks.declaredDownGraces {
             let start = now - grace
-            guard !target.isHindered, !observer.isHindered, target.lastHindered <= start, observer.lastHindered <= start,
+            guard !target.isStalled, !observer.isStalled, target.lastStalled <= start, observer.lastStalled <= start,
                 target.upSince <= start, observer.upSince <= start,
                 cluster.wasWhole(between: index, and: observer.index, since: start)
             else { continue }
-            let happened = Happened(observer: observer.index, target: index, from: now, to: now)
-            if let condition = checks.condition(of: check), !holds(condition, for: happened, in: cluster) { continue }
+            let subject = ConditionSubject(observer: observer.index, target: index, from: now, to: now)
+            if let condition = checks.condition(of: check), !holds(condition, for: subject, in: cluster) { continue }
             checks.declaredDown(check: check, at: now, "node:\(observer.index) declared node:\(index) down")
         }
     }
 
-    // MARK: The regular look
+    // MARK: Periodic checks
 
-    /// Looks at one node, each in its turn, and says which.
-    package func look<Cluster: ClusterView>(at cluster: Cluster) -> Cluster.Observed {
-        let node = cluster.observed[looks % cluster.observed.count]
-        looks += 1
+    /// Checks the next node in round-robin order, and returns it.
+    package func checkNextNode<Cluster: ClusterView>(at cluster: Cluster) -> Cluster.Observed {
+        let node = cluster.observed[evaluations % cluster.observed.count]
+        evaluations += 1
         checkState(of: node, in: cluster)
         return node
     }
 
-    /// What can be said of one node at any time.
+    /// Checks the invariants of one node that must hold at all times.
     func checkState<Cluster: ClusterView>(of node: Cluster.Observed, in cluster: Cluster) {
         let now = cluster.now
         if checks.watches(.gapsWellFormed), let ledger = node.believedLedger, let problem = GapShape.problem(ledger, stored: node.ledger) {

@@ -1,0 +1,62 @@
+import PatinaProtocol
+import PatinaSimDisk
+import PatinaStore
+
+/// Cloned hosts. Two processes with one actor ID meet, and resolve the conflict as agents do.
+extension Simulation {
+    /// Replaces the disk of a stopped host with a copy of another host's disk.
+    func clone(_ source: Host, onto host: Host, _ disk: SimulatedDisk) {
+        guard let files = source.disk?.copy() else { return }
+        disk.wipe()
+        disk.replace(files.mapValues(Optional.init))
+        host.writer += hosts.count
+        host.hasLostData = true
+        host.identity = source.identity
+        // The schema files are copied too.
+        host.schemaChange = source.schemaChange
+        sharedIdentities.insert(source.identity)
+        losses.databases[host.index] = losses.databases[source.index]
+    }
+
+    /// Adopts the actor ID of the host's database, which may have changed with the disk.
+    func adopt(_ actor: ActorID, at host: Host) {
+        guard host.identity != actor else { return }
+        host.identity = actor
+        if hostOf[actor] == nil { hostOf[actor] = host.index }
+    }
+
+    /// Queues clone resolution for the writer.
+    func schedule(_ parting: Parting, at host: Host) {
+        guard mutant != .twinOverlooked, mutant != .twinUnheardOf || parting.address != nil else { return }
+        timeline.heap.push(.resolvesClone(host: host.index, processID: host.processID, parting), at: write(at: host).nanoseconds)
+    }
+
+    func carryOut(_ parting: Parting, at host: Host, processID: Int) {
+        guard host.processID == processID, let store = host.process?.store else { return }
+        timeline.trace.record(.schemaWork, host: host.index, at: clock.now)
+        var parting = parting
+        let floor = parting.floor
+        if mutant == .twinStays { parting.step = .renumber }
+        if mutant == .twinForgets, parting.step == .giveUpIdentity { parting.floor = .max }
+        if parting.step == .giveUpIdentity { stores.origins.note(host.identity, store.ledger.head(of: host.identity)) }
+        do throws(StoreError) {
+            switch try store.part(parting) {
+            case .identityGivenUp:
+                referee.acknowledged.renumbered(host: host.writer, above: floor)
+                crash(host)
+                referee.renumbered(host.identity, above: floor, in: self)
+                replaceIdentity(of: host)
+                restartLater(host)
+            case .renumbered(let changes):
+                guard !changes.isEmpty else { return }
+                oracle.noteSurvivors(of: host)
+                chargeSyncs(to: host)
+                deliver(.storeChanged(changes), to: host)
+            }
+        } catch {
+            noteFailure(of: error, at: host, "clone resolution")
+            timeline.heap.push(
+                .resolvesClone(host: host.index, processID: processID, parting), at: (clock.now + Store.partingPause).nanoseconds)
+        }
+    }
+}

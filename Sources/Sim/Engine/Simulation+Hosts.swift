@@ -2,18 +2,18 @@ import PatinaProtocol
 import PatinaSimScenario
 import PatinaStore
 
-/// Processes: start and crash.
+/// Starts and crashes processes.
 extension Simulation {
-    // MARK: Life and death
+    // MARK: Start and crash
 
-    /// Starts a process on a machine, unless a crash holds it down. A restart finds what the last process committed.
+    /// Starts a process on a host, unless a fault keeps it down. It finds whatever the previous process committed.
     package func start(_ host: Host) { if open(host) { begin(host) } }
 
-    /// Makes the process, whose node knows of nothing yet. False when there is no new one.
+    /// Creates the process without starting its node. Returns false if no process was created.
     func open(_ host: Host) -> Bool {
         guard host.process == nil, clock.now >= host.startAt else { return false }
         guard host.heldDownBy == 0, host.pausedBy == 0 else {
-            for strike in host.holders { strikes.mark(strike) }
+            for firing in host.holders { faultEffects.mark(firing) }
             return false
         }
         if let light = host.light {
@@ -36,7 +36,7 @@ extension Simulation {
         options.awaitsCatchUp = true
         options.leavesCheckpoints = scenario.hasDisks
         options.home = scenario.hasDisks ? Int64(host.index) : nil
-        options.feed = commitFeed(of: host)
+        options.feed = host.clients.isEmpty ? nil : CommitFeed()
         do throws(StoreError) {
             let location = try storeLocation(of: host)
             if !scenario.hasDisks {
@@ -49,26 +49,27 @@ extension Simulation {
             try applySchema(to: store, of: host)
             try preload(store, of: host)
             let members = try store.members()
-            follow(store.actor, at: host)
+            adopt(store.actor, at: host)
             let node = makeNode(at: host, store: store, generation: store.generation, ledger: store.ledger, members: members)
-            let followed = try options.feed.map { feed throws(StoreError) in try beginFollowing(at: host, store, feed) }
-            host.process = Process(node: node, store: store, followed: followed)
+            let queries = try options.feed.map { feed throws(StoreError) in try subscribers.openSubscriptions(at: host, store, feed) }
+            if mutant == .formerRowsForgotten { queries?.subscriptions.mutant = .forgetsFormerRows }
+            host.process = Process(node: node, store: store, queries: queries)
             host.upSince = clock.now
             host.diskFree = clock.now
             beginMaintenance(at: host)
-            noteSurvivors(of: host)
+            oracle.noteSurvivors(of: host)
         } catch {
             if openingFailed(at: host, error) { return false }
-            storeFailures.append("node:\(host.index) could not open its store at \(clock.now): \(error)")
+            stores.failures.append("node:\(host.index) could not open its store at \(clock.now): \(error)")
             return false
         }
         return true
     }
 
-    /// The node of a machine's next life.
+    /// Creates the node for a host's next process.
     private func makeNode(at host: Host, store: Store?, generation: UInt64, ledger: VersionLedger, members: [MemberRecord]) -> Node {
-        host.life += 1
-        var seeds = host.nodeRandom.fork("life", UInt64(host.life))
+        host.processID += 1
+        var seeds = host.nodeRandom.fork("life", UInt64(host.processID))
         var configuration = NodeConfiguration(
             actor: host.identity, address: host.address, generation: generation, bootstrap: host.bootstrap,
             membership: host.settings.membership, broadcast: host.settings.broadcast, sync: host.settings.sync,
@@ -76,46 +77,46 @@ extension Simulation {
         configuration.cluster = 1
         configuration.attributes = MemberAttributes(region: host.settings.machine.knowsRegion ? referee.region(of: host.index) : nil)
         if let store, scenario.hasDisks { configuration.attributes = configuration.attributes.with(store.life, former: store.former) }
-        // A light node has nothing to copy, and an earlier build knows no copies.
+        // A light node has no database to snapshot, and the older release has no snapshot transfer.
         if store != nil, host.settings.machine.copies, host.nextWire != .earlier {
             configuration.attributes = configuration.attributes.with(features: .copies)
         }
-        if host.settings.machine.tellsCondition, host.nextWire != .earlier {
+        if host.settings.machine.reportsHealth, host.nextWire != .earlier {
             configuration.attributes = configuration.attributes.with(features: .conditions)
         }
         configuration.chaos = scenario.chaos.configuration
-        store?.chaos = Chaos(configuration.chaos, random: host.nodeRandom.fork("store", UInt64(host.life)))
+        store?.chaos = Chaos(configuration.chaos, random: host.nodeRandom.fork("store", UInt64(host.processID)))
         host.wire = host.nextWire
-        host.heardSessions = []
-        if host.wire == .laterMinor { configuration.limits.datagramBytes -= Self.laterFieldBytes }
-        if let mutant { mutate(&configuration, by: mutant) }
+        host.startedSessions = []
+        if host.wire == .laterMinor { configuration.limits.datagramBytes -= WireTranslator.laterFieldBytes }
+        if let mutant { injector.mutate(&configuration, by: mutant) }
         var node = Node(configuration: configuration, ledger: ledger, members: members)
-        // A log has all that an agent's node wants.
+        // An event log must contain all effects that an agent's node would have.
         if !showsMembers || store == nil, nodeLogs == nil { node.hideMembers() }
         nodeLogs?.begin(
             host.index, wall: host.wall.nanoseconds, now: clock.now, configuration: configuration, ledger: ledger, members: members)
         return node
     }
 
-    /// Lets a process that was just made run.
+    /// Starts the node of a newly created process.
     func begin(_ host: Host) {
-        trace.record(.started, host: host.index, at: clock.now)
-        for strike in host.slowers { strikes.mark(strike) }
+        timeline.trace.record(.started, host: host.index, at: clock.now)
+        for firing in host.slowdowns { faultEffects.mark(firing) }
         referee.started(host, in: self)
         deliver(.started, to: host)
         scheduleTurn(at: host)
-        if host.settings.machine.tellsCondition { scheduleCondition(at: host) }
+        if host.settings.machine.reportsHealth { scheduleHealthReport(at: host) }
     }
 
-    /// Ends a process at once, as SIGKILL does: what was not committed never happened.
+    /// Kills a process, as SIGKILL does. Uncommitted work is lost.
     package func crash(_ host: Host) {
         guard let process = host.process else { return }
-        referee.ends(host, isStill: host.pausedBy > 0, at: clock.now)
-        origins.note(host.identity, host.ownHead)
-        trace.record(.crashed, host: host.index, at: clock.now)
+        referee.ends(host, isPaused: host.pausedBy > 0, at: clock.now)
+        stores.origins.note(host.identity, host.ownHead)
+        timeline.trace.record(.crashed, host: host.index, at: clock.now)
         count(process.node.auditStatus)
         host.process = nil
-        process.followed?.abandon()
+        process.queries?.abandon()
         for client in host.clients { client.disconnected() }
         endDisk(of: host)
         process.closeStorage()
@@ -125,38 +126,32 @@ extension Simulation {
         if mutant == .logThrownAway { host.disk?.replace([DiskFault.File.log.path: nil]) }
         host.inbox = Inbox()
         host.busyUntil = clock.now
-        abandonSessions(of: host)
-        let silence = clock.now + host.settings.machine.idleTimeout
-        for connection in host.connections {
-            connections[connection].blockedSince = nil
-            guard connections[connection].isEstablished else { continue }
-            heap.push(.connectionExpires(connection: connection, epoch: connections[connection].epoch), at: silence.nanoseconds)
-        }
+        transport.processEnded(at: host)
     }
 
     // MARK: Faults
 
-    /// A strike keeps a machine from running. It changes something when a process runs there, or would be started meanwhile.
-    func hold(_ host: Host, by strike: Int) {
-        if host.isUp, host.pausedBy == 0 { strikes.mark(strike) }
-        host.holders.append(strike)
+    /// Records that a firing keeps a host from running. It counts as effective if a process is running or would have started meanwhile.
+    func hold(_ host: Host, by firing: Int) {
+        if host.isUp, host.pausedBy == 0 { faultEffects.mark(firing) }
+        host.holders.append(firing)
     }
 
-    func release(_ host: Host, from strike: Int) {
-        host.holders.removeAll { $0 == strike }
-        // Those that are left go on with what this one did.
-        if host.isUp { for other in host.holders { strikes.mark(other) } }
+    func release(_ host: Host, from firing: Int) {
+        host.holders.removeAll { $0 == firing }
+        // The remaining faults now keep the process from running.
+        if host.isUp { for other in host.holders { faultEffects.mark(other) } }
     }
 
     package func faultStarts(_ index: Int) {
-        trace.record(.faultStarted, host: index, at: clock.now)
+        timeline.trace.record(.faultStarted, host: index, at: clock.now)
         referee.faultStarted(index, at: clock.now)
-        faults.occurrences[index].action.simulated.begin(in: self, strike: index)
+        faults.occurrences[index].action.simulated.begin(in: self, firing: index)
     }
 
     package func faultEnds(_ index: Int) {
-        trace.record(.faultEnded, host: index, at: clock.now)
+        timeline.trace.record(.faultEnded, host: index, at: clock.now)
         referee.faultEnded(index, at: clock.now)
-        faults.occurrences[index].action.simulated.end(in: self, strike: index)
+        faults.occurrences[index].action.simulated.end(in: self, firing: index)
     }
 }

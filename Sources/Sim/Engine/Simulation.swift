@@ -4,234 +4,201 @@ import PatinaSimMeasures
 import PatinaSimScenario
 import PatinaStore
 
-/// One run of a scenario: a whole cluster in one thread and in virtual time. The same scenario and seed give the same run, event for
-/// event, in every process and build; `docs/internals/determinism.md` says what that rests on.
+/// One deterministic run of a scenario: a whole cluster on one thread, in virtual time.
 ///
-/// What every event touches is not checked for overlapping accesses while it runs: one thread has it, nothing calls back into it, and the
-/// checks took a twentieth of a run.
+/// The same scenario and seed produce the same events in every process and build. See `docs/internals/determinism.md`. This class is the
+/// event loop and drives nodes, stores and faults. The transport, the mutants and the checks are separate types.
+///
+/// Runtime exclusivity checks are disabled for the state that every event touches. They cost 5% of a run, and that state has one thread and
+/// no overlapping accesses.
 public final class Simulation {
     package let scenario: Scenario
     package let seed: UInt64
-    package let clock = VirtualClock()
-    @exclusivity(unchecked) package var heap = EventHeap<Happening>()
-    @exclusivity(unchecked) package var network: Network
-    @exclusivity(unchecked) package var hosts: [Host] = []
-    /// Numbers of hosts by identity.
+    package let timeline: Timeline
+    package let clock: VirtualClock
+    package let transport: SimulatedTransport
+    @exclusivity(unchecked) var wires: WireTranslator
+    let injector: MutantInjector
+    let subscribers: SubscriberPool
+    let oracle: OracleChecker
+    let stores: StoreChecker
+    package let hosts: [Host]
+    /// The host number of each actor.
     @exclusivity(unchecked) package var hostOf: [ActorID: Int] = [:]
     package internal(set) var faults: FaultPlan
     package var workloads: WorkloadPlan
-    @exclusivity(unchecked) package var trace = TraceHash()
-    /// Judges the run.
+    /// Evaluates the checks and collects the metrics.
     package let referee: Referee
-    /// Clients that follow queries.
-    private(set) var following: [FollowingClient] = []
-    /// Nil unless the scenario has workloads or checks in SQL.
-    let ownSQL: OwnSQLState?
-    package var oracle = OracleLog()
+    /// Nil unless the scenario has SQL workloads or SQL checks.
+    let sqlRunner: SQLRunner?
     package var versions = VersionRegister()
     /// Nil unless there are light stores or preloaded rows.
-    let shelf: VersionShelf?
-    /// The light store that was found last to be what its node believes, and that node's digest.
-    var soundLight: (bits: [UInt64], digest: Fingerprint)?
-    var origins = VersionOrigin()
+    let versionLog: SharedVersionLog?
     package var losses = SchemaLosses()
-    /// Some node gets other schema files.
+    /// True if the scenario has a `schema-change` fault.
     let changesSchemas: Bool
-    /// False: nobody asks the databases for the members, so that they need not know them: a million rows with a thousand nodes.
+    /// False if nothing reads the members table. It is then not maintained, which saves a million rows at a thousand nodes.
     let showsMembers: Bool
-    /// Identities that a machine and its copies have had.
+    /// Actor IDs that a host has shared with a clone.
     package var sharedIdentities: Set<ActorID> = []
-    /// What faults did to machines; what they did to the network it knows itself.
-    var strikes = StrikeMarks()
+    /// The effects of faults on hosts. `Network` tracks those of network faults.
+    var faultEffects = FaultEffects()
     var pausedTables: [OperatorPause] = []
-    /// Copies of disks for faults that put them back, by the mark of the fault and by node.
+    /// Disk backups for `restore-backup`, by the fault's mark and then by node.
     var backups: [UInt64: [Int: DiskCopy]] = [:]
-    @exclusivity(unchecked) var connections: [SimulatedConnection] = []
-    @exclusivity(unchecked) var refusals = Refusals()
-    @exclusivity(unchecked) var coldConnections = ColdConnections()
-    @exclusivity(unchecked) package var sessions = SessionTable()
-    /// Seeds the cuts of session bytes.
-    @exclusivity(unchecked) var cutSeed: UInt64
-    /// Used again and again for what a node wants.
+    /// A reusable buffer for a node's effects.
     @exclusivity(unchecked) package var effects = Effects()
-    /// Events that nodes have handled.
+    /// The number of events that nodes have handled.
     @exclusivity(unchecked) package var events: UInt64 = 0
-    /// Times that something went wrong with a store that no scenario asked for.
-    var storeFailures: [String] = []
-    /// Machines that stand still, are slow, or have not caught up since.
-    @exclusivity(unchecked) var hinderedHosts = 0
-    /// Made with the first database in memory.
+    /// The number of hosts that are paused, slow or still working off their inbox.
+    @exclusivity(unchecked) var stalledHosts = 0
+    /// Created with the first in-memory database.
     package var template: StoreTemplate?
-    /// What every node handled and wanted; nil unless somebody wants to replay single nodes.
+    /// The event logs of all nodes; nil unless single nodes will be replayed.
     @exclusivity(unchecked) var nodeLogs: NodeLogs?
-    /// Nil unless somebody looks whether nodes do their duties.
-    @exclusivity(unchecked) package var crossings: Crossings?
+    /// Nil unless `sim why` is checking liveness obligations.
+    @exclusivity(unchecked) package var ioLog: NodeIOLog?
 
-    /// Some machine is a copy of another one, or will be.
-    let hasClones: Bool
-    /// Some process speaks, or has spoken, another wire version than this build's.
-    @exclusivity(unchecked) var speaksOtherWires = false
-    /// Draws what only a later build says.
-    var wireRandom: Random
-
-    /// In release builds the invariants of a node are checked at one of this many of its events.
+    /// Release builds check a node's invariants once in this many events.
     private static let invariantStride: UInt64 = 256
 
-    /// The mistake that the cluster has; nil outside of tests of checkers.
+    /// The injected bug, if any.
     @exclusivity(unchecked) package internal(set) var mutant: Mutant?
-    var mutantRandom: Random
-    /// Chunks that the mutant `arrival-wins` has seen.
-    package var arrivals: UInt64 = 0
 
-    /// - Parameter mutant: a mistake that all nodes have, to see whether the checks find it.
+    /// - Parameter mutant: a bug to inject into all nodes, to verify that the checks detect it.
     public init(scenario: Scenario, seed: UInt64, mutant: Mutant? = nil) {
         self.scenario = scenario
         self.seed = seed
         self.mutant = mutant
-        mutantRandom = Random(seed: seed).fork("mutant")
         let root = Random(seed: seed)
-        wireRandom = root.fork("wire")
-        network = Network(scenario: scenario, random: root.fork("link"))
+        timeline = Timeline()
+        clock = timeline.clock
         faults = FaultPlan(scenario: scenario, random: root.fork("faults"))
         workloads = WorkloadPlan(scenario: scenario, faults: faults, random: root.fork("workload"))
-        hasClones = faults.occurrences.contains { ($0.action as? DiskAction)?.isClone == true }
         showsMembers = scenario.showsMembers
         changesSchemas = scenario.faults.contains { !$0.schemaFiles.isEmpty }
-        shelf = scenario.sharesVersions ? VersionShelf(tables: scenario.tables) : nil
+        versionLog = scenario.sharesVersions ? SharedVersionLog(tables: scenario.tables) : nil
         referee = Referee(scenario: scenario, faults: faults)
-        ownSQL = scenario.hasOwnSQL ? OwnSQLState(scenario: scenario, faults: faults) : nil
-        var cuts = root.fork("session cuts")
-        cutSeed = cuts.next()
-        oracle.tombstoneRetention = scenario.node.machine.tombstoneRetention
-        makeHosts(root.fork("host"))
-        dealOutStores(root.fork("stores"))
+        hosts = Host.all(of: scenario, clock: clock, random: root.fork("host"))
+        transport = SimulatedTransport(scenario: scenario, hosts: hosts, timeline: timeline, referee: referee, root: root)
+        wires = WireTranslator(random: root.fork("wire"))
+        injector = MutantInjector(hosts: hosts, transport: transport, referee: referee, random: root.fork("mutant"))
+        subscribers = SubscriberPool(hosts: hosts, timeline: timeline, referee: referee)
+        oracle = OracleChecker(scenario: scenario, faults: faults, hosts: hosts, clock: clock, referee: referee)
+        stores = StoreChecker(scenario: scenario, hosts: hosts, clock: clock, referee: referee)
+        sqlRunner =
+            scenario.hasCustomSQL ? SQLRunner(scenario: scenario, faults: faults, hosts: hosts, clock: clock, referee: referee) : nil
+
+        transport.retriesAtOnce = mutant == .retryAtOnce
+        for host in hosts { hostOf[host.identity] = host.index }
+        precondition(hostOf.count == hosts.count, "two hosts drew the same identity")
+        for host in hosts where host.eventCost > .zero { markStalled(host) }
+        assignStores(root.fork("stores"))
         preload()
-        following = workloads.subscribers.filter { hosts[$0.node].light == nil }.map { FollowingClient($0) }
-        for client in following { hosts[client.subscriber.node].clients.append(client) }
+        subscribers.add(workloads.subscribers)
         scheduleEverything()
     }
 
     deinit {
         for host in hosts {
-            host.process?.followed?.abandon()
+            host.process?.queries?.abandon()
             host.process?.closeStorage()
             host.anchor?.close()
             host.logAnchor?.close()
         }
     }
 
-    private func makeHosts(_ random: Random) {
-        let count = scenario.topology.nodes
-        let unique = StoreLocation.uniqueName("simulation")
-        let settings = scenario.nodeSettings(random.fork("where"))
-        hosts.reserveCapacity(count)
-        for index in 0..<count {
-            let own = random.fork("host", UInt64(index))
-            var choices = own.fork("choices")
-            let settings = settings[index]
-            let limit = settings.machine.clockSkew
-            let skew: Duration = limit > .zero ? choices.duration(in: .zero...(limit * 2)) - limit : .zero
-            let wall = WallClock(clock: clock, skew: skew)
-            if settings.machine.clockDrift > 0 {
-                var drifts = own.fork("drift")
-                wall.drift(by: drifts.below(2 * settings.machine.clockDrift + 1) - settings.machine.clockDrift, strike: -1)
-            }
-            hosts.append(
-                Host(
-                    index: index, address: Host.address(of: index),
-                    bootstrap: scenario.topology.contacts(of: index, using: &choices).map(Host.address),
-                    storeName: "\(unique)-\(index)", settings: settings, wall: wall,
-                    startAt: .zero + .nanoseconds(scenario.topology.join.over.nanoseconds / Int64(count) * Int64(index)), random: own))
-            hostOf[hosts[index].identity] = index
-        }
-        for host in hosts where host.eventCost > .zero { hinder(host) }
-        precondition(hostOf.count == count, "two hosts drew the same identity")
-    }
-
     private func scheduleEverything() {
-        // The first of a cluster that is formed starts all.
+        // In an already formed cluster, the first host's event starts all hosts.
         for host in hosts.prefix(scenario.topology.join.isFormed ? 1 : hosts.count) {
-            heap.push(.hostStarts(host.index), at: host.startAt.nanoseconds)
+            timeline.heap.push(.hostStarts(host.index), at: host.startAt.nanoseconds)
         }
         for (index, occurrence) in faults.occurrences.enumerated() {
-            heap.push(.faultStarts(occurrence: index), at: occurrence.start.nanoseconds)
-            if let end = occurrence.end { heap.push(.faultEnds(occurrence: index), at: end.nanoseconds) }
+            timeline.heap.push(.faultStarts(occurrence: index), at: occurrence.start.nanoseconds)
+            if let end = occurrence.end { timeline.heap.push(.faultEnds(occurrence: index), at: end.nanoseconds) }
         }
         for index in workloads.sources.indices { scheduleTransaction(source: index) }
-        for (index, time) in referee.checks.beginnings { heap.push(.checkBegins(index), at: time.nanoseconds) }
-        for time in ownSQL?.rules.moments ?? [] { heap.push(.rulesAsked, at: time.nanoseconds) }
-        heap.push(.look, at: (Instant.zero + scenario.warmup).nanoseconds)
+        for (index, time) in referee.checks.beginnings { timeline.heap.push(.checkBegins(index), at: time.nanoseconds) }
+        for time in sqlRunner?.rules.moments ?? [] { timeline.heap.push(.rulesAsked, at: time.nanoseconds) }
+        timeline.heap.push(.invariantCheck, at: (Instant.zero + scenario.warmup).nanoseconds)
     }
 
-    /// Runs to the end and judges every check.
+    /// Runs to the end and evaluates every check.
     public func run() -> SimulationReport {
         advance(to: .zero + scenario.duration)
         return finish()
     }
 
-    /// Lets everything happen that happens until `end`, inclusive.
+    /// Processes all events up to and including `end`.
     package func advance(to end: Instant) {
-        while let time = heap.firstTime, time <= end.nanoseconds {
+        while let time = timeline.heap.firstTime, time <= end.nanoseconds {
             clock.now = Instant(nanoseconds: time)
-            process(heap.removeFirst())
-            referee.recorder?.traced(trace.digest)
+            process(timeline.heap.removeFirst())
+            referee.recorder?.traced(timeline.trace.digest)
         }
         clock.now = end
     }
 
-    package func process(_ happening: consuming Happening) {
-        if hinderedHosts > 0, mustWait(happening) { return }
-        handle(happening)
+    package func process(_ pending: consuming SimulatorEvent) {
+        if stalledHosts > 0, mustWait(pending) { return }
+        handle(pending)
     }
 
-    /// Lets something happen now.
-    package func handle(_ happening: consuming Happening) {
-        switch happening {
+    /// Processes an event immediately, bypassing the inbox.
+    package func handle(_ pending: consuming SimulatorEvent) {
+        switch pending {
         case .hostStarts(let index): if scenario.topology.join.isFormed, events == 0 { startFormed() } else { start(hosts[index]) }
-        case .timer(let index, let life, let timer):
+        case .timer(let index, let processID, let timer):
             let host = hosts[index]
-            guard host.life == life, host.isUp else { return }
-            trace.record(.timer, host: index, at: clock.now)
+            guard host.processID == processID, host.isUp else { return }
+            timeline.trace.record(.timer, host: index, at: clock.now)
             deliver(.deadlinePassed(timer), to: host)
         case .datagram(let from, let to, let bytes): datagramArrives(from: from, to: to, bytes: bytes)
         case .message(let message): messageArrives(message)
-        case .messageRetry(let message): attempt(message)
-        case .sessionItem(let arrival): sessionItemArrives(arrival)
+        case .messageRetry(let message): transport.attempt(message)
+        case .sessionItem(let arrival): transport.sessionItemArrives(arrival) { deliver($0, to: $1) }
         case .sessionRetry(let session, let serial, let direction, let attempt):
-            pump(session, serial: serial, direction: direction, attempt: attempt)
-        case .transportEvent(let host, let life, let event): transportEventArrives(event, at: hosts[host], life: life)
+            transport.pump(session, serial: serial, direction: direction, attempt: attempt)
+        case .transportEvent(let host, let processID, let event): transportEventArrives(event, at: hosts[host], processID: processID)
         case .connectionExpires(let connection, let epoch):
-            if connections[connection].epoch == epoch { lose(connection, initiator: nil) }
-        case .storeFinishes(let host, let life, let task, let token):
-            storeFinishes(task, token, at: hosts[host], life: life)
-        case .storeBreaks(let host, let life, let reason): storeBreaks(at: hosts[host], life: life, reason)
-        case .storeUpkeep(let host, let life): storeUpkeep(at: hosts[host], life: life)
-        case .storeMaintains(let host, let life): storeMaintains(at: hosts[host], life: life)
-        case .parts(let host, let life, let parting): carryOut(parting, at: hosts[host], life: life)
-        case .logMoves(let host, let life): logMoves(at: hosts[host], life: life)
+            if transport.connections[connection].epoch == epoch { transport.lose(connection, initiator: nil) }
+        case .storeFinishes(let host, let processID, let task, let token):
+            storeFinishes(task, token, at: hosts[host], processID: processID)
+        case .storeBreaks(let host, let processID, let reason): storeBreaks(at: hosts[host], processID: processID, reason)
+        case .schemaWork(let host, let processID): schemaWork(at: hosts[host], processID: processID)
+        case .storeMaintains(let host, let processID): storeMaintains(at: hosts[host], processID: processID)
+        case .resolvesClone(let host, let processID, let parting): carryOut(parting, at: hosts[host], processID: processID)
+        case .checkpoint(let host, let processID): checkpoint(at: hosts[host], processID: processID)
         case .transactionArrives(let source): transactionArrives(source: source)
-        case .transactionFinishes(let host, let life): transactionFinishes(at: hosts[host], life: life)
+        case .transactionFinishes(let host, let processID): transactionFinishes(at: hosts[host], processID: processID)
         case .clientReads(let transaction): clientReads(transaction)
         case .clientWrites(let transaction, let answer): clientWrites(transaction, after: answer)
-        case .rulesAsked: askRules()
+        case .rulesAsked: sqlRunner?.askRules()
         case .faultStarts(let occurrence): faultStarts(occurrence)
         case .faultEnds(let occurrence): faultEnds(occurrence)
         case .checkBegins(let check): referee.checkBegins(check, in: self)
         case .poll: referee.pollIsDue(in: self)
-        case .look:
+        case .invariantCheck:
             resumeTables()
-            look()
+            checkInvariants()
         case .hostResumes(let index): takeFromInbox(of: hosts[index])
-        case .subscriptionTurn(let host, let life): subscriptionTurn(at: hosts[host], life: life)
-        case .tellsCondition(let host, let life): tellCondition(at: hosts[host], life: life)
+        case .subscriptionTurn(let host, let processID):
+            if subscribers.takeTurn(at: hosts[host], processID: processID) { scheduleTurn(at: hosts[host]) }
+        case .reportsHealth(let host, let processID): reportHealth(at: hosts[host], processID: processID)
         case .sample: sample()
         }
     }
 
-    /// Hands one event to a running node and does what it wants.
+    /// Reevaluates the SQL checks and the subscriptions of a host. Call it after anything that may have changed the host's rows.
+    func scheduleTurn(at host: Host) {
+        sqlRunner?.askRules(changed: host)
+        subscribers.scheduleTurn(at: host)
+    }
+
+    /// Passes one event to a running node and performs its effects.
     package func deliver(_ event: Event, to host: Host) {
-        crossings?.events.append((host, event))
-        guard speaksOtherWires || mutant != nil else { return hand(event, to: host) }
+        ioLog?.events.append((host, event))
+        guard wires.isActive || mutant != nil else { return hand(event, to: host) }
         if let crossed = crossing(event, into: host) { hand(crossed, to: host) }
     }
 
@@ -246,7 +213,7 @@ public final class Simulation {
     package func deliver(input: NodeInput, to host: Host) {
         if case .event(let event) = input { return deliver(event, to: host) }
         guard let process = host.process else { preconditionFailure("an input for host \(host.index), which is down") }
-        crossings?.events.append((host, Event(input)))
+        ioLog?.events.append((host, Event(input)))
         let input = host.wire == .laterMinor ? LaterWire.grown(input: input) : input
         process.node.handle(input: input, now: clock.now, into: &effects)
         nodeLogs?.append(Event(input), of: host.index, now: clock.now, effects: effects.items)
@@ -256,7 +223,7 @@ public final class Simulation {
     @inline(__always)
     private func finishInput(of process: Process, at host: Host) {
         events += 1
-        if hinderedHosts > 0 { host.busyUntil = clock.now + host.eventCost }
+        if stalledHosts > 0 { host.busyUntil = clock.now + host.eventCost }
         #if DEBUG
             process.node.checkInvariants()
         #else
@@ -264,10 +231,10 @@ public final class Simulation {
         #endif
         let notifications = effects.notifications
         if !effects.isEmpty { perform(for: host) } else if !notifications.isEmpty { effects.drain { _ in } }
-        for item in notifications { hear(item, at: host) }
+        for item in notifications { handle(notification: item, at: host) }
     }
 
-    private func hear(_ notification: NodeNotification, at host: Host) {
+    private func handle(notification: NodeNotification, at host: Host) {
         switch notification {
         case .resolveClone(let parting): schedule(parting, at: host)
         case .snapshot(let news): referee.copied(news, at: host.index, now: clock.now)
@@ -275,42 +242,47 @@ public final class Simulation {
         }
     }
 
-    /// Does what the node of `host` wants, in order. Whatever follows from it waits in the heap: nothing is handled in between.
+    /// Performs a node's effects in order. Their consequences are only scheduled, so no other event is handled in between.
     private func perform(for host: Host) {
         let now = clock.now
-        // Taken out for the duration, so that the buffer is not accessed twice at the same time; its memory comes back.
+        // Swap the buffer out to avoid overlapping access. It is swapped back to keep its capacity.
         var effects = Effects()
         swap(&effects, &self.effects)
         if let mutant {
             var changed = Effects()
             effects.drain { effect in
-                for effect in mutated(effect, of: host, by: mutant) { changed.append(effect) }
+                for effect in injector.mutated(effect, of: host, by: mutant) { changed.append(effect) }
             }
             swap(&effects, &changed)
         }
-        crossings?.effects += effects.items.map { (host, $0) }
+        ioLog?.effects += effects.items.map { (host, $0) }
         if host.wire != .own {
             var changed = Effects()
             effects.drain { effect in
-                for effect in translated(effect, of: host) { changed.append(effect) }
+                for effect in wires.translated(effect, of: host) { changed.append(effect) }
             }
             swap(&effects, &changed)
         }
         effects.drain { effect in
             switch effect {
             case .schedule(let timer, let at):
-                heap.push(.timer(host: host.index, life: host.life, timer), at: max(at, now).nanoseconds)
-            case .sendDatagram(let to, let bytes): sendDatagram(bytes, from: host, to: to)
-            case .sendMessage(let to, let bytes): sendMessage(bytes, from: host, to: to)
-            case .openSession(let id, let to): openSession(id, from: host, to: to)
-            case .writeSession(let id, let bytes): writeSession(id, .bytes(bytes), at: host)
-            case .finishSession(let id): writeSession(id, .finish, at: host)
-            case .resetSession(let id): resetSession(id, at: host)
+                timeline.heap.push(.timer(host: host.index, processID: host.processID, timer), at: max(at, now).nanoseconds)
+            case .sendDatagram(let to, let bytes):
+                transport.sendDatagram(bytes, from: host, to: to) { peer in
+                    referee.occurred(.datagramLost, at: host, in: self, " to node:\(peer)")
+                }
+            case .sendMessage(let to, let bytes): transport.sendMessage(bytes, from: host, to: to)
+            case .openSession(let id, let to): transport.openSession(id, from: host, to: to)
+            case .writeSession(let id, let bytes): transport.writeSession(id, .bytes(bytes), at: host)
+            case .finishSession(let id): transport.writeSession(id, .finish, at: host)
+            case .resetSession(let id): transport.resetSession(id, at: host)
             case .store(let operation, let token): startStore(StoreTask(operation), token, at: host)
             case .showMembers(let changes): if showsMembers { showMembers(changes, at: host) }
             case .notify(let notice):
                 referee.noticed(notice, at: host, in: self)
-                if !host.clients.isEmpty, case .versionApplied(let actor, let version) = notice { awaitEvents(actor, version, at: host) }
+                if !host.clients.isEmpty, case .versionApplied(let actor, let version) = notice {
+                    subscribers.awaitEvents(version, writtenBy: hostOf[actor], at: host)
+                }
             case .measure(let measurement): referee.measured(measurement, at: host, in: self)
             }
         }

@@ -1,34 +1,36 @@
 import PatinaProtocol
 
-/// Durations of one kind, declared once: what is measured, and which numbers of it a report has.
+/// Declares a latency distribution of a report: its name, its meaning, and the statistics that are reported for it.
 package struct DistributionDefinition<Source>: Sendable {
     package let name: String
-    /// "from … until …".
+    /// The start and the end of the measurement, separated by " … ".
     package let meaning: String
-    package let figures: [Histogram.Figure]
+    package let statistics: [Histogram.Statistic]
     package let histogram: @Sendable (Source) -> Histogram
 
-    package init(_ name: String, _ meaning: String, _ figures: [Histogram.Figure], _ histogram: @escaping @Sendable (Source) -> Histogram) {
+    package init(
+        _ name: String, _ meaning: String, _ statistics: [Histogram.Statistic], _ histogram: @escaping @Sendable (Source) -> Histogram
+    ) {
         self.name = name
         self.meaning = meaning
-        self.figures = figures
+        self.statistics = statistics
         self.histogram = histogram
     }
 
     /// The numbers of the report, such as `propagation.p99_ms`.
     package var metrics: [MetricDefinition<Source>] {
-        figures.map { figure in
-            MetricDefinition("\(name).\(figure.rawValue)", meaning, unit: figure == .count ? .number : .milliseconds) {
+        statistics.map { statistic in
+            MetricDefinition("\(name).\(statistic.rawValue)", meaning, unit: statistic == .count ? .number : .milliseconds) {
                 [histogram] source in
-                histogram(source).value(of: figure)
+                histogram(source).value(of: statistic)
             }
         }
     }
 }
 
 extension Histogram {
-    /// A number that describes a distribution; the word is its name in a report.
-    package enum Figure: String, Sendable {
+    /// A summary statistic of a distribution. The raw value is the suffix of its metric name.
+    package enum Statistic: String, Sendable {
         case count
         case p10 = "p10_ms"
         case p50 = "p50_ms"
@@ -37,8 +39,8 @@ extension Histogram {
         case max = "max_ms"
     }
 
-    package func value(of figure: Figure) -> Double {
-        switch figure {
+    package func value(of statistic: Statistic) -> Double {
+        switch statistic {
         case .count: Double(count)
         case .p10: milliseconds(percentile: 100)
         case .p50: milliseconds(percentile: 500)

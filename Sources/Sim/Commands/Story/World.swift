@@ -40,8 +40,8 @@ public final class World {
         public func heal() {
             guard !isOver else { return }
             isOver = true
-            world.simulation.referee.troubleEnds(at: world.simulation.clock.now)
-            action.end(in: world.simulation, strike: strike)
+            world.simulation.referee.disturbanceEnds(at: world.simulation.clock.now)
+            action.end(in: world.simulation, firing: strike)
         }
     }
 
@@ -80,7 +80,7 @@ public final class World {
     public var now: Duration { simulation.clock.now - .zero }
     public var nodeCount: Int { simulation.hosts.count }
     /// Digest of everything that has happened.
-    public var traceHash: String { simulation.trace.digest.description }
+    public var traceHash: String { simulation.timeline.trace.digest.description }
 
     /// Advances virtual time.
     public func run(for duration: Duration) { simulation.advance(to: simulation.clock.now + duration) }
@@ -89,8 +89,8 @@ public final class World {
 
     private func begin(_ action: any SimulatedFault) -> Trouble {
         strikes += 1
-        simulation.referee.troubleBegins()
-        action.begin(in: simulation, strike: strikes)
+        simulation.referee.disturbanceBegins()
+        action.begin(in: simulation, firing: strikes)
         return Trouble(action, strike: strikes, in: self)
     }
 

@@ -1,14 +1,14 @@
 import PatinaProtocol
 
-/// What faults do to the network, in the order in which they do it. The relay of a live run follows it while the
-/// agents run, and the judge follows it again when it reads what they recorded.
+/// The network faults of a plan as a chronological list of changes. A live run's relay applies it while the agents run, and the checks
+/// replay it when they read the recordings.
 package struct NetworkTimeline: Sendable {
-    /// One fault begins or ends.
+    /// The start or end of one fault.
     package struct Change: Sendable {
-        /// Since the run began.
+        /// The time since the run began.
         package let at: Instant
-        /// Tells the occurrence from all others of the run.
-        package let strike: Int
+        /// The index of the occurrence in the plan.
+        package let firing: Int
         package let kind: Kind
     }
 
@@ -21,26 +21,26 @@ package struct NetworkTimeline: Sendable {
 
     package private(set) var changes: [Change] = []
 
-    /// - Parameter plan: of which only what the network is about matters here.
+    /// Extracts the network faults from a plan.
     package init(_ plan: FaultPlan) {
-        for (strike, occurrence) in plan.occurrences.enumerated() {
+        for (firing, occurrence) in plan.occurrences.enumerated() {
             switch occurrence.action {
-            case let action as PartitionAction: add(occurrence, strike, .cut(action.partition), .heal)
-            case let action as LinkAction: add(occurrence, strike, .disturb(action.disturbance), .calm)
+            case let action as PartitionAction: add(occurrence, firing, .cut(action.partition), .heal)
+            case let action as LinkAction: add(occurrence, firing, .disturb(action.disturbance), .calm)
             default: break
             }
         }
         changes = changes.enumerated().sorted { ($0.element.at, $0.offset) < ($1.element.at, $1.offset) }.map(\.element)
     }
 
-    /// Whether the network is all that an occurrence is about.
+    /// True if the occurrence affects only the network.
     package static func covers(_ occurrence: FaultPlan.Occurrence) -> Bool {
         occurrence.action is PartitionAction || occurrence.action is LinkAction
     }
 
-    private mutating func add(_ occurrence: FaultPlan.Occurrence, _ strike: Int, _ begin: Kind, _ end: Kind) {
-        changes.append(Change(at: occurrence.start, strike: strike, kind: begin))
-        if let time = occurrence.end { changes.append(Change(at: time, strike: strike, kind: end)) }
+    private mutating func add(_ occurrence: FaultPlan.Occurrence, _ firing: Int, _ begin: Kind, _ end: Kind) {
+        changes.append(Change(at: occurrence.start, firing: firing, kind: begin))
+        if let time = occurrence.end { changes.append(Change(at: time, firing: firing, kind: end)) }
     }
 }
 
@@ -53,13 +53,13 @@ extension NetworkTimeline {
 }
 
 extension NetworkTimeline {
-    /// Whether a partition or a clog is over with a change: there may be something to catch up on.
+    /// True if the change ends a partition or a clog, after which nodes may have to catch up.
     package func ends(_ number: Int) -> Bool {
         switch changes[number].kind {
         case .heal: true
         case .calm:
             changes.contains { change in
-                guard change.strike == changes[number].strike, case .disturb(let disturbance) = change.kind else { return false }
+                guard change.firing == changes[number].firing, case .disturb(let disturbance) = change.kind else { return false }
                 if case .clog = disturbance.change { return true }
                 return false
             }

@@ -1,0 +1,67 @@
+import PatinaProtocol
+import PatinaSimMeasures
+import PatinaSimScenario
+import PatinaStore
+
+/// Runs the queries of a scenario's SQL workloads and SQL checks on the simulated hosts, and keeps their results.
+final class SQLRunner {
+    private(set) var rules: SQLCheckTracker
+    var tally: SQLWorkloadTally
+    /// The step limits, indexed by workload and by rule.
+    let workloadBounds: [InstructionLimit]
+    private let ruleBounds: [InstructionLimit]
+    private let stepLimit: StepLimit
+    private let hosts: [Host]
+    private let clock: VirtualClock
+    private let referee: Referee
+
+    init(scenario: Scenario, faults: FaultPlan, hosts: [Host], clock: VirtualClock, referee: Referee) {
+        rules = SQLCheckTracker(scenario: scenario, faults: faults)
+        tally = SQLWorkloadTally(scenario)
+        workloadBounds = scenario.workloads.map { _ in scenario.stepLimit.makeBound() }
+        ruleBounds = scenario.rules.map { _ in scenario.stepLimit.makeBound() }
+        stepLimit = scenario.stepLimit
+        (self.hosts, self.clock, self.referee) = (hosts, clock, referee)
+    }
+
+    /// Runs a query as a client would: on committed data, through a read connection.
+    func ask(_ query: Statement, at host: Host, within bound: InstructionLimit, isFirstEnough: Bool = false) -> SQLCheckTracker.Reply {
+        guard let process = host.process, let store = process.store else { return .silence }
+        do throws(StoreError) {
+            let reader = if let open = process.reader { open } else { try store.makeReader() }
+            process.reader = reader
+            bound.begin(on: reader.interrupter)
+            defer { bound.end(on: reader.interrupter) }
+            return .rows(try QueryAnswer(to: query, from: reader, isFirstEnough: isFirstEnough))
+        } catch {
+            let reason = stepLimit.reason(error)
+            return error.isOfStorage || tally.isOfOtherSchema(reason) ? .silence : .failure(reason)
+        }
+    }
+
+    /// - Parameter changed: the only host that must be queried again, or nil for all.
+    func askRules(changed: Host? = nil, isEnd: Bool = false) {
+        for (rule, question, nodes) in rules.due(at: clock.now, isEnd: isEnd) {
+            if let changed, !nodes.contains(changed.index) || !rules.hasBegun(rule) { continue }
+            for node in nodes where changed == nil || changed?.index == node || !hosts[node].isUp {
+                let reply = ask(question, at: hosts[node], within: ruleBounds[rule])
+                rules.hear(reply, of: node, to: rule)
+            }
+            rules.judge(rule, at: clock.now)
+        }
+        if let first = rules.firstViolation { referee.checks.violatedElsewhere(at: first) }
+    }
+
+    /// Evaluates the checks a final time and returns their results.
+    func finish(in cluster: some ClusterView) -> [SimulationReport.CheckResult] {
+        askRules(isEnd: true)
+        let results = rules.results(in: cluster, hasWrites: referee.metrics.versionsAcknowledged > 0)
+        if results.contains(where: { !$0.valid }) { referee.checks.violatedElsewhere(at: clock.now) }
+        return results + tally.results
+    }
+}
+
+extension StoreError {
+    /// True if the error comes from the storage and not from the statement. In a simulation, only the step limit interrupts a statement.
+    var isOfStorage: Bool { isFatal || isPassing && self != .interrupted || self == .closed }
+}

@@ -128,14 +128,17 @@ package struct SQLCheckTracker: Sendable {
         guard !answers.isEmpty else { return .nobody }
         guard entry.rule.isClusterWide else {
             let offending = answers.first { !$0.answer.rows.isEmpty }
-            return offending.map { .offence("the invariant is violated on node:\($0.node), \(Self.shown($0.answer))", rows: Self.cells($0.answer)) } ?? .nothing
+            return offending.map {
+                .offence("the invariant is violated on node:\($0.node), \(Self.shown($0.answer))", rows: Self.cells($0.answer))
+            } ?? .nothing
         }
         if let long = answers.first(where: \.answer.isCut) {
             return .failure("node:\(long.node) returned more than \(QueryAnswer.rowsMaximum) rows; aggregate them in the \"each\" query")
         }
         do throws(StoreError) {
             let result = try entry.rule.rows(over: answers, limit: limit)
-            return result.rows.isEmpty ? .nothing : .offence("the nodes together violate the invariant, \(Self.shown(result))", rows: Self.cells(result))
+            return result.rows.isEmpty
+                ? .nothing : .offence("the nodes together violate the invariant, \(Self.shown(result))", rows: Self.cells(result))
         } catch {
             return .failure("the query failed on the nodes' results: \(limit.reason(error))")
         }

@@ -108,7 +108,7 @@ public struct AgentClient: Sendable {
         try await answer(to: .tableStatistics(of: tables), retries: retries)
     }
 
-    // MARK: Follow
+    // MARK: Subscribe
 
     /// Streams the rows of a query and then every change to them, wherever in the cluster it is made.
     ///

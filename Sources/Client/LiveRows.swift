@@ -8,24 +8,24 @@ public struct LiveRows<Row: Sendable>: AsyncSequence, Sendable {
     let events: EventStream<SubscriptionEvent>
     let decode: @Sendable (ResultRow) throws(AgentClientError) -> Row
 
-    public func makeAsyncIterator() -> AsyncIterator { AsyncIterator(follower: events.follower, decode: decode) }
+    public func makeAsyncIterator() -> AsyncIterator { AsyncIterator(stream: events.stream, decode: decode) }
 
     public struct AsyncIterator: AsyncIteratorProtocol, Sendable {
-        private var follower: ReconnectingStream<SubscriptionEvent>
+        private var stream: ReconnectingStream<SubscriptionEvent>
         private let decode: @Sendable (ResultRow) throws(AgentClientError) -> Row
         private var rows = RowsByID<Row>()
         private var isWhole = false
 
         fileprivate init(
-            follower: ReconnectingStream<SubscriptionEvent>, decode: @escaping @Sendable (ResultRow) throws(AgentClientError) -> Row
+            stream: ReconnectingStream<SubscriptionEvent>, decode: @escaping @Sendable (ResultRow) throws(AgentClientError) -> Row
         ) {
-            self.follower = follower
+            self.stream = stream
             self.decode = decode
         }
 
         /// Waits until the result changes.
         public mutating func next(isolation actor: isolated (any Actor)?) async throws(AgentClientError) -> [Row]? {
-            while let events = try await follower.next() {
+            while let events = try await stream.next() {
                 for event in events { try take(event) }
                 if isWhole { return rows.rows }
             }
@@ -38,7 +38,7 @@ public struct LiveRows<Row: Sendable>: AsyncSequence, Sendable {
             within timeLimit: Duration, isolation actor: isolated (any Actor)? = #isolation
         ) async throws(AgentClientError) -> [Row]? {
             let deadline = ContinuousClock.now + timeLimit
-            while case let events = try await follower.next(within: deadline - .now), !events.isEmpty {
+            while case let events = try await stream.next(within: deadline - .now), !events.isEmpty {
                 for event in events { try take(event) }
                 if isWhole { return rows.rows }
             }

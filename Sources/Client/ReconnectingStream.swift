@@ -32,14 +32,14 @@ struct ReconnectingStream<Event: Sendable>: Sendable {
         let done = OneShot<(ReconnectingStream, Result<[Event]?, AgentClientError>)>()
         private let task: Task<Void, Never>
 
-        init(_ follower: ReconnectingStream) {
+        init(_ stream: ReconnectingStream) {
             task = Task { [done] in
-                var follower = follower
+                var stream = stream
                 do throws(AgentClientError) {
-                    let events = try await follower.next()
-                    done.complete((follower, .success(events)))
+                    let events = try await stream.next()
+                    done.complete((stream, .success(events)))
                 } catch {
-                    done.complete((follower, .failure(error)))
+                    done.complete((stream, .failure(error)))
                 }
             }
         }
@@ -56,8 +56,8 @@ struct ReconnectingStream<Event: Sendable>: Sendable {
     }
 
     private mutating func take(_ done: (ReconnectingStream, Result<[Event]?, AgentClientError>)?) throws(AgentClientError) -> [Event]? {
-        if let (follower, result) = done {
-            self = follower
+        if let (stream, result) = done {
+            self = stream
             return try result.get()
         }
         guard Task.isCancelled else { return [] }
@@ -179,19 +179,19 @@ public struct EventStream<Event: Sendable>: AsyncSequence, Sendable {
     let cursor: any StreamCursor<Event>
     let restarts: Bool
 
-    var follower: ReconnectingStream<Event> { ReconnectingStream(client: client, cursor: cursor, restarts: restarts) }
+    var stream: ReconnectingStream<Event> { ReconnectingStream(client: client, cursor: cursor, restarts: restarts) }
 
-    public func makeAsyncIterator() -> AsyncIterator { AsyncIterator(follower: follower) }
+    public func makeAsyncIterator() -> AsyncIterator { AsyncIterator(stream: stream) }
 
     public struct AsyncIterator: AsyncIteratorProtocol, Sendable {
-        private var follower: ReconnectingStream<Event>
+        private var stream: ReconnectingStream<Event>
         private var events: ArraySlice<Event> = []
 
-        fileprivate init(follower: ReconnectingStream<Event>) { self.follower = follower }
+        fileprivate init(stream: ReconnectingStream<Event>) { self.stream = stream }
 
         /// Waits for the next event. The stream ends only with an error.
         public mutating func next(isolation actor: isolated (any Actor)?) async throws(AgentClientError) -> Event? {
-            if events.isEmpty { events = try await follower.next()?[...] ?? [] }
+            if events.isEmpty { events = try await stream.next()?[...] ?? [] }
             return events.popFirst()
         }
 
@@ -199,7 +199,7 @@ public struct EventStream<Event: Sendable>: AsyncSequence, Sendable {
         public mutating func next(
             within timeLimit: Duration, isolation actor: isolated (any Actor)? = #isolation
         ) async throws(AgentClientError) -> Event? {
-            if events.isEmpty { events = try await follower.next(within: timeLimit)[...] }
+            if events.isEmpty { events = try await stream.next(within: timeLimit)[...] }
             return events.popFirst()
         }
     }

@@ -80,7 +80,7 @@ public struct RowQuery: AsyncSequence, Sendable {
         public mutating func next(isolation actor: isolated (any Actor)?) async throws(AgentClientError) -> ResultRow? {
             guard !isOver else { return nil }
             do throws(AgentClientError) {
-                if let row = hasBegun ? try await following() : try await first() { return row }
+                if let row = hasBegun ? try await nextRow() : try await first() { return row }
             } catch {
                 end()
                 throw error
@@ -104,7 +104,7 @@ public struct RowQuery: AsyncSequence, Sendable {
                     answer = try await client.open(request, at: attempts.agent, timeLimit: query.timeLimit)
                     // The agent stops sending keep-alives after an hour.
                     if query.timeout == .zero { answer?.response.limitSilence(to: nil) }
-                    let row = try await following()
+                    let row = try await nextRow()
                     client.agents.prefer(attempts.agent)
                     return row
                 } catch {
@@ -114,7 +114,7 @@ public struct RowQuery: AsyncSequence, Sendable {
             }
         }
 
-        private mutating func following() async throws(AgentClientError) -> ResultRow? {
+        private mutating func nextRow() async throws(AgentClientError) -> ResultRow? {
             while !reader.isComplete, let (response, place) = answer {
                 if lines.isEmpty { lines = try await response.lines(place)?[...] ?? [] }
                 if let values = try reader.read(lines.popFirst(), place) { return ResultRow(columns: reader.columns ?? [], values: values) }

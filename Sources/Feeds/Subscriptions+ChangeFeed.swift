@@ -80,7 +80,7 @@ extension Subscriptions {
     var hasWaitingChangeClients: Bool { changeClients.contains { !$0.isOpen } }
 
     /// Sends each client the history after its position.
-    func tellChanges() {
+    func notifyChangeFeeds() {
         for client in changeClients where !client.isBusy { notify(client) }
     }
 

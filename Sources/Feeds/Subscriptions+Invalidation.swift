@@ -26,7 +26,7 @@ extension Subscriptions {
                 let subscriptions = plan.subscriptions(whichMayTake: values, at: index)
                 guard !subscriptions.isEmpty else { continue }
                 let isLoaded = changed.load(step.table, evaluator.connection.connection, withFormerRows: mutant != .forgetsFormerRows)
-                for subscription in subscriptions where subscription.isFollowed || subscription.isRunningLong {
+                for subscription in subscriptions where subscription.isMaintained || subscription.isRunningLong {
                     // Partitions accumulate while the query is delayed or runs on another thread.
                     if case .partitions(let known) = subscription.touched, known.count > Self.waitingPartitions {
                         subscription.touched = .everything

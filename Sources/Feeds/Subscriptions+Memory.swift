@@ -23,7 +23,7 @@ extension Subscriptions {
         var excess = all.reduce(-limits.resultBytes) { $0 + $1.result.bytes }
         guard excess > 0 else { return }
         func rank(_ one: Subscription) -> (Int, Int, Int64) { (one.idleSince == nil ? 0 : 1, one.result.bytes, one.number) }
-        for subscription in all.filter(\.isFollowed).sorted(by: { rank($0) > rank($1) }) where excess > 0 {
+        for subscription in all.filter(\.isMaintained).sorted(by: { rank($0) > rank($1) }) where excess > 0 {
             excess -= subscription.result.bytes
             if subscription.idleSince == nil { end(subscription, Self.refusal(tooMuchMemory)) } else { store(subscription) }
         }

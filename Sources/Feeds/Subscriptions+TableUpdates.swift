@@ -54,7 +54,7 @@ extension Subscriptions {
         for client in tables { client.isSettled = true }
     }
 
-    func tellTables(_ changed: ChangedRows) {
+    func notifyTableSubscribers(_ changed: ChangedRows) {
         for client in tables where client.isOpen { notify(client, changed) }
         for client in tables where client.isSettled && !client.isOpen {
             guard admits(client.table, client.sink) else {

@@ -47,12 +47,12 @@ extension Subscriptions {
                 if subscription.hasRun { store(subscription) } else { remove(subscription) }
             }
         }
-        var followed = Set(tables.map(\.table))
-        followed.formUnion(
+        var recorded = Set(tables.map(\.table))
+        recorded.formUnion(
             planIndex.tables { plan in
-                plan.subscriptions.contains { $0.isFollowed || $0.isRunningLong } || starting.contains { $0.subscription.plan === plan }
+                plan.subscriptions.contains { $0.isMaintained || $0.isRunningLong } || starting.contains { $0.subscription.plan === plan }
             })
-        feed.follow(followed.sorted())
+        feed.follow(recorded.sorted())
         settleTables()
     }
 
@@ -108,8 +108,8 @@ extension Subscriptions {
             if subscription.newest.count > 1 || !subscription.clients.contains(where: \.isBusy) { subscription.newest = [] }
         }
         shedResults()
-        tellTables(changed)
-        tellChanges()
+        notifyTableSubscribers(changed)
+        notifyChangeFeeds()
         return nil
     }
 

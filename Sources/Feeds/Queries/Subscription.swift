@@ -76,10 +76,10 @@ final class Subscription {
     }
 
     /// Its result is being kept up to date.
-    var isFollowed: Bool { hasRun && !isStored }
+    var isMaintained: Bool { hasRun && !isStored }
     var isTouched: Bool { if case .nothing = touched { false } else { true } }
     /// A new client can start from the current result.
-    var isCurrent: Bool { if case .none = longRun { isFollowed && !isTouched } else { false } }
+    var isCurrent: Bool { if case .none = longRun { isMaintained && !isTouched } else { false } }
     var isRunningLong: Bool { if case .underWay = longRun { true } else { false } }
     var hasArrived: Bool { if case .arrived = longRun { true } else { false } }
     /// The earliest time for the next run. Only full runs and retries are delayed.
@@ -87,7 +87,7 @@ final class Subscription {
         if case .partitions = touched, plan.partitionTable != nil, failures == 0 { .zero } else { restsUntil }
     }
     /// It must be re-evaluated when it is due. A slow query without clients is not.
-    var isWaiting: Bool { if case .none = longRun { isFollowed && isTouched && !(isLong && clients.isEmpty) } else { false } }
+    var isWaiting: Bool { if case .none = longRun { isMaintained && isTouched && !(isLong && clients.isEmpty) } else { false } }
 
     var query: Statement { Statement(plan.text, .positional(parameters)) }
 

@@ -48,7 +48,7 @@ final class SubscriptionLog {
             try connection.execute("PRAGMA temp_store = MEMORY")
             try connection.execute("PRAGMA cache_size = -2048")
             try connection.execute("PRAGMA synchronous = FULL")
-            if try !continues(boot) { try startAnew() }
+            if try !continues(boot) { try reset() }
             try connection.execute("BEGIN IMMEDIATE")
             try write(meta: "boot", .text(Array(boot.utf8)))
             try write(meta: "closed", .integer(0))
@@ -68,7 +68,7 @@ final class SubscriptionLog {
         return try read(meta: "boot") == .text(Array(boot.utf8))
     }
 
-    private func startAnew() throws(StoreError) {
+    private func reset() throws(StoreError) {
         try connection.execute("BEGIN IMMEDIATE")
         for table in ["changes", "results", "queries", "meta"] { try connection.execute("DROP TABLE IF EXISTS \(table)") }
         for definition in Self.tables { try connection.execute(definition) }

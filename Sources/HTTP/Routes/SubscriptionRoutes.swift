@@ -27,7 +27,7 @@ extension APIHandler {
         let exchange = call.exchange
         guard let slot = call.limit.slot() else {
             return exchange.respond(
-                isEventSource ? .comeBack("too many subscriptions are starting at once", code: .overloaded) : .overloaded)
+                isEventSource ? .retryEvent("too many subscriptions are starting at once", code: .overloaded) : .overloaded)
         }
         let answer = SubscriptionResponseWriter(
             to: exchange, as: form, batchBytes: limits.rowBytes, slot: slot, isEventSource: isEventSource, heartbeat: heartbeat,

@@ -32,13 +32,13 @@ struct RowWriter: ~Copyable {
         for cell in row {
             switch cell {
             case .null:
-                makeRoom(Self.spare, in: &output)
+                ensureCapacity(Self.spare, in: &output)
                 output.put("null")
             case .integer(let number):
-                makeRoom(Self.spare, in: &output)
+                ensureCapacity(Self.spare, in: &output)
                 output.put(number)
             case .text(let text):
-                makeRoom(text.count &+ Self.spare, in: &output)
+                ensureCapacity(text.count &+ Self.spare, in: &output)
                 if !output.put(ifPlain: text) { output = write(cell, behind: output) }
             case .real, .blob: output = write(cell, behind: output)
             }
@@ -76,7 +76,7 @@ struct RowWriter: ~Copyable {
         count += writer.count
     }
 
-    // MARK: Room
+    // MARK: Buffers
 
     /// The write position, with at least `bytes` of free capacity.
     @inline(__always)
@@ -86,7 +86,7 @@ struct RowWriter: ~Copyable {
     }
 
     @inline(__always)
-    private mutating func makeRoom(_ bytes: Int, in output: inout Output) {
+    private mutating func ensureCapacity(_ bytes: Int, in output: inout Output) {
         guard output.end - output.cursor < bytes else { return }
         count = written(output)
         output = self.output(bytes)

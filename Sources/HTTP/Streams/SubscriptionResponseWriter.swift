@@ -65,7 +65,7 @@ final class SubscriptionResponseWriter: SubscriptionSink, @unchecked Sendable {
     func refuse(_ refusal: SubscriptionRefusal) {
         slot.leave()
         let response = Response.refusal(refusal)
-        exchange.respond(isEventSource && response.head.status >= 500 ? .comeBack(refusal.description, code: refusal.code) : response)
+        exchange.respond(isEventSource && response.head.status >= 500 ? .retryEvent(refusal.description, code: refusal.code) : response)
     }
 
     func send(_ part: SubscriptionPart, resume: @escaping @Sendable () -> Void) -> RowSinkState {

@@ -46,7 +46,7 @@ extension Response {
 
     /// A temporary error for a browser's `EventSource`, which stops for good on any status except 200. It reconnects after this empty
     /// stream.
-    static func comeBack(_ reason: String, code: ErrorCode) -> Response {
+    static func retryEvent(_ reason: String, code: ErrorCode) -> Response {
         let comment = String(reason.map { $0.isNewline ? " " : $0 })
         return Response(
             status: 200, contentType: "text/event-stream", fields: [HeaderField("cache-control", "no-store")],

@@ -103,7 +103,7 @@ final class HTTP2ClientCall: @unchecked Sendable {
         }
     }
 
-    // MARK: What callbacks tell
+    // MARK: Callbacks from nghttp2
 
     private static func owner(_ pointer: UnsafeMutableRawPointer?) -> HTTP2ClientCall? {
         pointer.map { Unmanaged<HTTP2ClientCall>.fromOpaque($0).takeUnretainedValue() }

@@ -152,7 +152,7 @@ extension HTTP1Session {
                 end()
             }
         case .body, .skipping:
-            if isWaitingForRoom, quiet > limits.bodyWait {
+            if isWaitingForBudget, quiet > limits.bodyWait {
                 refuse(HTTPFault(503, "too many large requests at once").response)
             } else if quiet > limits.bodyTimeout {
                 refuse(HTTPFault(408, "timed out waiting for the request body").response)

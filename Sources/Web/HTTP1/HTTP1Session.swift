@@ -55,7 +55,7 @@ final class HTTP1Session: WebSession {
     /// A request has finished, and pipelined input has not been parsed yet.
     @exclusivity(unchecked) private(set) var hasMore = false
     @exclusivity(unchecked) var isDraining = false
-    @exclusivity(unchecked) var isWaitingForRoom = false
+    @exclusivity(unchecked) var isWaitingForBudget = false
     /// The time since the last input, and since the current request head began.
     @exclusivity(unchecked) var quiet = Duration.zero
     @exclusivity(unchecked) var headAge = Duration.zero
@@ -79,7 +79,7 @@ final class HTTP1Session: WebSession {
     var wantsRead: Bool {
         switch phase {
         case .head, .skipping: true
-        case .body: !isWaitingForRoom
+        case .body: !isWaitingForBudget
         case .answering, .streaming: pending.count - pendingStart < limits.pipelinedBytes
         case .ended: false
         }
@@ -117,7 +117,7 @@ final class HTTP1Session: WebSession {
     }
 
     func next() -> (number: Int32, request: Request)? {
-        if isWaitingForRoom { isWaitingForRoom = !budget.mayRead(owner, wake: wake) }
+        if isWaitingForBudget { isWaitingForBudget = !budget.mayRead(owner, wake: wake) }
         if ready == nil, !pending.isEmpty { takePending() }
         guard let request = ready else { return nil }
         ready = nil
@@ -236,7 +236,7 @@ final class HTTP1Session: WebSession {
             body = []
         } else {
             phase = .body(incoming)
-            isWaitingForRoom = !budget.mayRead(owner, wake: wake)
+            isWaitingForBudget = !budget.mayRead(owner, wake: wake)
         }
         return used
     }

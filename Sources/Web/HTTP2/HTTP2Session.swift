@@ -18,7 +18,7 @@ final class HTTP2Session: WebSession {
     private var running = 0
     /// The held exchanges whose clients left before the response was complete.
     private var lost: Set<Int32> = []
-    private var waitingForRoom: Set<Int32> = []
+    private var waitingForBudget: Set<Int32> = []
     private var idle = Duration.zero
 
     private(set) var ending: CloseMode?
@@ -45,7 +45,7 @@ final class HTTP2Session: WebSession {
     }
 
     func next() -> (number: Int32, request: Request)? {
-        if !waitingForRoom.isEmpty { lookForRoom() }
+        if !waitingForBudget.isEmpty { resumeWaitingBodies() }
         while !ready.isEmpty {
             let next = ready.removeFirst()
             // The stream may have been reset right after its last byte.
@@ -80,7 +80,7 @@ final class HTTP2Session: WebSession {
             switch stream.phase {
             case .head, .body:
                 stream.quiet += elapsed
-                if waitingForRoom.contains(stream.id), stream.quiet > limits.bodyWait {
+                if waitingForBudget.contains(stream.id), stream.quiet > limits.bodyWait {
                     refuse(stream, HTTPFault(503, "too many large requests at once").response)
                 } else if stream.quiet > limits.bodyTimeout {
                     refuse(stream, HTTPFault(408, "timed out waiting for the request body").response)
@@ -129,7 +129,7 @@ final class HTTP2Session: WebSession {
         session = nil
     }
 
-    // MARK: What callbacks tell
+    // MARK: Callbacks from nghttp2
 
     /// Returns false if there are too many streams.
     func streamBegan(_ id: Int32) -> Bool {
@@ -185,7 +185,7 @@ final class HTTP2Session: WebSession {
     func requestEnded(_ id: Int32) {
         guard let stream = streams[id] else { return }
         stream.isRequestWhole = true
-        waitingForRoom.remove(id)
+        waitingForBudget.remove(id)
         guard case .body(let head, _) = stream.phase else { return }
         stream.phase = .answering
         ready.append((id, Request(head: head, body: stream.body)))
@@ -222,29 +222,29 @@ final class HTTP2Session: WebSession {
     /// Opens the flow control window if the body budget allows it.
     private func takeMore(_ stream: HTTP2Stream) {
         guard let session, budget.mayRead(owner(stream.id), wake: wake) else {
-            waitingForRoom.insert(stream.id)
+            waitingForBudget.insert(stream.id)
             return
         }
-        waitingForRoom.remove(stream.id)
+        waitingForBudget.remove(stream.id)
         nghttp2_session_consume(session, stream.id, stream.unconsumedBytes)
         stream.unconsumedBytes = 0
     }
 
-    private func lookForRoom() {
-        for id in waitingForRoom.sorted() {
-            if let stream = streams[id], case .body = stream.phase { takeMore(stream) } else { waitingForRoom.remove(id) }
+    private func resumeWaitingBodies() {
+        for id in waitingForBudget.sorted() {
+            if let stream = streams[id], case .body = stream.phase { takeMore(stream) } else { waitingForBudget.remove(id) }
         }
     }
 
     private func giveBack(_ stream: HTTP2Stream) {
-        waitingForRoom.remove(stream.id)
+        waitingForBudget.remove(stream.id)
         stream.body = []
         guard stream.heldBytes > 0 else { return }
         budget.remove(stream.heldBytes, of: owner(stream.id))
         stream.heldBytes = 0
     }
 
-    // MARK: Answers
+    // MARK: Responses
 
     private func refuse(_ stream: HTTP2Stream, _ response: Response) {
         if let session, stream.unconsumedBytes > 0 { nghttp2_session_consume_connection(session, stream.unconsumedBytes) }

@@ -19,7 +19,7 @@ package enum Scheduling {
     static func becomeRelay() {
         // Otherwise the kernel may delay each wakeup by 50 µs to coalesce timers.
         control(.timerSlack, 1)
-        ThreadNumber.current.ask(forSlice: relaySlice)
+        ThreadID.current.ask(forSlice: relaySlice)
     }
 
     /// Does nothing unless this process is an agent of a live run. For the main thread, before there are others: they inherit from it.
@@ -28,7 +28,7 @@ package enum Scheduling {
         unsetenv(agentVariable)
         let threads = __priority_which_t(PRIO_PROCESS.rawValue)
         setpriority(threads, 0, getpriority(threads, 0) + agentNiceness)
-        ThreadNumber.current.ask(forSlice: agentSlice)
+        ThreadID.current.ask(forSlice: agentSlice)
         // An agent that is paused when the run is killed must resume to notice the end of its input. The kernel does this automatically
         // only within one session.
         guard control(.signalWhenParentEnds, Int(SIGCONT)) else { return }

@@ -9,7 +9,7 @@ import Testing
 extension StreamCursor {
     /// What a program hears of these lines.
     fileprivate mutating func take(_ lines: String...) throws -> [Event] {
-        try lines.compactMap { try take(AnswerLine(Array($0.utf8), "GET test"), "GET test") }
+        try lines.compactMap { try take(ResponseLine(Array($0.utf8), "GET test"), "GET test") }
     }
 }
 
@@ -43,7 +43,7 @@ extension StreamCursor {
         var cursor = SubscriptionCursor("S")
         _ = cursor.opened(id: "i")
         _ = try cursor.take(#"{"columns":["a"]}"#, #"{"row":[1,["x"]]}"#)
-        #expect(throws: lost("the connection broke before all rows had come")) { try cursor.next() }
+        #expect(throws: lost("the connection broke before all rows had arrived")) { try cursor.next() }
         #expect(try cursor.take(#"{"eoq":{"change_id":0}}"#) == [.ready])
         #expect(try cursor.next() == StreamCall(request: .get("/v1/subscriptions/i", ["from=0", "skip_rows=true"]), lostStatus: 404))
         _ = cursor.opened(id: "i")
@@ -122,6 +122,6 @@ extension StreamCursor {
             #"{"notify":[[1]]}"#, #"{"change":{"id":1}}"#, #"{"eoq":{}} x"#,
         ])
     func badLines(text: String) {
-        #expect(throws: AgentClientError.self) { try AnswerLine(Array(text.utf8), "") }
+        #expect(throws: AgentClientError.self) { try ResponseLine(Array(text.utf8), "") }
     }
 }

@@ -185,7 +185,7 @@ struct FailureTests {
     @Test("failures: an alert of TLS that may follow a request does not say that it was not sent")
     func alert() async {
         for (alert, expected) in [("Internal error", ".broken"), ("Bad record MAC", ".broken"), ("Certificate is bad", ".unreachable")] {
-            #expect(await outcome { throw AgentClientError(.refused(reason: "the other side refused: \(alert)"), "here") } == expected)
+            #expect(await outcome { throw AgentClientError(.refused(reason: "the peer refused: \(alert)"), "here") } == expected)
         }
     }
 
@@ -214,7 +214,7 @@ struct FailureTests {
             let listener = try Sockets.listen(onUnix: "\(directory)/s")
             #expect(listen(listener, 0) == 0)
             var descriptors = [listener]
-            while let descriptor = try? Sockets.connectAtOnce(toUnix: "\(directory)/s") { descriptors.append(descriptor) }
+            while let descriptor = try? Sockets.connectNonBlocking(toUnix: "\(directory)/s") { descriptors.append(descriptor) }
             defer { for descriptor in descriptors { close(descriptor) } }
             var client = try hastyClient("unix:\(directory)/s")
             client.timeout = .milliseconds(400)

@@ -165,7 +165,7 @@ def test_a_block_that_cannot_be_read_ends_the_agent_with_the_reason(workspace):
         agent.client().query("SELECT sum(length(v)) FROM t")
     check_equal(agent.process.wait(10), 1, f"exit code\n{agent.log_end()}")
     last = agent.log_text().splitlines()[-1]
-    check(last.startswith("error: a block of ") and str(agent.database) in last, f"its last words: {last}")
+    check(last.startswith("error: failed to read a block of ") and str(agent.database) in last, f"its last words: {last}")
 
 
 def test_a_backup_needs_no_links(workspace):
@@ -232,6 +232,6 @@ def test_two_members_with_one_address_are_named(workspace):
     def problems():
         return other.client().request("GET", "/v1/status").json["problems"]
 
-    wait_until(lambda: any("so nobody reaches it" in problem for problem in problems()), 20, "the lonely one names the reason", 0.3)
-    wait_until(lambda: "at which another one answers" in first.log_text(), 40, f"the first says it\n{first.log_end()}", 0.3)
+    wait_until(lambda: any("so no peer can reach it" in problem for problem in problems()), 20, "the lonely one names the reason", 0.3)
+    wait_until(lambda: "another node responds at its" in first.log_text(), 40, f"the first says it\n{first.log_end()}", 0.3)
     check("caught up with the cluster" not in other.log_text(), f"a node that is alone has caught up\n{other.log_end()}")

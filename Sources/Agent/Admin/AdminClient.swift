@@ -94,7 +94,7 @@ public struct AdminClient: Sendable {
 
     /// True only if nothing listens, as opposed to a denied permission or a full backlog. Never blocks.
     package var hasNoListener: Bool {
-        do throws(SystemError) { close(try Sockets.connectAtOnce(toUnix: path)) } catch {
+        do throws(SystemError) { close(try Sockets.connectNonBlocking(toUnix: path)) } catch {
             return error.code == ENOENT || error.code == ECONNREFUSED
         }
         return false

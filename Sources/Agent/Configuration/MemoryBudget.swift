@@ -64,7 +64,7 @@ extension RuntimeConfiguration {
         store.cacheKiB = memory.cacheKiB
         store.readerCacheKiB = memory.readerCacheKiB
         subscriptions.resultBytes = memory.resultBytes
-        unfollowedBytes = memory.waitingBytes
+        pendingChangeBytes = memory.waitingBytes
         limits = memory.bounding(limits)
         // The largest valid message must always fit.
         quic.queuedBytes = min(quic.queuedBytes, max(memory.waitingBytes, limits.messageBytes + 1 << 20))

@@ -1,4 +1,4 @@
-/// What taker and giver say in a sync session; `docs/reference/wire-format.md`, "Copies". Only members that say `MemberFeatures.copies` are
+/// What taker and giver say in a sync session; `docs/reference/wire-format.md`, "Snapshots". Only members that say `MemberFeatures.copies` are
 /// asked.
 enum CopyFrame: Hashable, Sendable {
     private enum Kind: UInt8 {

@@ -22,7 +22,7 @@ enum CheckHealthProtocol {
     }
 
     /// Interprets the server's response.
-    static func result(_ answer: HTTP2Answer) -> CheckResult {
+    static func result(_ answer: HTTP2Response) -> CheckResult {
         guard answer.status == 200 else { return CheckResult(.critical, "unexpected HTTP status \(answer.status) for a gRPC call") }
         guard let code = answer.value(of: "grpc-status") else { return CheckResult(.critical, "the response is not a gRPC response") }
         guard code == "0" else {

@@ -18,14 +18,14 @@ package struct MutantMisdeeds {
     package func happened(at step: Int) -> Bool {
         guard step > 0 else { return false }
         let wrong = Simulation(scenario: scenario, seed: seed, mutant: mutant)
-        let sound = Simulation(scenario: scenario, seed: seed, mutant: mutant.isBuiltIn ? mutant.bystander : mutant)
+        let sound = Simulation(scenario: scenario, seed: seed, mutant: mutant.isBuiltIn ? mutant.inertMutant : mutant)
         for simulation in [wrong, sound] { simulation.advance(steps: step - 1) }
         if !mutant.isBuiltIn { sound.cure() }
         let (wasSame, before) = (wrong.stateDigest == sound.stateDigest, symptoms(in: wrong))
-        guard let happening = wrong.nextHappening() else { return false }
+        guard let pending = wrong.nextEvent() else { return false }
         // The end of a fault makes members reachable, which is not the action of a node.
-        let isOfNode = wrong.node(at: happening) != nil
-        wrong.process(happening)
+        let isOfNode = wrong.node(at: pending) != nil
+        wrong.process(pending)
         sound.advance(steps: 1)
         return wasSame && wrong.stateDigest != sound.stateDigest || isOfNode && symptoms(in: wrong) > before
     }
@@ -39,7 +39,7 @@ package struct MutantMisdeeds {
                 count
                     + host.members.count { member in
                         guard member.state == .down, let other = simulation.hostOf[member.record.actor] else { return false }
-                        return simulation.hosts[other].isUp && !simulation.network.isCut(from: host.index, to: other)
+                        return simulation.hosts[other].isUp && !simulation.transport.network.isCut(from: host.index, to: other)
                     }
             default: count
             }

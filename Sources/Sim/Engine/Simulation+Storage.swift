@@ -1,11 +1,10 @@
 import PatinaProtocol
 import PatinaStore
 
-/// What a node asks of its storage, and what the storage does by itself. Machines with disks run all that agents run
-/// (`docs/guides/live-runs.md` names the rest): reads go through a connection of their own, another one moves the log, and maintenance
-/// takes its turns.
+/// Runs store operations and background work. Hosts with disks use the same machinery as agents: a separate read connection, a checkpoint
+/// connection and periodic maintenance. `docs/guides/live-runs.md` lists the differences.
 extension Simulation {
-    /// Storage work that a node asked for: writes wait for each other, reads do not.
+    /// Schedules a store operation. Writes are serialised, and reads run concurrently.
     func startStore(_ task: StoreTask, _ token: StoreToken, at host: Host) {
         let done: Instant
         switch task {
@@ -13,68 +12,68 @@ extension Simulation {
         case .snapshot where task.needsWriter: done = write(at: host)
         case .read, .audit, .snapshot: done = clock.now + host.diskRandom.duration(in: host.settings.machine.diskRead)
         }
-        heap.push(.storeFinishes(host: host.index, life: host.life, task, token), at: done.nanoseconds)
+        timeline.heap.push(.storeFinishes(host: host.index, processID: host.processID, task, token), at: done.nanoseconds)
     }
 
-    /// Takes no time and leaves no trace but that of a disk that fails: nothing that a node does depends on it.
+    /// Updates the members table. No node behaviour depends on it, so it takes no time and affects the trace only if the disk fails.
     func showMembers(_ changes: MemberChanges, at host: Host) {
         guard let store = host.process?.store, store.failure == nil else { return }
         do throws(StoreError) {
             try store.show(changes)
         } catch {
-            // What the node wants besides comes first: the process ends after that.
+            // Let the node's other effects run first, and end the process afterwards.
             if store.failure != nil {
-                heap.push(.storeBreaks(host: host.index, life: host.life, reason: "\(error)"), at: clock.now.nanoseconds)
+                timeline.heap.push(.storeBreaks(host: host.index, processID: host.processID, reason: "\(error)"), at: clock.now.nanoseconds)
             }
         }
     }
 
-    /// Takes a place in the queue of the writer; the time when its turn is over.
+    /// Reserves the writer for one operation, and returns the time at which it finishes.
     package func write(at host: Host) -> Instant {
         host.diskFree = max(clock.now, host.diskFree) + host.diskRandom.duration(in: host.settings.machine.diskWrite)
         return host.diskFree
     }
 
-    /// The work takes effect when it finishes: a crash before that leaves no trace of it.
-    package func storeFinishes(_ task: StoreTask, _ token: StoreToken, at host: Host, life: Int) {
-        guard host.life == life, host.isUp else { return }
+    /// Performs an operation at its finish time, so that an earlier crash leaves no trace of it.
+    package func storeFinishes(_ task: StoreTask, _ token: StoreToken, at host: Host, processID: Int) {
+        guard host.processID == processID, host.isUp else { return }
         let reply: StoreReply
         if let mutant {
-            let asked = mutated(task, by: mutant)
-            let answer = asked.map { host.perform($0) } ?? pretended(task)
-            guard let told = mutated(answer, at: host, by: mutant) else { return }
+            let asked = injector.mutated(task, by: mutant)
+            let answer = asked.map { host.perform($0) } ?? injector.pretended(task)
+            guard let told = injector.mutated(answer, at: host, by: mutant) else { return }
             reply = told
         } else {
             reply = host.perform(task)
         }
         chargeSyncs(to: host)
-        trace.record(.stored, host: host.index, at: clock.now)
-        trace.record(number: token.number)
+        timeline.trace.record(.stored, host: host.index, at: clock.now)
+        timeline.trace.record(number: token.number)
         switch reply {
-        case .applied(let changes, let refused): trace.record(number: UInt64(changes.count) << 32 | UInt64(refused.count))
-        case .read(let chunks, let empties, _): trace.record(number: UInt64(chunks.count) << 32 | UInt64(empties.count))
+        case .applied(let changes, let refused): timeline.trace.record(number: UInt64(changes.count) << 32 | UInt64(refused.count))
+        case .read(let chunks, let empties, _): timeline.trace.record(number: UInt64(chunks.count) << 32 | UInt64(empties.count))
         // The trace counts the chunks of a reply's public form.
-        case .audit, .snapshot: trace.record(number: 1 << 32)
-        case .unsupported: trace.record(number: 0)
+        case .audit, .snapshot: timeline.trace.record(number: 1 << 32)
+        case .unsupported: timeline.trace.record(number: 0)
         case .savedMembers: break
         case .failed(let reason):
-            trace.record(number: .max)
-            if !storeFailed(at: host, reason) { storeFailures.append("node:\(host.index) at \(clock.now): \(reason)") }
+            timeline.trace.record(number: .max)
+            if !storeFailed(at: host, reason) { stores.failures.append("node:\(host.index) at \(clock.now): \(reason)") }
         }
-        // The process may have ended because of it.
-        guard host.life == life, host.isUp else { return }
+        // The failure may have ended the process.
+        guard host.processID == processID, host.isUp else { return }
         deliver(input: .storeReplied(token, reply), to: host)
-        scheduleUpkeep(of: host)
+        scheduleSchemaWork(of: host)
         checkpointIfLong(at: host)
         scheduleTurn(at: host)
     }
 
-    func storeBreaks(at host: Host, life: Int, _ reason: String) {
-        guard host.life == life, host.process != nil else { return }
-        if !storeFailed(at: host, reason) { storeFailures.append("node:\(host.index) at \(clock.now): \(reason)") }
+    func storeBreaks(at host: Host, processID: Int, _ reason: String) {
+        guard host.processID == processID, host.process != nil else { return }
+        if !storeFailed(at: host, reason) { stores.failures.append("node:\(host.index) at \(clock.now): \(reason)") }
     }
 
-    // MARK: What nobody asks for
+    // MARK: Background work
 
     func beginMaintenance(at host: Host) {
         guard host.disk != nil else { return }
@@ -92,50 +91,50 @@ extension Simulation {
 
     private func scheduleMaintenance(at host: Host) {
         let turn = max(host.plan.earliest, write(at: host))
-        heap.push(.storeMaintains(host: host.index, life: host.life), at: turn.nanoseconds)
+        timeline.heap.push(.storeMaintains(host: host.index, processID: host.processID), at: turn.nanoseconds)
     }
 
-    func storeMaintains(at host: Host, life: Int) {
-        guard host.life == life, let store = host.process?.store else { return }
+    func storeMaintains(at host: Host, processID: Int) {
+        guard host.processID == processID, let store = host.process?.store else { return }
         reportProgress(at: host)
         if let step = host.plan.next(now: clock.now), case .task(let task) = step {
             do throws(StoreError) {
                 let hasMore = try store.maintain(task)
                 host.plan.done(step, hasMore: hasMore, now: clock.now)
-                trace.record(.upkeep, host: host.index, at: clock.now)
+                timeline.trace.record(.schemaWork, host: host.index, at: clock.now)
             } catch {
                 host.plan.failed(step, now: clock.now)
                 noteFailure(of: error, at: host, "maintenance")
             }
             chargeSyncs(to: host)
         }
-        guard host.life == life, host.isUp else { return }
+        guard host.processID == processID, host.isUp else { return }
         checkpointIfLong(at: host)
         scheduleMaintenance(at: host)
     }
 
-    /// Asks for a checkpoint, as the writer does.
+    /// Schedules a checkpoint if the WAL is long, as an agent's writer does.
     func checkpointIfLong(at host: Host) {
         guard let process = host.process, process.isLogLong() else { return }
         let turn = clock.now + host.diskRandom.duration(in: host.settings.machine.diskWrite)
-        heap.push(.logMoves(host: host.index, life: host.life), at: turn.nanoseconds)
+        timeline.heap.push(.checkpoint(host: host.index, processID: host.processID), at: turn.nanoseconds)
     }
 
-    func logMoves(at host: Host, life: Int) {
-        guard host.life == life, let process = host.process else { return }
+    func checkpoint(at host: Host, processID: Int) {
+        guard host.processID == processID, let process = host.process else { return }
         do throws(StoreError) {
-            try process.moveLog()
+            try process.runCheckpoint()
         } catch {
             noteFailure(of: error, at: host, "a checkpoint")
         }
         chargeSyncs(to: host)
     }
 
-    /// What failed is tried again, unless the storage is broken; that ends the process, as it does an agent.
+    /// Handles a failure of background work. The work is retried, unless the error is fatal, which ends the process as it would an agent.
     func noteFailure(of error: StoreError, at host: Host, _ what: String) {
         let reason = "\(what) failed: \(error)"
         if !storeFailed(at: host, reason, failure: error.isFatal ? error : nil) {
-            storeFailures.append("node:\(host.index) at \(clock.now): \(reason)")
+            stores.failures.append("node:\(host.index) at \(clock.now): \(reason)")
         }
     }
 }
@@ -143,13 +142,13 @@ extension Simulation {
 extension Host {
     fileprivate func perform(_ task: StoreTask) -> StoreReply {
         if let light { return light.perform(task, wall: wall.nanoseconds) }
-        guard let process, let store = process.store else { preconditionFailure("a machine that is asked has a store of either kind") }
+        guard let process, let store = process.store else { preconditionFailure("a running host has a real or a light store") }
         return process.perform(task, on: store)
     }
 }
 
 extension Process {
-    /// Reads go beside the writer where there is a disk, on a connection that stays.
+    /// On a host with a disk, reads use a persistent connection separate from the writer's.
     fileprivate func perform(_ task: StoreTask, on store: Store) -> StoreReply {
         guard store.leavesCheckpoints, !task.needsWriter, task.kind != .snapshot else {
             return store.execute(task)
@@ -167,14 +166,14 @@ extension Process {
         return store.leavesCheckpoints && log.needsCheckpoint(pages: store.logPages)
     }
 
-    fileprivate func moveLog() throws(StoreError) {
+    fileprivate func runCheckpoint() throws(StoreError) {
         guard let store else { return }
         if checkpointer == nil { checkpointer = try store.makeCheckpointer() }
         guard let outcome = try checkpointer?.run(), outcome.waitingPages > 0, outcome.isLeftToWriter else { return }
         _ = try store.finishCheckpoint()
     }
 
-    /// What was committed stays.
+    /// Closes all connections. Committed data remains.
     func closeStorage() {
         reader?.close()
         checkpointer?.close()

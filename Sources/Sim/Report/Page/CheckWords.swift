@@ -38,7 +38,7 @@ struct CheckWords {
         ),
     ]
 
-    private init(_ rule: OwnRule) {
+    private init(_ rule: SQLCheck) {
         let when =
             switch rule.timing {
             case .always: "at any time"

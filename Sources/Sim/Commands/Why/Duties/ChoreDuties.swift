@@ -13,12 +13,12 @@ struct ChoreDuties {
     private var turn: Turn?
 
     /// Called before a step. Events for a slow or paused node may be deferred, so they are not checked.
-    mutating func expect(_ happening: Happening, in simulation: Simulation) {
+    mutating func expect(_ pending: SimulatorEvent, in simulation: Simulation) {
         turn = nil
-        guard let host = simulation.node(at: happening).map({ simulation.hosts[$0] }), !host.isHindered else { return }
-        switch happening {
-        case .storeUpkeep(_, host.life): turn = .upkeep(host)
-        case .storeMaintains(_, host.life): turn = Self.newestForgotten(at: host).map { .maintenance(host, forgotten: $0) }
+        guard let host = simulation.node(at: pending).map({ simulation.hosts[$0] }), !host.isStalled else { return }
+        switch pending {
+        case .schemaWork(_, host.processID): turn = .upkeep(host)
+        case .storeMaintains(_, host.processID): turn = Self.newestForgotten(at: host).map { .maintenance(host, forgotten: $0) }
         default: break
         }
     }
@@ -27,7 +27,7 @@ struct ChoreDuties {
         switch turn {
         case .upkeep(let host):
             guard host.process?.store?.needsUpkeep == true, !host.hasFailingDisk,
-                !simulation.awaits({ if case .storeUpkeep(host.index, host.life) = $0 { true } else { false } })
+                !simulation.awaits({ if case .schemaWork(host.index, host.processID) = $0 { true } else { false } })
             else { return nil }
             return "the store of node:\(host.index) has deferred versions or held values, and has stopped processing them"
         case .maintenance(let host, let before):
@@ -50,8 +50,8 @@ struct ChoreDuties {
 
 extension Simulation {
     /// True if a matching event is scheduled.
-    func awaits(_ isMeant: (Happening) -> Bool) -> Bool {
-        var coming = heap
+    func awaits(_ isMeant: (SimulatorEvent) -> Bool) -> Bool {
+        var coming = timeline.heap
         while let entry = coming.pop() { if isMeant(entry.payload) { return true } }
         return false
     }

@@ -1,0 +1,325 @@
+import PatinaProtocol
+import PatinaSimMeasures
+import PatinaSimScenario
+
+/// Tracks the state of each built-in check of a scenario during a run, and produces the results for the report.
+package struct CheckTracker {
+    private struct Entry {
+        let check: Check
+        /// The name in the report.
+        let name: String
+        /// The check's `where` clause, if it has one.
+        let condition: Condition?
+        /// For a metric with a condition, the latencies that match it.
+        var latencies = Histogram()
+        /// For `eventually`, the period in which the goal must be reached. Nil if the fault it refers to does not fire in this run.
+        var window: ClosedRange<Instant>?
+        var goal: GoalTracker?
+        /// Set once the result is final.
+        var verdict: Verdict?
+        /// Why the check is inconclusive.
+        var inconclusiveReason: String?
+        /// The latest reason why the goal is not reached yet.
+        var reason = "it was never evaluated"
+        var isWatched = true
+    }
+
+    package struct Verdict {
+        package let valid: Bool
+        package let detail: String
+    }
+
+    private var entries: [Entry] = []
+    /// The number of occurrences of each occasion, and a description of the first.
+    private var counts = [UInt64](repeating: 0, count: Check.Occasion.allCases.count)
+    private var firsts = [String?](repeating: nil, count: Check.Occasion.allCases.count)
+    /// Occurrences by check, for checks that have their own grace period or condition.
+    private var declarations: [Int: (count: UInt64, first: String)] = [:]
+    /// The occasions that some check forbids.
+    private let forbidden: [Check.Occasion]
+    /// The checks that have a condition, with the occasion they apply to.
+    private var conditional: [(check: Int, occasion: Check.Occasion)] = []
+    private var conditionalLatencies: [Int] = []
+    /// The time of the first violation, if any.
+    package private(set) var firstViolation: Instant?
+
+    package init(checks: [Check], faults: FaultPlan, end: Instant) {
+        forbidden = checks.compactMap { if case .never(let occasion, _) = $0, occasion != .declaredDown { occasion } else { nil } }
+        for (index, whole) in checks.enumerated() {
+            var (check, condition): (Check, Condition?) = (whole, nil)
+            if case .only(let inner, let when) = whole { (check, condition) = (inner, when) }
+            var entry = Entry(check: check, name: whole.name, condition: condition)
+            if condition != nil {
+                switch check {
+                case .never(let occasion, _), .sometimes(let occasion): conditional.append((index, occasion))
+                case .metric: conditionalLatencies.append(index)
+                case .always, .eventually, .only: break
+                }
+            }
+            if case .eventually(_, let after, let within) = check {
+                if let begin = faults.time(of: after).map({ max(.zero, $0) }) {
+                    if begin <= end { entry.window = begin...min(end, begin + within) }
+                    if begin > end { entry.inconclusiveReason = "this time is after the end of the run" }
+                } else if faults.neverEnds(after) {
+                    entry.verdict = Verdict(valid: false, detail: "\(after.text) is never reached: the fault fires and does not end")
+                }
+            }
+            entries.append(entry)
+        }
+    }
+
+    /// The start time of each `eventually` check.
+    package var beginnings: [(check: Int, at: Instant)] {
+        entries.enumerated().compactMap { index, entry in entry.window.map { (index, $0.lowerBound) } }
+    }
+
+    // MARK: Occasions
+
+    /// The conditional checks on an occasion.
+    package func conditions(on occasion: Check.Occasion) -> [(check: Int, condition: Condition)] {
+        conditional.compactMap { each in
+            guard each.occasion == occasion, let condition = entries[each.check].condition else { return nil }
+            return (each.check, condition)
+        }
+    }
+
+    /// True if any occasion or metric check has a condition.
+    var hasConditions: Bool { !conditional.isEmpty || !conditionalLatencies.isEmpty }
+
+    /// Records an occurrence that matches a check's condition.
+    package mutating func occurred(inCheck check: Int, at now: Instant, _ detail: String) {
+        if case .never = entries[check].check { violation(at: now) }
+        let known = declarations[check]
+        declarations[check] = ((known?.count ?? 0) + 1, known?.first ?? "\(now) \(detail)")
+    }
+
+    /// The metric checks that measure only the versions matching a condition.
+    var latencyConditions: [(check: Int, condition: Condition)] {
+        conditionalLatencies.compactMap { index in entries[index].condition.map { (index, $0) } }
+    }
+
+    package mutating func measured(_ latency: Duration, inCheck check: Int) { entries[check].latencies.record(latency) }
+
+    package mutating func occurred(_ occasion: Check.Occasion, at now: Instant, _ detail: @autoclosure () -> String) {
+        let index = occasion.ordinal
+        counts[index] += 1
+        if firsts[index] == nil {
+            firsts[index] = "\(now) \(detail())"
+            if forbidden.contains(occasion) { violation(at: now) }
+        }
+    }
+
+    /// The grace period of each `never declared-down` check.
+    package var declaredDownGraces: [(check: Int, grace: Duration)] {
+        entries.enumerated().compactMap { index, entry in
+            if case .never(.declaredDown, let grace) = entry.check { (index, grace) } else { nil }
+        }
+    }
+
+    /// The condition of a check; nil when it has none.
+    func condition(of check: Int) -> Condition? { entries[check].condition }
+
+    package mutating func declaredDown(check: Int, at now: Instant, _ detail: @autoclosure () -> String) {
+        violation(at: now)
+        let known = declarations[check]
+        declarations[check] = ((known?.count ?? 0) + 1, known?.first ?? "\(now) \(detail())")
+    }
+
+    private mutating func violation(at now: Instant) { firstViolation = firstViolation ?? now }
+
+    /// Records the time of a violation of a check that is evaluated elsewhere.
+    package mutating func violatedElsewhere(at time: Instant) { firstViolation = min(firstViolation ?? time, time) }
+
+    // MARK: Always
+
+    /// Records that an invariant was violated. Only the first violation is kept.
+    package mutating func violated(_ invariant: Check.Invariant, at now: Instant, _ detail: String) {
+        for index in entries.indices where entries[index].verdict == nil {
+            if case .always(invariant) = entries[index].check {
+                entries[index].verdict = Verdict(valid: false, detail: "at \(now) \(detail)")
+                violation(at: now)
+            }
+        }
+    }
+
+    /// Marks an invariant as inconclusive. A violation takes precedence.
+    mutating func markInconclusive(_ invariant: Check.Invariant, _ detail: String) {
+        for index in entries.indices {
+            if case .always(invariant) = entries[index].check {
+                entries[index].inconclusiveReason = entries[index].inconclusiveReason ?? detail
+            }
+        }
+    }
+
+    /// True if the scenario checks this invariant and it has not failed yet.
+    package func watches(_ invariant: Check.Invariant) -> Bool {
+        entries.contains { entry in
+            if case .always(invariant) = entry.check { return entry.verdict == nil && entry.isWatched }
+            return false
+        }
+    }
+
+    /// Skips all invariants except the named one, to save time. The results of the others are meaningless afterwards.
+    package mutating func watchOnly(_ name: String) {
+        for index in entries.indices { entries[index].isWatched = entries[index].name == name }
+    }
+
+    // MARK: Eventually
+
+    package mutating func begin(_ index: Int, goal: GoalTracker) {
+        entries[index].goal = goal
+        entries[index].reason = "the goal was not reached"
+    }
+
+    /// Removes versions from all goals.
+    mutating func withdraw(_ versions: IntervalSet, of actor: ActorID) {
+        for index in entries.indices { entries[index].goal?.withdraw(versions, of: actor) }
+    }
+
+    /// The `eventually` checks that have begun and are not decided yet.
+    package func pending(at now: Instant) -> [(check: Int, goal: Check.Goal)] {
+        entries.enumerated().compactMap { index, entry in
+            guard case .eventually(let goal, _, _) = entry.check, entry.goal != nil, entry.verdict == nil else { return nil }
+            return (index, goal)
+        }
+    }
+
+    /// Evaluates a goal. `judge` returns why it is not reached yet, or nil if it is.
+    package mutating func evaluate(_ index: Int, at now: Instant, judge: (inout GoalTracker) -> String?) {
+        guard var goal = entries[index].goal, let window = entries[index].window, entries[index].verdict == nil else { return }
+        let obstacle = judge(&goal)
+        entries[index].goal = goal
+        if let obstacle {
+            entries[index].reason = obstacle
+            if now >= window.upperBound {
+                violation(at: now)
+                entries[index].verdict = Verdict(
+                    valid: false,
+                    detail: "not within \(Quantity.print(window.upperBound - window.lowerBound)) after \(window.lowerBound): \(obstacle)")
+            }
+        } else {
+            entries[index].verdict = Verdict(valid: true, detail: "\(Instant.zero + (now - window.lowerBound)) after \(window.lowerBound)")
+        }
+    }
+
+    /// The earliest deadline of a pending check, if any.
+    package func nextDeadline(at now: Instant) -> Instant? {
+        pending(at: now).compactMap { entries[$0.check].window?.upperBound }.min()
+    }
+
+    // MARK: The end
+
+    /// The results, in scenario order.
+    package func results(metrics: [SimulationReport.Metric]) -> [SimulationReport.CheckResult] {
+        entries.enumerated().map { index, entry in
+            var result = SimulationReport.CheckResult(name: entry.name, valid: true, detail: "", occurrences: nil)
+            if case .sometimes = entry.check { result.mustOccur = true }
+            switch entry.check {
+            case .always:
+                result.valid = entry.verdict?.valid ?? true
+                result.isJudged = entry.verdict != nil || entry.inconclusiveReason == nil
+                result.detail = entry.verdict?.detail ?? entry.inconclusiveReason.map { "not judged: \($0)" } ?? "passed at every check"
+            case .eventually(_, let after, _):
+                result.valid = entry.verdict?.valid ?? (entry.window == nil)
+                result.isJudged = entry.inconclusiveReason == nil
+                result.detail =
+                    entry.verdict?.detail ?? entry.inconclusiveReason.map { "not judged: \(after.text): \($0)" }
+                    ?? (entry.window == nil ? "\(after.text) is not reached in this run" : entry.reason)
+            case .never(.declaredDown, let grace):
+                let found = declarations[index]
+                result.valid = found == nil
+                result.occurrences = found?.count ?? 0
+                result.detail =
+                    found.map { "\($0.count) times; first at \($0.first)" }
+                    ?? "no live node was declared down after being reachable for \(Quantity.print(grace))"
+            case .never where entry.condition != nil:
+                result.valid = declarations[index] == nil
+                result.occurrences = declarations[index]?.count ?? 0
+                result.detail = declarations[index].map { "\($0.count) times; first at \($0.first)" } ?? "never occurred"
+            case .sometimes where entry.condition != nil:
+                let count = declarations[index]?.count ?? 0
+                result.occurrences = count
+                result.detail =
+                    count == 0 ? "did not occur in this run; it must occur with at least one of the scenario's seeds" : "\(count) times"
+            case .never(let occasion, _):
+                let count = counts[occasion.ordinal]
+                result.valid = count == 0
+                result.occurrences = count
+                result.detail = count == 0 ? "never occurred" : "\(count) times; first at \(firsts[occasion.ordinal] ?? "")"
+            case .sometimes(let occasion):
+                let count = counts[occasion.ordinal]
+                result.occurrences = count
+                result.detail =
+                    count == 0 ? "did not occur in this run; it must occur with at least one of the scenario's seeds" : "\(count) times"
+            case .metric(let name, let atMost, let atLeast):
+                let value = entry.condition == nil ? metrics.first { $0.name == name }?.value ?? 0 : Self.value(of: name, entry.latencies)
+                (result.valid, result.detail) = MetricBound.judge(value, atMost: atMost, atLeast: atLeast)
+                if value == 0, Self.hasNoSample(name, entry.condition == nil ? metrics : [], entry.latencies) {
+                    result.isJudged = !result.valid
+                    result.detail = result.valid ? "not judged: nothing was measured" : "nothing was measured: \(result.detail)"
+                }
+            case .only: preconditionFailure("conditions are unwrapped in the initializer")
+            }
+            return result
+        }
+    }
+
+    /// The results that are already final in the middle of a run.
+    var settled: [SimulationReport.CheckResult] {
+        zip(entries, results(metrics: [])).compactMap { entry, result in
+            if case .never = entry.check { return result.valid ? nil : result }
+            return entry.verdict == nil ? nil : result
+        }
+    }
+
+    /// True if the metric is a percentile or maximum of an empty distribution.
+    private static func hasNoSample(_ metric: String, _ metrics: [SimulationReport.Metric], _ latencies: Histogram) -> Bool {
+        let words = metric.split(separator: ".")
+        guard let last = words.last, last.hasSuffix("_ms") else { return false }
+        let count = words.dropLast().joined(separator: ".") + ".count"
+        return metrics.first { $0.name == count }?.value ?? Double(latencies.count) == 0
+    }
+
+    private static func value(of metric: String, _ latencies: Histogram) -> Double {
+        switch metric {
+        case "propagation.count": Double(latencies.count)
+        case "propagation.p50_ms": latencies.milliseconds(percentile: 500)
+        case "propagation.p99_ms": latencies.milliseconds(percentile: 990)
+        default: latencies.maximumMilliseconds
+        }
+    }
+}
+
+/// Compares a metric with the `at_most` and `at_least` bounds of a check.
+package enum MetricBound {
+    /// The words that mark a value as too large in a check's detail.
+    package static let excess = " is more than "
+
+    /// The bounds are in thousandths.
+    static func judge(_ value: Double, atMost: Int?, atLeast: Int?) -> (valid: Bool, detail: String) {
+        let scaled = (value * 1_000).rounded()
+        if let atMost, scaled > Double(atMost) { return (false, "\(value)\(excess)\(Double(atMost) / 1_000)") }
+        if let atLeast, scaled < Double(atLeast) { return (false, "\(value) is less than \(Double(atLeast) / 1_000)") }
+        return (true, "\(value)")
+    }
+}
+
+extension Check.Occasion {
+    /// The index of the occasion in per-occasion arrays.
+    var ordinal: Int {
+        switch self {
+        case .declaredDown: 0
+        case .suspected: 1
+        case .refuted: 2
+        case .lazyRepair: 3
+        case .syncRepair: 4
+        case .datagramLost: 5
+        case .limitReached: 6
+        case .malformedInput: 7
+        case .chunkRefused: 8
+        case .storeFailed: 9
+        case .versionReused: 10
+        case .laterKindSkipped: 11
+        }
+    }
+}

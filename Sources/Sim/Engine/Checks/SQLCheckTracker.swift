@@ -1,0 +1,185 @@
+import PatinaProtocol
+import PatinaSimMeasures
+import PatinaSimScenario
+import PatinaStore
+
+/// Evaluates a scenario's SQL checks. The engine runs the queries on the nodes and reports the results here.
+///
+/// It cannot see a node's state between two queries. The simulator queries after every change, but a live run can only poll.
+package struct SQLCheckTracker: Sendable {
+    /// The outcome of a query on one node.
+    package enum Reply: Sendable {
+        case rows(QueryAnswer)
+        /// The query failed.
+        case failure(String)
+        /// The node is down, or failed for a reason unrelated to the query.
+        case silence
+    }
+
+    private struct Entry {
+        let rule: SQLCheck
+        let nodes: [Int]
+        /// When the check applies; nil if that time is not reached in this run.
+        var window: ClosedRange<Instant>?
+        /// The latest reply of each node.
+        var replies: [Reply]
+        /// Set once the result is final.
+        var verdict: (valid: Bool, detail: String)?
+        var evaluations = 0
+        /// True once it has been evaluated with replies from all nodes.
+        var hasBegun = false
+        /// True if the query itself failed, which fails the check in any cluster state.
+        var isFaulty = false
+        var answers: RuleAnswers?
+    }
+
+    /// The number of rows that a failure shows, and the number of bytes of each value.
+    private static let rowsShown = 5
+    private static let bytesShown = 60
+
+    private let limit: StepLimit
+    private var entries: [Entry] = []
+    /// The time of the first violation, excluding `at-rest` checks.
+    package private(set) var firstViolation: Instant?
+
+    package init(scenario: Scenario, faults: FaultPlan) {
+        let (end, count) = (Instant.zero + scenario.duration, scenario.topology.nodes)
+        limit = scenario.stepLimit
+        // The selectors are fixed, so no random numbers are drawn.
+        var unused = Random(seed: 0)
+        for rule in scenario.rules {
+            let nodes = rule.at.choose(from: scenario.topology, taken: [Bool](repeating: false, count: count), using: &unused)
+            var entry = Entry(rule: rule, nodes: nodes, replies: [Reply](repeating: .silence, count: count))
+            let begin = rule.timing.after.map { faults.time(of: $0).map { max(.zero, $0) } } ?? end
+            if let begin, begin <= end { entry.window = begin...end }
+            if case .eventually(let after, let within) = rule.timing {
+                entry.window = entry.window.map { $0.lowerBound...min(end, $0.lowerBound + within) }
+                if faults.neverEnds(after) { entry.verdict = (false, "\(after.text) is never reached: the fault fires and does not end") }
+            }
+            entries.append(entry)
+        }
+    }
+
+    /// The times, ascending, at which a check's window opens or closes. All nodes must be queried then, and at the end.
+    package var moments: [Instant] {
+        entries.filter { $0.rule.timing != .atRest }.compactMap(\.window).flatMap { [$0.lowerBound, $0.upperBound] }.sorted()
+    }
+
+    /// The checks that need results now, with the nodes to query.
+    ///
+    /// - Parameter isEnd: true at the end of the run.
+    package func due(at now: Instant, isEnd: Bool = false) -> [(rule: Int, question: Statement, nodes: [Int])] {
+        entries.enumerated().compactMap { index, entry in
+            guard entry.verdict == nil, let window = entry.window, now >= window.lowerBound, isEnd || entry.rule.timing != .atRest else {
+                return nil
+            }
+            return (index, entry.rule.question, entry.nodes)
+        }
+    }
+
+    /// Until a check has begun, querying one node is not enough, because the others would count as down.
+    package func hasBegun(_ rule: Int) -> Bool { entries[rule].hasBegun }
+
+    package mutating func hear(_ reply: Reply, of node: Int, to rule: Int) { entries[rule].replies[node] = reply }
+
+    /// Evaluates a check against the latest replies.
+    package mutating func judge(_ rule: Int, at now: Instant) {
+        let entry = entries[rule]
+        guard entry.verdict == nil, let window = entry.window else { return }
+        let finding = self.finding(entry)
+        entries[rule].hasBegun = true
+        if case .failure = finding { entries[rule].isFaulty = true }
+        if finding != .nobody { entries[rule].evaluations += 1 }
+        switch (entry.rule.timing, finding) {
+        case (.eventually, .nothing):
+            entries[rule].verdict = (true, "\(Instant.zero + (now - window.lowerBound)) after \(window.lowerBound)")
+        case (.eventually, .offence), (.eventually, .nobody):
+            guard now >= window.upperBound else { return }
+            let reason = if case .offence(let what) = finding { what } else { "no node is live" }
+            let length = Quantity.print(window.upperBound - window.lowerBound)
+            entries[rule].verdict = (false, "not within \(length) after \(window.lowerBound): \(reason)")
+        case (_, .offence(let what)), (_, .failure(let what)): entries[rule].verdict = (false, "at \(now) \(what)")
+        case (_, .nothing), (_, .nobody): break
+        }
+        guard entries[rule].verdict?.valid == false else { return }
+        entries[rule].answers = RuleAnswers(to: entry.rule, of: entry.nodes, replies: entry.replies, at: now, shown: Self.shown) {
+            try? entry.rule.rows(over: $0, limit: limit)
+        }
+        if entry.rule.timing != .atRest { firstViolation = firstViolation ?? now }
+    }
+
+    private enum Finding: Equatable {
+        case nothing, nobody
+        case offence(String)
+        case failure(String)
+    }
+
+    private func finding(_ entry: Entry) -> Finding {
+        var answers: [(node: Int, answer: QueryAnswer)] = []
+        for node in entry.nodes {
+            switch entry.replies[node] {
+            case .silence: continue
+            case .failure(let reason): return .failure("node:\(node) cannot run the query: \(reason)")
+            case .rows(let answer): answers.append((node, answer))
+            }
+        }
+        guard !answers.isEmpty else { return .nobody }
+        guard entry.rule.isClusterWide else {
+            let offending = answers.first { !$0.answer.rows.isEmpty }
+            return offending.map { .offence("the invariant is violated on node:\($0.node), \(Self.shown($0.answer))") } ?? .nothing
+        }
+        if let long = answers.first(where: \.answer.isCut) {
+            return .failure("node:\(long.node) returned more than \(QueryAnswer.rowsMaximum) rows; aggregate them in the \"each\" query")
+        }
+        do throws(StoreError) {
+            let result = try entry.rule.rows(over: answers, limit: limit)
+            return result.rows.isEmpty ? .nothing : .offence("the nodes together violate the invariant, \(Self.shown(result))")
+        } catch {
+            return .failure("the query failed on the nodes' results: \(limit.reason(error))")
+        }
+    }
+
+    private static func shown(_ answer: QueryAnswer) -> String {
+        let rows = answer.rows.prefix(rowsShown).map { row in
+            "(" + zip(answer.columns, row).map { "\($0) = \(shown($1))" }.joined(separator: ", ") + ")"
+        }
+        let count = "\(answer.isCut ? "more than " : "")\(answer.rows.count) \(answer.rows.count == 1 ? "row" : "rows")"
+        return "\(count): \(rows.joined(separator: ", "))\(answer.rows.count > rowsShown ? ", …" : "")"
+    }
+
+    private static func shown(_ value: Value) -> String {
+        switch value {
+        case .null: "NULL"
+        case .integer(let number): "\(number)"
+        case .real(let number): "\(number)"
+        case .text(let text): "'\(String(decoding: text.prefix(bytesShown), as: UTF8.self))\(text.count > bytesShown ? "…" : "")'"
+        case .blob(let bytes): "x'\(hexadecimalString(bytes.prefix(bytesShown / 2)))\(bytes.count > bytesShown / 2 ? "…" : "")'"
+        }
+    }
+
+    /// The results in scenario order. Call it after evaluating the checks that are due at the end.
+    ///
+    /// - Parameter hasWrites: true if any transaction changed a row.
+    package func results(in cluster: some ClusterView, hasWrites: Bool) -> [SimulationReport.CheckResult] {
+        let isAtRest = Set(cluster.observed.compactMap { $0.ledger?.fingerprint }).count <= 1
+        return entries.map { entry in
+            func unjudged(_ reason: String) -> SimulationReport.CheckResult {
+                SimulationReport.CheckResult(name: entry.rule.name, valid: true, detail: "not judged: \(reason)", isJudged: false)
+            }
+            if entry.rule.timing == .atRest, !isAtRest, !entry.isFaulty {
+                return unjudged(
+                    "the live nodes do not have the same versions at the end; increase run.drain so that faults and workloads end earlier")
+            }
+            if let verdict = entry.verdict, !verdict.valid {
+                var result = SimulationReport.CheckResult(name: entry.rule.name, valid: false, detail: verdict.detail)
+                result.answers = entry.answers
+                return result
+            }
+            guard entry.window != nil else { return unjudged("\(entry.rule.timing.after?.text ?? "") is not reached in this run") }
+            guard entry.evaluations > 0 else { return unjudged("no node could be queried") }
+            guard hasWrites else { return unjudged("nothing was written") }
+            let held = entry.rule.timing == .atRest ? "no rows at the end" : "no rows in any of \(entry.evaluations) evaluations"
+            return SimulationReport.CheckResult(name: entry.rule.name, valid: true, detail: entry.verdict?.detail ?? held)
+        }
+    }
+}

@@ -20,7 +20,10 @@ extension Simulation {
                 return nil
             }
             let (valid, detail) = MetricBound.judge(value, atMost: atMost, atLeast: nil)
-            return valid ? nil : SimulationReport.CheckResult(name: check.name, valid: false, detail: "\(detail) as early as \(clock.now)")
+            guard !valid else { return nil }
+            var result = SimulationReport.CheckResult(name: check.name, valid: false, detail: "\(detail) as early as \(clock.now)")
+            result.evidence.isAboveBound = true
+            return result
         }
     }
 
@@ -51,7 +54,7 @@ extension Simulation {
     }
 
     /// The violation that an SQL check would report if it were evaluated now.
-    package func objection(of rule: SQLCheck) -> String? {
+    package func objection(of rule: SQLCheck) -> SimulationReport.CheckResult? {
         var alone = scenario
         alone.rules = [rule]
         alone.rules[0].timing = .always(after: TimeAnchor(.beginning))
@@ -64,6 +67,6 @@ extension Simulation {
             }
             board.judge(index, at: clock.now)
         }
-        return board.results(in: self, hasWrites: true).first { !$0.valid }?.detail
+        return board.results(in: self, hasWrites: true).first { !$0.valid }
     }
 }

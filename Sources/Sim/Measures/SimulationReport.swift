@@ -63,6 +63,7 @@ public struct SimulationReport: Hashable, Sendable {
         public var isJudged = true
         /// For a failed SQL check, the results of the nodes.
         package var answers: RuleAnswers?
+        package var evidence = FailureEvidence()
 
         package init(name: String, valid: Bool, detail: String, occurrences: UInt64? = nil, mustOccur: Bool = false, isJudged: Bool = true)
         {

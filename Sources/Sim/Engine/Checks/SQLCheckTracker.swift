@@ -31,6 +31,7 @@ package struct SQLCheckTracker: Sendable {
         /// True if the query itself failed, which fails the check in any cluster state.
         var isFaulty = false
         var answers: RuleAnswers?
+        var evidence = FailureEvidence()
     }
 
     /// The number of rows that a failure shows, and the number of bytes of each value.
@@ -95,13 +96,14 @@ package struct SQLCheckTracker: Sendable {
             entries[rule].verdict = (true, "\(Instant.zero + (now - window.lowerBound)) after \(window.lowerBound)")
         case (.eventually, .offence), (.eventually, .nobody):
             guard now >= window.upperBound else { return }
-            let reason = if case .offence(let what) = finding { what } else { "no node is live" }
+            let reason = if case .offence(let what, _) = finding { what } else { "no node is live" }
             let length = Quantity.print(window.upperBound - window.lowerBound)
             entries[rule].verdict = (false, "not within \(length) after \(window.lowerBound): \(reason)")
-        case (_, .offence(let what)), (_, .failure(let what)): entries[rule].verdict = (false, "at \(now) \(what)")
+        case (_, .offence(let what, _)), (_, .failure(let what)): entries[rule].verdict = (false, "at \(now) \(what)")
         case (_, .nothing), (_, .nobody): break
         }
         guard entries[rule].verdict?.valid == false else { return }
+        if case .offence(_, let rows) = finding { entries[rule].evidence.rows = rows }
         entries[rule].answers = RuleAnswers(to: entry.rule, of: entry.nodes, replies: entry.replies, at: now, shown: Self.shown) {
             try? entry.rule.rows(over: $0, limit: limit)
         }
@@ -110,7 +112,7 @@ package struct SQLCheckTracker: Sendable {
 
     private enum Finding: Equatable {
         case nothing, nobody
-        case offence(String)
+        case offence(String, rows: [[String]])
         case failure(String)
     }
 
@@ -126,23 +128,29 @@ package struct SQLCheckTracker: Sendable {
         guard !answers.isEmpty else { return .nobody }
         guard entry.rule.isClusterWide else {
             let offending = answers.first { !$0.answer.rows.isEmpty }
-            return offending.map { .offence("the invariant is violated on node:\($0.node), \(Self.shown($0.answer))") } ?? .nothing
+            return offending.map {
+                .offence("the invariant is violated on node:\($0.node), \(Self.shown($0.answer))", rows: Self.cells($0.answer))
+            } ?? .nothing
         }
         if let long = answers.first(where: \.answer.isCut) {
             return .failure("node:\(long.node) returned more than \(QueryAnswer.rowsMaximum) rows; aggregate them in the \"each\" query")
         }
         do throws(StoreError) {
             let result = try entry.rule.rows(over: answers, limit: limit)
-            return result.rows.isEmpty ? .nothing : .offence("the nodes together violate the invariant, \(Self.shown(result))")
+            return result.rows.isEmpty
+                ? .nothing : .offence("the nodes together violate the invariant, \(Self.shown(result))", rows: Self.cells(result))
         } catch {
             return .failure("the query failed on the nodes' results: \(limit.reason(error))")
         }
     }
 
+    /// The rows that a failure shows, with each cell as `column = value`.
+    private static func cells(_ answer: QueryAnswer) -> [[String]] {
+        answer.rows.prefix(rowsShown).map { row in zip(answer.columns, row).map { "\($0) = \(shown($1))" } }
+    }
+
     private static func shown(_ answer: QueryAnswer) -> String {
-        let rows = answer.rows.prefix(rowsShown).map { row in
-            "(" + zip(answer.columns, row).map { "\($0) = \(shown($1))" }.joined(separator: ", ") + ")"
-        }
+        let rows = cells(answer).map { "(" + $0.joined(separator: ", ") + ")" }
         let count = "\(answer.isCut ? "more than " : "")\(answer.rows.count) \(answer.rows.count == 1 ? "row" : "rows")"
         return "\(count): \(rows.joined(separator: ", "))\(answer.rows.count > rowsShown ? ", …" : "")"
     }
@@ -172,7 +180,7 @@ package struct SQLCheckTracker: Sendable {
             }
             if let verdict = entry.verdict, !verdict.valid {
                 var result = SimulationReport.CheckResult(name: entry.rule.name, valid: false, detail: verdict.detail)
-                result.answers = entry.answers
+                (result.answers, result.evidence) = (entry.answers, entry.evidence)
                 return result
             }
             guard entry.window != nil else { return unjudged("\(entry.rule.timing.after?.text ?? "") is not reached in this run") }

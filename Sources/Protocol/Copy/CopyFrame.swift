@@ -1,5 +1,5 @@
-/// What taker and giver say in a sync session; `docs/reference/wire-format.md`, "Snapshots". Only members that say `MemberFeatures.copies` are
-/// asked.
+/// The frames of a snapshot transfer in a sync session (`docs/reference/wire-format.md`, "Snapshots"). Only members that advertise
+/// `MemberFeatures.copies` are asked for a snapshot.
 enum CopyFrame: Hashable, Sendable {
     private enum Kind: UInt8 {
         case ask = 1

@@ -2,7 +2,7 @@ import PatinaCore
 
 extension Store {
     /// Brings the clocks that local versions left in their logs into their tables
-    /// (`docs/reference/storage-format.md`, "Clocks that are not folded yet").
+    /// (`docs/reference/storage-format.md`, "Unflushed clocks").
     /// Happens by itself now and then; maintenance may do it when there is nothing else to do.
     public func foldClocks() throws(StoreError) {
         try checkUsable()

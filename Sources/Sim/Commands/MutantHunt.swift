@@ -32,7 +32,7 @@ public struct MutantHunt {
                     }
                     let checks = failing(with: mutant)
                     // A run that also fails without the mutant has not detected it.
-                    return !checks.isEmpty && failing(with: mutant.bystander).isEmpty ? (seed, checks) : nil
+                    return !checks.isEmpty && failing(with: mutant.inertMutant).isEmpty ? (seed, checks) : nil
                 }.first
                 if found == nil { isComplete = false }
                 let end = found.map { "\($0.seed) | \($0.checks.joined(separator: ", "))" } ?? "none of \(seeds) | nothing"

@@ -1,0 +1,61 @@
+import PatinaProtocol
+import PatinaSimMeasures
+import PatinaSimScenario
+
+extension RuleAnswers {
+    /// - Parameters:
+    ///   - replies: the latest reply of each node in the cluster.
+    ///   - shown: formats a value.
+    ///   - ofWhole: runs the query of a cluster-wide check.
+    init(
+        to rule: SQLCheck, of nodes: [Int], replies: [SQLCheckTracker.Reply], at now: Instant, shown: (Value) -> String,
+        ofWhole: ([(node: Int, answer: QueryAnswer)]) -> QueryAnswer?
+    ) {
+        self.init(moment: now)
+        func table(_ answer: QueryAnswer) -> Table {
+            let rows = answer.rows.prefix(Self.rowsMaximum).map { $0.map(shown) }
+            return Table(columns: answer.columns, rows: rows, count: answer.rows.count, isCut: answer.isCut)
+        }
+        // Group by the complete result, not only by the rows that are shown.
+        struct Said: Hashable {
+            var answer: QueryAnswer?
+            var failure: String?
+        }
+        var places: [Said: Int] = [:]
+        var all: [Group] = []
+        var answers: [(node: Int, answer: QueryAnswer)] = []
+        for node in nodes {
+            var said = Said()
+            switch replies[node] {
+            case .rows(let answer): said.answer = answer
+            case .failure(let reason): said.failure = reason
+            case .silence: break
+            }
+            if let answer = said.answer { answers.append((node, answer)) }
+            if let place = places[said] {
+                all[place].nodes.append(node)
+            } else {
+                places[said] = all.count
+                all.append(
+                    Group(nodes: [node], reply: said.answer.map { .rows(table($0)) } ?? said.failure.map { .failure($0) } ?? .silence))
+            }
+        }
+        all = all.filter(\.saysSomething) + all.filter { !$0.saysSomething }
+        groups = Array(all.prefix(Self.groupsMaximum))
+        nodesLeftOut = all.dropFirst(Self.groupsMaximum).reduce(0) { $0 + $1.nodes.count }
+        // If the query fails, the check's detail reports the error.
+        if rule.isClusterWide, !answers.isEmpty, !answers.contains(where: \.answer.isCut), let result = ofWhole(answers) {
+            whole = table(result)
+        }
+    }
+}
+
+extension RuleAnswers.Group {
+    fileprivate var saysSomething: Bool {
+        switch reply {
+        case .rows(let table): table.count > 0
+        case .failure: true
+        case .silence: false
+        }
+    }
+}

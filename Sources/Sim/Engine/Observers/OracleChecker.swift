@@ -1,0 +1,145 @@
+import PatinaProtocol
+import PatinaSimScenario
+import PatinaStore
+
+/// The check `matches-oracle`: at the end, each live node that has all versions known to any live node must have the rows that the oracle
+/// computes. The check also fails if no node has them all.
+///
+/// Values are compared after conversion to the column's current type. Tables and columns that a node lacks, or that it recreated after a
+/// drop, are skipped (see `SchemaLosses`). Data that no live node has any more, because of a dropped column or a restored backup, is not
+/// required. Data that one live node has is required on all.
+final class OracleChecker {
+    var log = OracleLog()
+    private let scenario: Scenario
+    private let hosts: [Host]
+    private let clock: VirtualClock
+    private let referee: Referee
+    /// True if some host is or will be a clone, which may use a version number a second time.
+    private let hasClones: Bool
+
+    init(scenario: Scenario, faults: FaultPlan, hosts: [Host], clock: VirtualClock, referee: Referee) {
+        (self.scenario, self.hosts, self.clock, self.referee) = (scenario, hosts, clock, referee)
+        hasClones = faults.occurrences.contains { ($0.action as? DiskAction)?.isClone == true }
+        log.tombstoneRetention = scenario.node.machine.tombstoneRetention
+    }
+
+    func record(_ chunks: [Chunk], version: UInt64, by host: Host) {
+        guard referee.checks.watches(.matchesOracle) else { return }
+        do throws(MalformedInput) {
+            try log.record(actor: host.identity, version: version, chunks: chunks, again: hasClones)
+        } catch {
+            referee.checks.violated(.matchesOracle, at: clock.now, "node:\(host.index) wrote a chunk that cannot be read: \(error)")
+        }
+    }
+
+    /// Records versions that exist after a restart although their commit failed, which a power loss during the write can cause. Their rows
+    /// are not overwritten yet, so the store can still return them in full.
+    func noteSurvivors(of host: Host) {
+        guard referee.checks.watches(.matchesOracle), host.disk != nil, let store = host.process?.store else { return }
+        let (actor, head) = (store.actor, store.ledger.head(of: store.actor))
+        guard head > 0, !log.knows(actor, head) else { return }
+        // Enough for a group commit, plus skipped version numbers.
+        let newest = (head > 255 ? head - 255 : 1)...head
+        let request = ReadRequest(wants: [.versions(actor, newest)], byteLimit: .max)
+        guard case .read(let chunks, _, _) = store.perform(.read(request)) else { return }
+        for version in Set(chunks.map(\.id.version)).sorted() where !log.knows(actor, version) {
+            record(chunks.filter { $0.id.version == version }, version: version, by: host)
+        }
+    }
+
+    func check(losses: SchemaLosses) {
+        guard referee.checks.watches(.matchesOracle) else { return }
+        var known: [ActorID: IntervalSet] = [:]
+        for host in hosts {
+            guard let ledger = host.process?.store?.ledger else { continue }
+            for actor in ledger.actors {
+                if let complete = ledger[actor]?.complete { known[actor, default: IntervalSet()].insert(complete) }
+            }
+        }
+        let actors = known.keys.sorted()
+        let outcome = log.outcome { known[$0] ?? IntervalSet() }
+        var (compared, tables) = (0, 0)
+        for host in hosts {
+            guard let store = host.process?.store else { continue }
+            let isCurrent = actors.allSatisfy { actor in
+                (known[actor] ?? IntervalSet()).subtracting(store.ledger[actor]?.complete ?? IntervalSet()).isEmpty
+            }
+            guard isCurrent else { continue }
+            compared += 1
+            do throws(StoreError) {
+                if let difference = try difference(outcome, store, of: host, losses: losses, &tables) {
+                    return referee.checks.violated(.matchesOracle, at: clock.now, "node:\(host.index), \(difference)")
+                }
+            } catch {
+                return referee.checks.violated(.matchesOracle, at: clock.now, "node:\(host.index) cannot be read: \(error)")
+            }
+        }
+        if compared == 0 {
+            referee.checks.violated(.matchesOracle, at: clock.now, "no live node has every version, so nothing was compared")
+        } else if tables == 0, !outcome.tables.isEmpty {
+            referee.checks.markInconclusive(
+                .matchesOracle, "every table that was written has been dropped, or dropped and recreated, on some node")
+        }
+    }
+
+    /// - Parameter compared: incremented for each table that is compared.
+    func difference(
+        _ outcome: OracleLog.Outcome, _ store: Store, of host: Host, losses: SchemaLosses, _ compared: inout Int
+    ) throws(StoreError) -> String? {
+        let reader = try store.makeReader()
+        defer { reader.close() }
+        for (index, table) in outcome.tables.enumerated() where table.name != PauseSwitches.table {
+            guard let shape = scenario.writtenTables.first(where: { $0.name == table.name }) else {
+                return "table \(table.name) was written, but not by any workload"
+            }
+            guard losses.isWhole(table.name, at: host.index), let copy = try TableCopy(of: table.name, in: reader) else { continue }
+            compared += 1
+            let keys = shape.keys.map(\.name)
+            let judged = table.columns.indices.filter { column in
+                copy.has(table.columns[column]) && losses.isWhole(table.name, column: table.columns[column], at: host.index)
+            }
+            let columns = (keys + judged.map { table.columns[$0] }).map(WorkloadTable.quote).joined(separator: ", ")
+            let cursor = try reader.prepare(Statement("SELECT \(columns) FROM \(WorkloadTable.quote(table.name))"))
+            var rows: [(key: [Value], values: [Value])] = []
+            while let row = try cursor.next() { rows.append((Array(row.prefix(shape.keys.count)), Array(row.dropFirst(shape.keys.count)))) }
+            let lost = try lostVersions(of: table.name, columns: table.columns, at: host, losses: losses)
+            let difference = outcome.difference(
+                table: index, columns: judged, rows: rows,
+                stored: { value, column, key in copy.stored(value, in: table.columns[column], keys: keys, key) },
+                mayLack: { writes, column in
+                    writes.contains { write in
+                        let isOfRow = lost.ofTable[write.actor]?.contains(write.version) ?? false
+                        guard let column, write.columns.contains(column) else { return isOfRow }
+                        return isOfRow || lost.ofColumns[column][write.actor]?.contains(write.version) ?? false
+                    }
+                })
+            if let difference { return difference }
+        }
+        return nil
+    }
+
+    private typealias Versions = [ActorID: IntervalSet]
+
+    /// The versions that a node accepted without their cells for a table or its columns, because no live node has those cells.
+    private func lostVersions(
+        of table: String, columns: [String], at host: Host, losses: SchemaLosses
+    ) throws(StoreError) -> (ofTable: Versions, ofColumns: [Versions]) {
+        if losses.isEmpty { return ([:], columns.map { _ in [:] }) }
+        var ofColumns: [Versions] = []
+        for column in columns { ofColumns.append(try lostVersions(of: table, column: column, at: host)) }
+        return (try lostVersions(of: table, column: nil, at: host), ofColumns)
+    }
+
+    private func lostVersions(of table: String, column: String?, at host: Host) throws(StoreError) -> Versions {
+        var lost = try host.process?.store?.versionsLacking(table, column: column) ?? [:]
+        let name = (column.map { "\(table).\($0)" } ?? table).lowercased()
+        for other in hosts where other !== host && !lost.isEmpty {
+            guard let store = other.process?.store, store.tableAndColumnNames.contains(where: { $0.lowercased() == name }) else { continue }
+            let lacking = try store.versionsLacking(table, column: column)
+            for actor in lost.keys.sorted() {
+                lost[actor]?.remove((store.ledger[actor]?.complete ?? IntervalSet()).subtracting(lacking[actor] ?? IntervalSet()))
+            }
+        }
+        return lost
+    }
+}

@@ -1,0 +1,276 @@
+import PatinaProtocol
+import PatinaSimMeasures
+import PatinaSimScenario
+
+/// Carries datagrams, reliable messages and sessions between simulated hosts. It stands in for QUIC.
+///
+/// It decides whether and when something arrives, and schedules that arrival on the timeline. The model has a handshake of one round
+/// trip and turns packet loss into delay. Data waits behind a partition until the idle timeout, and data in flight is lost when a process
+/// ends. There is no congestion or flow control. See `docs/internals/determinism.md`.
+package final class SimulatedTransport {
+    @exclusivity(unchecked) package var network: Network
+    @exclusivity(unchecked) package var sessions = SessionTable()
+    @exclusivity(unchecked) var connections: [SimulatedConnection] = []
+    @exclusivity(unchecked) private var refusals = Refusals()
+    @exclusivity(unchecked) private var coldConnections = ColdConnections()
+    /// Seeds the positions at which session bytes are split.
+    @exclusivity(unchecked) private(set) var cutSeed: UInt64
+    /// Disables the backoff after a refused handshake, for the mutant `retry-at-once`.
+    var retriesAtOnce = false
+    let hosts: [Host]
+    let timeline: Timeline
+    let clock: VirtualClock
+    /// Receives the traffic metrics.
+    let referee: Referee
+
+    /// - Parameter root: the run's root random stream.
+    init(scenario: Scenario, hosts: [Host], timeline: Timeline, referee: Referee, root: Random) {
+        network = Network(scenario: scenario, random: root.fork("link"))
+        var cuts = root.fork("session cuts")
+        cutSeed = cuts.next()
+        (self.hosts, self.timeline, self.referee) = (hosts, timeline, referee)
+        clock = timeline.clock
+    }
+
+    /// Switches links and sessions to random streams derived from a new root.
+    func reseed(_ root: Random) {
+        network.reseed(root.fork("link"))
+        var cuts = root.fork("session cuts")
+        cutSeed = cuts.next()
+        for host in hosts {
+            let own = root.fork("host", UInt64(host.index))
+            // Sorted, because the order of a dictionary differs between processes.
+            for place in host.sessions.values.map(\.session).sorted() { sessions[place].random = own.fork("session", UInt64(place)) }
+        }
+    }
+
+    /// Drops the sessions of a process that has ended. Its peers notice when their connections time out.
+    func processEnded(at host: Host) {
+        abandonSessions(of: host)
+        let silence = clock.now + host.settings.machine.idleTimeout
+        for connection in host.connections {
+            connections[connection].blockedSince = nil
+            guard connections[connection].isEstablished else { continue }
+            timeline.heap.push(.connectionExpires(connection: connection, epoch: connections[connection].epoch), at: silence.nanoseconds)
+        }
+    }
+
+    // MARK: Datagrams
+
+    /// - Parameter lost: called with the receiver's number if the link loses the datagram.
+    func sendDatagram(_ bytes: [UInt8], from host: Host, to address: Address, lost: (Int) -> Void) {
+        guard let to = SimulatedAddress.index(of: address, among: hosts.count), to != host.index else {
+            referee.metrics.unroutable += 1
+            return
+        }
+        if network.hasCuts, network.isCut(from: host.index, to: to) {
+            referee.metrics.datagramsCut += 1
+            if hosts[to].isUp { network.noteCut(from: host.index, to: to) }
+            recordSent(bytes, .datagram, from: host.index, to: to, arrival: nil)
+            return
+        }
+        let departure = departure(from: host, to: to)
+        switch departure.map({ network.sendDatagram(bytes.count, from: host.index, to: to, at: $0, isReceiverUp: hosts[to].isUp) }) ?? .lost
+        {
+        case .delivered(let arrival):
+            let at = arrival + host.transportTime()
+            recordSent(bytes, .datagram, from: host.index, to: to, arrival: at)
+            timeline.heap.push(.datagram(from: host.index, to: to, bytes: bytes), at: at.nanoseconds)
+        case .deliveredTwice(let one, let other):
+            let (first, second) = (one + host.transportTime(), other + host.transportTime())
+            referee.metrics.datagramsDoubled += 1
+            recordSent(bytes, .datagram, from: host.index, to: to, arrival: first)
+            recordSent(bytes, .datagram, from: host.index, to: to, arrival: second)
+            timeline.heap.push(.datagram(from: host.index, to: to, bytes: bytes), at: first.nanoseconds)
+            timeline.heap.push(.datagram(from: host.index, to: to, bytes: bytes), at: second.nanoseconds)
+        case .lost:
+            referee.metrics.datagramsLost += 1
+            recordSent(bytes, .datagram, from: host.index, to: to, arrival: nil)
+            lost(to)
+        case .corrupted:
+            referee.metrics.datagramsCorrupted += 1
+            recordSent(bytes, .datagram, from: host.index, to: to, arrival: nil)
+        case .queueFull:
+            referee.metrics.datagramsQueueFull += 1
+            recordSent(bytes, .datagram, from: host.index, to: to, arrival: nil)
+        }
+    }
+
+    // MARK: Messages
+
+    func sendMessage(_ bytes: [UInt8], from host: Host, to address: Address) {
+        guard let to = SimulatedAddress.index(of: address, among: hosts.count), to != host.index else {
+            referee.metrics.unroutable += 1
+            return
+        }
+        let connection = connection(from: host, to: to)
+        attempt(
+            SimulatorEvent.Message(
+                from: host.index, fromProcessID: host.processID, to: to, connection: connection, epoch: connections[connection].epoch,
+                bytes: bytes))
+        if host.settings.machine.isCold, Envelope.isBroadcast(bytes) { coldConnections.keep(between: host, and: hosts[to]) }
+    }
+
+    /// Sends a message, or schedules a retry.
+    func attempt(_ message: consuming SimulatorEvent.Message) {
+        let host = hosts[message.from]
+        guard host.processID == message.fromProcessID, host.isUp else { return }
+        guard connections[message.connection].epoch == message.epoch else {
+            referee.metrics.messagesLost += 1
+            return
+        }
+        switch attempt(bytes: message.bytes.count, on: message.connection, from: host, to: message.to, attempt: message.attempt) {
+        case .arrives(let at, let processID):
+            message.toProcessID = processID
+            recordSent(message.bytes, .message, from: message.from, to: message.to, arrival: at)
+            timeline.heap.push(.message(message), at: at.nanoseconds)
+        case .retry(let at):
+            message.attempt += 1
+            timeline.heap.push(.messageRetry(message), at: at.nanoseconds)
+        case .lost: referee.metrics.messagesLost += 1
+        }
+    }
+
+    // MARK: Connections
+
+    /// Returns the connection between two hosts, creating it if necessary. A connection left by an earlier process of `host` is closed
+    /// first.
+    func connection(from host: Host, to: Int) -> Int {
+        let known = network.connection(between: host.index, and: to)
+        if known >= 0 {
+            if connections[known].isEstablished, connections[known].processID(of: host.index) != host.processID {
+                lose(known, initiator: nil)
+            }
+            return known
+        }
+        connections.append(SimulatedConnection(left: min(host.index, to), right: max(host.index, to)))
+        let index = connections.count - 1
+        network.setConnection(index, between: host.index, and: to)
+        host.connections.append(index)
+        hosts[to].connections.append(index)
+        return index
+    }
+
+    enum Attempt {
+        case arrives(Instant, processID: Int)
+        case retry(Instant)
+        case lost
+    }
+
+    /// Tries to send bytes over a connection, performing the handshake first if necessary.
+    func attempt(bytes: Int, on index: Int, from host: Host, to: Int, attempt: Int) -> Attempt {
+        let peer = hosts[to]
+        let now = clock.now
+        // The earliest retry after a refused handshake.
+        var next: Instant?
+        if !connections[index].isEstablished, let refused = refusals[.init(connection: index, host: host.index)], refused.notBefore > now {
+            next = refused.notBefore
+        } else if peer.isUp, peer.pausedBy == 0, network.hasCuts, network.isRefused(between: host.index, and: to) {
+            next = refuse(index, from: host, to: peer)
+        } else if peer.isUp, peer.pausedBy == 0, !network.hasCuts || !network.isCut(between: host.index, and: to) {
+            if connections[index].isEstablished, connections[index].processID(of: to) != peer.processID {
+                // The peer's new process does not know the connection and resets it.
+                lose(index, initiator: nil)
+                return .lost
+            }
+            if !connections[index].isEstablished { establish(index, from: host, to: peer) }
+            if let departure = departure(from: host, to: to),
+                let arrival = network.transfer(bytes, from: host.index, to: to, at: max(departure, connections[index].readyAt))
+            {
+                connections[index].blockedSince = nil
+                return .arrives(arrival + host.transportTime(), processID: peer.processID)
+            }
+        }
+        if peer.isUp { network.noteWait(between: host.index, and: to) }
+        let machine = host.settings.machine
+        let waitLimit = connections[index].isEstablished ? machine.idleTimeout : machine.connectTimeout
+        let since = connections[index].blockedSince ?? now
+        connections[index].blockedSince = since
+        if now - since >= waitLimit {
+            lose(index, initiator: host.index)
+            return .lost
+        }
+        // Exponential backoff, capped so that a healed partition is noticed soon, and never beyond the timeout.
+        let timeout = network.retransmissionTimeout(from: host.index, to: to)
+        let pause = min(timeout * (1 << min(attempt, 5)), .seconds(2))
+        return .retry(min(next ?? now + pause, since + waitLimit))
+    }
+
+    /// The backoff after a refused handshake. It doubles with each refusal, as in the agent.
+    private static let backoff: (minimum: Duration, maximum: Duration) = (.milliseconds(100), .seconds(10))
+
+    /// Simulates a handshake that is refused after a round trip. Returns the earliest time of the next attempt.
+    private func refuse(_ index: Int, from host: Host, to peer: Host) -> Instant {
+        let now = clock.now
+        let end = Refusals.End(connection: index, host: host.index)
+        var refused = refusals[end] ?? Refusals.Row()
+        referee.metrics.handshakesRefused += 1
+        let there = network.transfer(40, from: host.index, to: peer.index, at: now) ?? now + .seconds(1)
+        let back = network.transfer(40, from: peer.index, to: host.index, at: there) ?? there + .seconds(1)
+        let pause = min(Self.backoff.minimum * (1 << min(refused.count, 20)), Self.backoff.maximum)
+        refused.count += 1
+        refused.notBefore = retriesAtOnce ? back : back + pause
+        refusals[end] = refused
+        return refused.notBefore
+    }
+
+    private func establish(_ index: Int, from host: Host, to peer: Host) {
+        let now = clock.now
+        let there = network.transfer(40, from: host.index, to: peer.index, at: now).map { $0 + host.transportTime() } ?? now + .seconds(1)
+        let back =
+            network.transfer(40, from: peer.index, to: host.index, at: there).map { $0 + peer.transportTime() } ?? there + .seconds(1)
+        connections[index].isEstablished = true
+        refusals[.init(connection: index, host: host.index)] = nil
+        refusals[.init(connection: index, host: peer.index)] = nil
+        connections[index].readyAt = back
+        connections[index].processIDs = host.index < peer.index ? (host.processID, peer.processID) : (peer.processID, host.processID)
+    }
+
+    /// Closes a connection. Its sessions and pending messages are lost, and both processes are notified.
+    ///
+    /// - Parameter initiator: the host to notify if the connection was never established.
+    func lose(_ index: Int, initiator: Int?) {
+        let connection = connections[index]
+        connections[index].beginEpoch()
+        connections[index].isEstablished = false
+        connections[index].blockedSince = nil
+        connections[index].sessions = []
+        coldConnections.lose(between: hosts[connection.left], and: hosts[connection.right])
+        referee.metrics.connectionsLost += 1
+        for place in connection.sessions {
+            for end in 0..<2 { closeEnd(end, of: place, tell: true) }
+            sessions.remove(place)
+        }
+        for (host, other) in [(connection.left, connection.right), (connection.right, connection.left)] {
+            let processID = connection.isEstablished ? connection.processID(of: host) : hosts[host].processID
+            guard connection.isEstablished || host == initiator, hosts[host].processID == processID, hosts[host].isUp else { continue }
+            timeline.heap.push(
+                .transportEvent(host: host, processID: processID, .peerLost(hosts[other].address)), at: clock.now.nanoseconds)
+        }
+    }
+
+    /// The time at which data can leave `host`, or nil if there is no connection and none can be made.
+    @inline(__always)
+    private func departure(from host: Host, to: Int) -> Instant? {
+        guard host.settings.machine.isCold, hosts[to].settings.machine.isCold, hosts[to].isUp else { return clock.now }
+        return coldConnections.departure(from: host, to: hosts[to], now: clock.now, over: &network)
+    }
+
+    // MARK: Recording
+
+    /// Records a sent message. `arrival` is nil if the network lost it.
+    @inline(__always)
+    func recordSent(_ bytes: [UInt8], _ transport: RecordedMessage.Transport, from: Int, to: Int, arrival: Instant?) {
+        if let recorder = referee.recorder { recordSent(bytes, transport, from: from, to: to, arrival: arrival, by: recorder) }
+    }
+
+    private func recordSent(
+        _ bytes: [UInt8], _ transport: RecordedMessage.Transport, from: Int, to: Int, arrival: Instant?, by recorder: RunRecorder
+    ) {
+        if let first = referee.checks.firstViolation { recorder.violated(at: first) }
+        recorder.sent(
+            RecordedMessage(
+                from: from, to: to, sent: clock.now.nanoseconds, arrival: arrival?.nanoseconds,
+                traffic: transport == .session ? .sync : TrafficClass(of: bytes), transport: transport, bytes: bytes.count))
+    }
+}

@@ -47,7 +47,9 @@ public struct MemberAttributes: Hashable, Sendable {
 
     /// - Throws: if the bytes are not fields in ascending order, or exceed `byteLimit`.
     public init(bytes: ArraySlice<UInt8>) throws(MalformedInput) {
-        guard bytes.count <= Self.byteLimit else { throw MalformedInput("attributes of \(bytes.count) bytes exceed the limit of \(Self.byteLimit)") }
+        guard bytes.count <= Self.byteLimit else {
+            throw MalformedInput("attributes of \(bytes.count) bytes exceed the limit of \(Self.byteLimit)")
+        }
         var reader = ByteReader(bytes)
         var last: UInt64?
         while !reader.isAtEnd {

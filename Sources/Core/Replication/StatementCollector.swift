@@ -100,7 +100,9 @@ struct PackedParameters: Sendable {
             var values: [Statement.NamedValue] = []
             values.reserveCapacity(count)
             for _ in 0..<count {
-                guard case .text(let name) = try ValueCodec.read(from: &reader) else { throw MalformedInput("a parameter name is not text") }
+                guard case .text(let name) = try ValueCodec.read(from: &reader) else {
+                    throw MalformedInput("a parameter name is not text")
+                }
                 values.append(.init(name: String(decoding: name, as: UTF8.self), value: try ValueCodec.read(from: &reader)))
             }
             return .named(values)

@@ -153,7 +153,9 @@ public struct VersionLedger: Hashable, Sendable {
             total += part
             sums[Self.bucket(of: actor)] &+= part.low
         }
-        precondition(details.allSatisfy { $0.value.isScattered && position(of: $0.key) != nil }, "only entries with gaps or partial versions may have details")
+        precondition(
+            details.allSatisfy { $0.value.isScattered && position(of: $0.key) != nil },
+            "only entries with gaps or partial versions may have details")
         precondition(total == fingerprint, "the ledger's fingerprint is the sum over its ranges")
         precondition(buckets.isEmpty ? total == .zero : sums == buckets, "the ledger's buckets are sums over their actors")
     }

@@ -38,7 +38,9 @@ extension ByteReader {
             case 1:
                 let version = try readVarint()
                 let sequences = try readIntervals()
-                guard version > 0, !sequences.isEmpty else { throw MalformedInput("a requested part of a version is empty or has version 0") }
+                guard version > 0, !sequences.isEmpty else {
+                    throw MalformedInput("a requested part of a version is empty or has version 0")
+                }
                 wants.append(.sequences(actor, version: version, sequences))
             default: throw MalformedInput("unknown kind \(kind) of requested range")
             }

@@ -102,7 +102,9 @@ extension Broadcast {
         if isSearching(among: members) { foundRegion(now: now, context: context, into: &outputs) }
     }
 
-    mutating func received(acknowledgement ticket: UInt64, from sender: ActorID, now: Instant, context: NodeContext, into outputs: inout [Output]) {
+    mutating func received(
+        acknowledgement ticket: UInt64, from sender: ActorID, now: Instant, context: NodeContext, into outputs: inout [Output]
+    ) {
         guard let roundTrip = relays.settle(ticket, by: sender, now: now), let place = context.members.place(of: sender) else { return }
         let (member, region) = (context.members[place].record, context.traits(at: place).region)
         switch contacts.answered(member) {

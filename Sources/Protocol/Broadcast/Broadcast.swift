@@ -193,7 +193,8 @@ public struct Broadcast {
                     guard take(encoded, hops: hops, isGraft: isGraft, now: now, context: context, into: &outputs) else { continue }
                     pushing.append(Payload(id: encoded.id, bytes: encoded.bytes, hops: hops))
                 case .routed(let head, let chunks): try take(head, chunks, pushing: &pushing, now: now, context: context, into: &outputs)
-                case .acknowledgement(let ticket, let member): received(acknowledgement: ticket, from: member, now: now, context: context, into: &outputs)
+                case .acknowledgement(let ticket, let member):
+                    received(acknowledgement: ticket, from: member, now: now, context: context, into: &outputs)
                 case .announcement(let list): heard(list, now: now, context: context, into: &outputs)
                 case .graft(let list): served += serve(list, limit: limits.announcedChunks - served, into: &outputs)
                 case .prune(let peer): if isLearnt { learnt.prune(peer) }

@@ -120,6 +120,7 @@ struct RelayAssignments: Sendable {
     private static func microseconds(_ instant: Instant) -> UInt64 { UInt64(max(0, instant.nanoseconds / 1_000)) }
 
     func checkInvariants() {
-        precondition(open.count <= Self.limit && silent.count <= Self.silentLimit, "the number of assignments or silent members exceeds its limit")
+        precondition(
+            open.count <= Self.limit && silent.count <= Self.silentLimit, "the number of assignments or silent members exceeds its limit")
     }
 }

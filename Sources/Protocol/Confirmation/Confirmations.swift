@@ -252,7 +252,9 @@ struct Confirmations: Sendable {
     private var envelope: Envelope { Envelope(cluster: configuration.cluster, kind: .broadcast) }
 
     func checkInvariants() {
-        precondition(waits.count <= Bounds.waits && questions.count <= Bounds.questions, "the number of confirmation requests or questions exceeds its limit")
+        precondition(
+            waits.count <= Bounds.waits && questions.count <= Bounds.questions,
+            "the number of confirmation requests or questions exceeds its limit")
         precondition(waits.isEmpty || timerAt != nil, "pending confirmation requests must have a timer")
     }
 }

@@ -101,8 +101,7 @@ extension HealthGossip {
         give(later, to: peer, now: now, context: context, into: &effects)
     }
 
-    mutating func give(_ members: [ActorID], to peer: Address, now: Instant, context: HealthContext, into effects: inout some EffectSink)
-    {
+    mutating func give(_ members: [ActorID], to peer: Address, now: Instant, context: HealthContext, into effects: inout some EffectSink) {
         var items: [HealthUpdate] = []
         var room = min(Self.answerBytes, limits.messageBytes) - HealthMessage.headBytes
         for member in members {

@@ -159,7 +159,9 @@ struct HealthGossip: Sendable {
             effects.measure(.dropped(.members))
             return false
         }
-        keep(Entry(stamp: item.stamp, report: item.report, publishedAt: now - item.age, standing: standing, informant: informant), of: item.actor)
+        keep(
+            Entry(stamp: item.stamp, report: item.report, publishedAt: now - item.age, standing: standing, informant: informant),
+            of: item.actor)
         return true
     }
 

@@ -40,7 +40,9 @@ struct EncodedHealthReport: Hashable, Sendable {
         writer.writeString(member.attributes.host ?? "")
         writer.writeString(member.attributes.region ?? "")
         health.write(to: &writer)
-        guard let report = try? EncodedHealthReport(bytes: writer.bytes[...]) else { preconditionFailure("a node's own health report must be decodable") }
+        guard let report = try? EncodedHealthReport(bytes: writer.bytes[...]) else {
+            preconditionFailure("a node's own health report must be decodable")
+        }
         self = report
     }
 }

@@ -182,7 +182,8 @@ struct MemberTable: Sendable {
         for (places, isPresent) in [(present, true), (departed, false)] {
             for (position, place) in places.enumerated() {
                 let entry = entries[Int(place)]
-                precondition(entry.state.isPresent == isPresent || place == MemberTable.own, "a member's state must match the list that it is in")
+                precondition(
+                    entry.state.isPresent == isPresent || place == MemberTable.own, "a member's state must match the list that it is in")
                 precondition(self.place(of: entry.record.actor) == place, "the index must find every member")
                 guard position > 0 else { continue }
                 precondition(entries[Int(places[position - 1])].record.actor < entry.record.actor, "the members must be in ascending order")

@@ -132,7 +132,8 @@ extension Membership {
     private mutating func attach(to place: MemberTable.Place, now: Instant, into outputs: inout [Output]) {
         let peer = members[place].record
         joinStorm.links.append(
-            JoinStorm.Link(place: place, peer: peer, isParent: true, skipped: joinStorm.arrivals.count, expires: now + JoinStorm.linkTimeout))
+            JoinStorm.Link(
+                place: place, peer: peer, isParent: true, skipped: joinStorm.arrivals.count, expires: now + JoinStorm.linkTimeout))
         reconcile(with: peer, link: .asked, now: now, into: &outputs)
         scheduleGossip(now: now, into: &outputs)
     }
@@ -141,7 +142,8 @@ extension Membership {
 
     /// Offers a link to a peer that gossips arrivals. Such a peer is not in the mode, and would miss further arrivals without a link.
     mutating func offerLink(to peer: MemberRecord, gossiping claims: [MemberClaim], into outputs: inout [Output]) {
-        guard joinStorm.isOn, joinStorm.offers < JoinStorm.offersLimit, claims.count(where: { $0.state == .alive }) >= 2, canReconcile(to: peer),
+        guard joinStorm.isOn, joinStorm.offers < JoinStorm.offersLimit, claims.count(where: { $0.state == .alive }) >= 2,
+            canReconcile(to: peer),
             !joinStorm.links.contains(where: { $0.peer == peer })
         else { return }
         joinStorm.offers += 1
@@ -156,7 +158,9 @@ extension Membership {
     }
 
     /// Accepts one offer at a time, because a node that announced itself to three members needs the list only once.
-    mutating func offered(by peer: MemberRecord, isJoinStorm: Bool, naming claims: [MemberClaim], now: Instant, into outputs: inout [Output]) {
+    mutating func offered(
+        by peer: MemberRecord, isJoinStorm: Bool, naming claims: [MemberClaim], now: Instant, into outputs: inout [Output]
+    ) {
         guard !joinStorm.isWaiting(now) else { return }
         joinStorm.dropStaleLinks(among: members, now: now)
         guard !joinStorm.isOn, !joinStorm.hasParent else {

@@ -165,7 +165,8 @@ extension Membership {
         if let subject, state(of: subject) != .alive { claim(about: subject).write(to: &writer) }
         if !updates.isEmpty, !chaos.point(.newsHeldBack) {
             let room = budget - (writer.count - prefix.count)
-            for update in updates.take(bytes: room, limit: transmissionLimit, withAttributes: attributeTransmissionLimit) where update.place != subject {
+            for update in updates.take(bytes: room, limit: transmissionLimit, withAttributes: attributeTransmissionLimit)
+            where update.place != subject {
                 claim(about: update.place, withAttributes: update.hasAttributes).write(to: &writer)
             }
         }

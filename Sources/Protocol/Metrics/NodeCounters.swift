@@ -105,7 +105,9 @@ extension NodeCounters {
         MetricDefinition("broadcast.hops_mean", "mean number of hops from a chunk's origin", unit: .ratio) {
             perDelivered($0.hopsTotal, $0)
         },
-        MetricDefinition("broadcast.chunks_announced", "chunks that were announced to peers instead of being pushed") { Double($0.announced) },
+        MetricDefinition("broadcast.chunks_announced", "chunks that were announced to peers instead of being pushed") {
+            Double($0.announced)
+        },
         MetricDefinition("broadcast.chunks_grafted", "chunks that were requested because the tree had not delivered them") {
             Double($0.grafted)
         },

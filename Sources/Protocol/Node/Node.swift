@@ -197,7 +197,9 @@ public struct Node {
         var reader = ByteReader(bytes)
         let envelope: Envelope
         do throws(MalformedInput) {
-            guard bytes.count <= configuration.limits.messageBytes else { throw MalformedInput("\(bytes.count) bytes exceed the message size limit") }
+            guard bytes.count <= configuration.limits.messageBytes else {
+                throw MalformedInput("\(bytes.count) bytes exceed the message size limit")
+            }
             envelope = try Envelope.read(from: &reader)
         } catch {
             effects.append(.measure(.received(.unknown, bytes: bytes.count)))

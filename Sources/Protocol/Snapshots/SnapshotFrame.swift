@@ -49,12 +49,15 @@ enum SnapshotFrame: Hashable, Sendable {
         case .ask:
             let (shape, room) = (try reader.readUInt64(), try reader.readVarint())
             let pieceBytes = try reader.readCount(limit: SnapshotLimits.pieceBytes.upperBound, of: "snapshot piece size")
-            guard SnapshotLimits.pieceBytes.contains(pieceBytes) else { throw MalformedInput("snapshot piece size of \(pieceBytes) bytes is too small") }
+            guard SnapshotLimits.pieceBytes.contains(pieceBytes) else {
+                throw MalformedInput("snapshot piece size of \(pieceBytes) bytes is too small")
+            }
             let (snapshot, offset) = (try reader.readUInt64(), try reader.readVarint())
             let wants = try reader.readWants(limit: SnapshotLimits.wants)
             return .ask(Ask(shape: shape, room: room, pieceBytes: pieceBytes, snapshot: snapshot, offset: offset, wants: wants))
         case .decline: return .decline(Reason(rawValue: try reader.readByte()))
-        case .offer: return .offer(snapshot: try reader.readUInt64(), offset: try reader.readVarint(), databaseBytes: try reader.readVarint())
+        case .offer:
+            return .offer(snapshot: try reader.readUInt64(), offset: try reader.readVarint(), databaseBytes: try reader.readVarint())
         case .piece:
             let isLast = try reader.readByte() != 0
             return .piece(Array(try reader.readBytes()), isLast: isLast)

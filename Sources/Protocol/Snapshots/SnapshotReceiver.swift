@@ -150,7 +150,8 @@ struct SnapshotReceiver: Sendable {
 
     // MARK: Frames from the sender
 
-    mutating func received(_ frame: SnapshotFrame, on id: SessionID, now: Instant, into actions: inout [SnapshotAction]) throws(MalformedInput)
+    mutating func received(_ frame: SnapshotFrame, on id: SessionID, now: Instant, into actions: inout [SnapshotAction])
+        throws(MalformedInput)
     {
         guard session == id else { throw MalformedInput("unexpected frame") }
         switch (phase, frame) {
@@ -268,7 +269,8 @@ struct SnapshotReceiver: Sendable {
         // The part on disk already occupies some of the space that the snapshot needs.
         let room = min(facts.room, .max - offset) + offset
         phase = .asking(request, limit: room / SnapshotLimits.receiverSpaceFactor)
-        let ask = SnapshotFrame.Ask(shape: facts.shape, room: room, pieceBytes: pieceBytes, snapshot: name, offset: offset, wants: request.wants)
+        let ask = SnapshotFrame.Ask(
+            shape: facts.shape, room: room, pieceBytes: pieceBytes, snapshot: name, offset: offset, wants: request.wants)
         actions.append(.send(.ask(ask), to: id))
     }
 

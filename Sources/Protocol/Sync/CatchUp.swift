@@ -98,6 +98,7 @@ struct CatchUp: Sendable {
 
     func checkInvariants() {
         precondition(names.count == parts.count, "each chunk is held once")
-        precondition(parts.isEmpty == (bytes == 0) || parts.allSatisfy(\.chunk.body.isEmpty), "the held byte count must match the held chunks")
+        precondition(
+            parts.isEmpty == (bytes == 0) || parts.allSatisfy(\.chunk.body.isEmpty), "the held byte count must match the held chunks")
     }
 }

@@ -58,7 +58,9 @@ extension Sync {
             }
         case (.requesting(let asked, var needs), .end(let remaining, let updates)):
             // A want is split into at most two: the rest of one version, and the versions after it.
-            guard remaining.count <= 2 * asked.count else { throw MalformedInput("the response lists more remaining ranges than were requested") }
+            guard remaining.count <= 2 * asked.count else {
+                throw MalformedInput("the response lists more remaining ranges than were requested")
+            }
             let left = asked.restricting(remaining)
             guard left.isEmpty || own[index].answers > 0 else { throw MalformedInput("the response is empty but lists remaining ranges") }
             needs.putBack(left)

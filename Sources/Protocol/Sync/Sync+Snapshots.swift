@@ -85,7 +85,9 @@ extension Sync {
             case .finish(let id, let rest): finish(at: snapshotSession(id), restFor: rest, now: now, into: &outputs)
             case .resumeVersions(let id):
                 let index = snapshotSession(id)
-                guard case .receivingSnapshot(let needs) = own[index].state else { preconditionFailure("a snapshot's session must be in that state") }
+                guard case .receivingSnapshot(let needs) = own[index].state else {
+                    preconditionFailure("a snapshot's session must be in that state")
+                }
                 own[index].state = .holding(needs)
                 own[index].heardAt = now
             case .abandonVersions(let id): catchUp.abandon(id)

@@ -125,7 +125,8 @@ public struct Sync {
         self.configuration = configuration.sync.validated
         limits = configuration.limits
         usesSnapshots = configuration.sync.copyBytes > 0 && configuration.attributes.features.contains(.snapshots)
-        snapshotReceiver = SnapshotReceiver(configuration: configuration.sync.validated, region: MemberTraits(configuration.attributes).region)
+        snapshotReceiver = SnapshotReceiver(
+            configuration: configuration.sync.validated, region: MemberTraits(configuration.attributes).region)
         snapshotSender = SnapshotSender(thresholdBytes: configuration.sync.copyBytes, limits: configuration.limits)
         self.random = random
         chaos = Chaos(configuration.chaos, random: random)
@@ -188,7 +189,9 @@ public struct Sync {
         precondition(peerDigests.differences.count <= DigestTracker.differencesLimit, "the number of differing peers exceeds its limit")
         catchUp.checkInvariants()
         audit.checkInvariants()
-        if let id = snapshotReceiver.session { precondition(own.contains { $0.id == id && $0.isFetching }, "a snapshot transfer must have an open session") }
+        if let id = snapshotReceiver.session {
+            precondition(own.contains { $0.id == id && $0.isFetching }, "a snapshot transfer must have an open session")
+        }
         for (index, session) in own.enumerated() {
             for other in own[(index + 1)...] {
                 precondition(session.asked.restricting(other.asked).isEmpty, "a version must not be requested from two servers at once")

@@ -24,7 +24,9 @@ import Testing
     func once() {
         var cloneResolver = CloneResolver()
         let later = twin(at: 2, startedAt: 3_000)
-        #expect(cloneResolver.meet(later, beside: own, life) == CloneResolution(step: .renumber, floor: 40, copy: 3_000, address: Sample.address(2)))
+        #expect(
+            cloneResolver.meet(later, beside: own, life)
+                == CloneResolution(step: .renumber, floor: 40, copy: 3_000, address: Sample.address(2)))
         #expect(cloneResolver.meet(later, beside: own, life) == nil)
         #expect(cloneResolver.hear(of: [copy(startedAt: 3_000)]) == [])
         #expect(cloneResolver.meet(twin(at: 3, startedAt: 1_000), beside: own, life)?.step == .giveUpIdentity)

@@ -110,7 +110,8 @@ import Testing
         var routed = broadcast.writer()
         let ticket = Ticket(address: Address(ipv4: 0x0A00_0009, port: 4_001), number: 300)
         routed.write(
-            RoutedHead(route: ChunkRoute(tree: .second, assignment: .region(0xAB_CDEF)), ticket: ticket, count: 1), chunks: [1] + chunk.bytes)
+            RoutedHead(route: ChunkRoute(tree: .second, assignment: .region(0xAB_CDEF)), ticket: ticket, count: 1),
+            chunks: [1] + chunk.bytes)
         var receipt = broadcast.writer()
         receipt.write(acknowledgement: 300, from: Sample.actor(2))
         let versions = VersionList(address: Address(ipv4: 0x0A00_0009, port: 4_001), actor: actor, versions: [5, 300])

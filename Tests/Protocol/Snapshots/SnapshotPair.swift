@@ -82,7 +82,8 @@ final class SnapshotPair {
         let id = SessionID(.peer, 1_000 + number)
         sender.handle(.sessionOpened(id, from: Sample.address(3)))
         sender.receive(id, .greeting(.init(actor: Sample.actor(3), fingerprint: .zero, buckets: [0])), isFirst: true)
-        sender.receive(id, .snapshot(.ask(.init(shape: 5, room: 1 << 30, pieceBytes: 1_024, snapshot: part.snapshot, offset: part.offset, wants: []))))
+        sender.receive(
+            id, .snapshot(.ask(.init(shape: 5, room: 1 << 30, pieceBytes: 1_024, snapshot: part.snapshot, offset: part.offset, wants: []))))
         if sender.outputs.contains(where: { if case .snapshot = $0 { true } else { false } }) {
             sender.handle(.snapshotAnswered(.facts(facts), .estimate(id)))
         }

@@ -14,7 +14,8 @@ import Testing
     func whole() {
         let pair = SnapshotPair()
         pair.talk()
-        #expect(pair.notifications == [.making(databaseBytes: 50_000), .begun(sender: sender, offset: 0, databaseBytes: 50_000), installed])
+        #expect(
+            pair.notifications == [.making(databaseBytes: 50_000), .begun(sender: sender, offset: 0, databaseBytes: 50_000), installed])
         #expect(pair.chunks == 2)
         #expect(pair.laterRequests == 0)
         #expect(pair.notices == [])
@@ -102,7 +103,9 @@ import Testing
         pair.talk()
         pair.receiver.context.ledger.apply(.completed(Sample.actor(1), versions: first...1_000_000))
         pair.pass(.seconds(20), atTaker: true)
-        #expect((pair.notifications.last == .abandoned(reason: "the missing versions have arrived through sync in the meantime")) == (first == 1))
+        #expect(
+            (pair.notifications.last == .abandoned(reason: "the missing versions have arrived through sync in the meantime"))
+                == (first == 1))
         #expect((pair.receiver.sync.snapshotReceiver.sought == nil) == (first == 1))
     }
 

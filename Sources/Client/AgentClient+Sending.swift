@@ -27,21 +27,25 @@ extension AgentClient {
 
     /// Opens a streamed response with status 200. The returned `place` names the request in errors.
     ///
-    /// - Parameter lostStatus: the status by which the agent reports that a stream cannot resume.
+    /// - Parameters:
+    ///   - lostStatus: the status by which the agent reports that a stream cannot resume.
+    ///   - code: set to the agent's code if it rejects the request, and to nil otherwise.
     func open(
-        _ request: AgentRequest, at agent: Int, timeLimit: Duration, lostStatus: Int? = nil
+        _ request: AgentRequest, at agent: Int, timeLimit: Duration, lostStatus: Int? = nil, code: inout ErrorCode?
     ) async throws(AgentClientError) -> (response: AsyncResponse, place: String) {
+        code = nil
         let (response, place) = try await send(request, to: agent, through: agents.reads, timeLimit: timeLimit)
         guard response.head.status != 200 else { return (response, place) }
         let body = try await response.whole(place)
+        code = response.head.errorCode
         let refusal = AgentClientError.refusal(response.head, body, place)
         guard response.head.status == lostStatus, let answer = try? JSONValue(json: body), let reason = answer["error"]?.string else {
             throw refusal
         }
         // Older agents send the code only in the body, or not at all.
-        let code = response.head.errorCode ?? answer["code"]?.string.map(ErrorCode.init(rawValue:))
+        code = code ?? answer["code"]?.string.map(ErrorCode.init(rawValue:))
         let isLost = code.map { $0 == .historyLost || $0 == .notFound } ?? !reason.hasPrefix("no such table")
-        throw isLost ? .lost(request: place, reason: reason).with(code) : refusal
+        throw isLost ? .lost(request: place, reason: reason) : refusal
     }
 
     /// - Parameter timeLimit: applies separately to waiting for a slot, for the response headers and for each chunk.

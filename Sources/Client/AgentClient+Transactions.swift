@@ -4,7 +4,10 @@ import PatinaWeb
 
 /// Retries a transaction until its outcome is known. `docs/reference/errors.md` lists the possible endings.
 extension AgentClient {
-    func transact(_ statements: [Statement], _ options: ExecuteOptions) async throws(AgentClientError) -> TransactionReply {
+    /// - Parameter code: set to the agent's code for the error that is thrown.
+    func transact(
+        _ statements: [Statement], _ options: ExecuteOptions, code: inout ErrorCode?
+    ) async throws(AgentClientError) -> TransactionReply {
         let ownKey = options.idempotencyKey
         var options = options
         options.idempotencyKey = ownKey ?? "\(UInt64.random(in: 0...UInt64.max))-\(UInt64.random(in: 0...UInt64.max))"
@@ -15,13 +18,15 @@ extension AgentClient {
         var attempts = RetryState(self, beginningWith: ownKey == nil ? nil : 0, retries: options.retries, timeLimit: timeLimit)
         attempts.isPinned = ownKey != nil
         var doubt: AgentClientError?
+        var codeOfDoubt: ErrorCode?
         if let ownKey, agents.isInDoubt(ownKey) {
             doubt = .broken(request: place(of: request, at: 0), reason: "an earlier call with this key got no response")
         }
         while true {
             var isVerdict = false
+            code = nil
             do throws(AgentClientError) {
-                let reply = try await attempt(request, call, at: attempts.agent, timeLimit: timeLimit, &isVerdict)
+                let reply = try await attempt(request, call, at: attempts.agent, timeLimit: timeLimit, &isVerdict, &code)
                 agents.prefer(attempts.agent)
                 if let ownKey { agents.note(ownKey, isInDoubt: false) }
                 guard !options.acceptsLostRows, reply.results.contains(where: \.areRowsLost) else { return reply }
@@ -31,6 +36,7 @@ extension AgentClient {
             } catch {
                 switch error {
                 case .broken:
+                    if doubt == nil { codeOfDoubt = code }
                     // Another agent does not know the key.
                     (doubt, attempts.isPinned) = (doubt ?? error, true)
                     if let ownKey { agents.note(ownKey, isInDoubt: true) }
@@ -47,6 +53,8 @@ extension AgentClient {
                 }
                 if try await attempts.waitForRetry(after: error) { continue }
                 guard case .broken(let request, let reason)? = doubt, doubt != error else { throw error }
+                // The last attempt's code could suggest that the transaction did not commit.
+                code = codeOfDoubt
                 throw .broken(request: request, reason: "\(reason); the last attempt: \(error.reason)")
             }
         }
@@ -56,14 +64,16 @@ extension AgentClient {
     ///
     /// - Parameter isVerdict: set if the agent looked up the key before it failed, which proves that no earlier attempt committed either.
     private func attempt(
-        _ request: AgentRequest, _ call: AgentCall<TransactionReply>, at agent: Int, timeLimit: Duration, _ isVerdict: inout Bool
+        _ request: AgentRequest, _ call: AgentCall<TransactionReply>, at agent: Int, timeLimit: Duration, _ isVerdict: inout Bool,
+        _ code: inout ErrorCode?
     ) async throws(AgentClientError) -> TransactionReply {
         do throws(AgentClientError) {
             let (response, place) = try await send(request, to: agent, through: agents.writes, timeLimit: timeLimit)
             let (head, body) = (response.head, try await response.whole(place))
             if head.status != 200 {
+                code = head.errorCode
                 switch Self.meaning(head, body) {
-                case .open(let reason): throw .broken(request: place, reason: reason).with(head.errorCode)
+                case .open(let reason): throw .broken(request: place, reason: reason)
                 case .verdict: isVerdict = true
                 case .notRun: break
                 }

@@ -81,7 +81,8 @@ public struct AgentClient: Sendable {
     public func execute(
         _ statements: [Statement], options: ExecuteOptions = ExecuteOptions()
     ) async throws(AgentClientError) -> TransactionReply {
-        try await transact(statements, options)
+        var code: ErrorCode?
+        return try await transact(statements, options, code: &code)
     }
 
     // MARK: Read

@@ -19,6 +19,8 @@ struct ReconnectingStream<Event: Sendable>: Sendable {
     private var reading: Reading?
     private var failures = 0
     private var isOver = false
+    /// The agent's code for the latest error.
+    private(set) var errorCode: ErrorCode?
 
     /// - Parameter restarts: start over instead of throwing `lost` when the agent cannot resume.
     init(client: AgentClient, cursor: any StreamCursor<Event>, restarts: Bool) {
@@ -87,13 +89,16 @@ struct ReconnectingStream<Event: Sendable>: Sendable {
             delayed = nil
             throw error
         }
+        errorCode = nil
         guard let (response, place) = answer else { return try await open() }
         guard let lines = try await response.lines(place) else { throw .broken(request: place, reason: "the stream ended") }
         var events: [Event] = []
         do throws(AgentClientError) {
             // The empty ones are heartbeats.
             for line in lines where !line.isEmpty {
-                if let event = try cursor.take(ResponseLine(line, place), place) { events.append(event) }
+                let parsed = try ResponseLine(line, place)
+                if case .failure(_, let code) = parsed { errorCode = code }
+                if let event = try cursor.take(parsed, place) { events.append(event) }
             }
         } catch {
             delayed = error
@@ -106,7 +111,7 @@ struct ReconnectingStream<Event: Sendable>: Sendable {
         let seconds = min(max(client.heartbeat.components.seconds, 1), 60)
         call.request.parameters.append("heartbeat=\(seconds)")
         if let agent {
-            answer = try await client.open(call.request, at: agent, timeLimit: client.timeout, lostStatus: call.lostStatus)
+            answer = try await client.open(call.request, at: agent, timeLimit: client.timeout, lostStatus: call.lostStatus, code: &errorCode)
         } else {
             try await begin(call)
         }
@@ -130,7 +135,7 @@ struct ReconnectingStream<Event: Sendable>: Sendable {
         attempts.isPinned = isPinned
         while answer == nil {
             do throws(AgentClientError) {
-                answer = try await client.open(call.request, at: attempts.agent, timeLimit: client.timeout, lostStatus: call.lostStatus)
+                answer = try await client.open(call.request, at: attempts.agent, timeLimit: client.timeout, lostStatus: call.lostStatus, code: &errorCode)
             } catch {
                 guard try await attempts.waitForRetry(after: error) else { throw error }
             }
@@ -188,6 +193,9 @@ public struct EventStream<Event: Sendable>: AsyncSequence, Sendable {
         private var events: ArraySlice<Event> = []
 
         fileprivate init(stream: ReconnectingStream<Event>) { self.stream = stream }
+
+        /// The agent's code for the error that `next` has thrown.
+        var errorCode: ErrorCode? { stream.errorCode }
 
         /// Waits for the next event. The stream ends only with an error.
         public mutating func next(isolation actor: isolated (any Actor)?) async throws(AgentClientError) -> Event? {

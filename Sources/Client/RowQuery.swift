@@ -73,6 +73,8 @@ public struct RowQuery: AsyncSequence, Sendable {
         private var hasBegun = false
         private var lines: ArraySlice<[UInt8]> = []
         private var isOver = false
+        /// The agent's code for the error that `next` has thrown.
+        private(set) var errorCode: ErrorCode?
 
         fileprivate init(query: RowQuery) { self.query = query }
 
@@ -82,6 +84,7 @@ public struct RowQuery: AsyncSequence, Sendable {
             do throws(AgentClientError) {
                 if let row = hasBegun ? try await nextRow() : try await first() { return row }
             } catch {
+                errorCode = reader.errorCode ?? errorCode
                 end()
                 throw error
             }
@@ -96,18 +99,19 @@ public struct RowQuery: AsyncSequence, Sendable {
 
         private mutating func first() async throws(AgentClientError) -> ResultRow? {
             hasBegun = true
-            let client = query.client
+            let (client, timeLimit) = (query.client, query.timeLimit)
             let request = try AgentRequest.query(query.statement, timeout: query.timeout, after: query.after, blobs: .base64)
-            var attempts = RetryState(client, retries: client.retries, timeLimit: query.timeLimit)
+            var attempts = RetryState(client, retries: client.retries, timeLimit: timeLimit)
             while true {
                 do throws(AgentClientError) {
-                    answer = try await client.open(request, at: attempts.agent, timeLimit: query.timeLimit)
+                    answer = try await client.open(request, at: attempts.agent, timeLimit: timeLimit, code: &errorCode)
                     // The agent stops sending keep-alives after an hour.
                     if query.timeout == .zero { answer?.response.limitSilence(to: nil) }
                     let row = try await nextRow()
                     client.agents.prefer(attempts.agent)
                     return row
                 } catch {
+                    errorCode = reader.errorCode ?? errorCode
                     (answer, reader, lines) = (nil, RowReader(), [])
                     guard try await attempts.waitForRetry(after: error) else { throw error }
                 }

@@ -176,7 +176,9 @@ extension Failure {
                 "\(request): 401, the agent requires a token. Pass one with --token-file or \(Environment.tokenVariable); the "
                     + "token in api.authorization is sent only to the agent of that configuration. If the agent uses named tokens, "
                     + "create one with `patina token create`")
-        case .refused(_, _, let reason) where !reason.isEmpty: self.init(reason)
+        case .refused(_, _, let reason) where !reason.isEmpty:
+            // The HTTP API keeps this prefix for Corrosion's clients. It names a Rust library that Patina does not use.
+            self.init(Dialect.current == .patina ? String(reason.trimmingPrefix("rusqlite: ")) : reason)
         default: self.init("\(error)")
         }
     }

@@ -55,15 +55,16 @@ struct FailureTests {
     @Test("failures: errors carry the agent's code, also after the first row")
     func codes() async throws {
         func code(_ body: () async throws -> Void) async -> ErrorCode? {
-            do { try await body() } catch { return (error as? AgentClientError)?.code }
+            do { try await body() } catch { return (error as? CodedError)?.code }
             return nil
         }
         try await withRealAgent { url in
             let client = try AgentClient(url)
-            #expect(await code { _ = try await client.execute([Statement("DELETE FROM absent")]) } == .noSuchTable)
-            #expect(await code { for try await _ in client.query("SELEC 1") {} } == .syntaxError)
+            #expect(await code { _ = try await client.withErrorCodes.execute("DELETE FROM absent") } == .noSuchTable)
+            #expect(await code { for try await _ in client.query("SELEC 1").withErrorCodes {} } == .syntaxError)
+            #expect(await code { for try await _ in client.subscribe("SELECT * FROM absent").withErrorCodes {} } == .noSuchTable)
             let failsLater = "SELECT json(column1) FROM (VALUES ('1'), ('{'))"
-            #expect(await code { for try await _ in client.query(failsLater) {} } == .invalidStatement)
+            #expect(await code { for try await _ in client.query(failsLater).withErrorCodes {} } == .invalidStatement)
         }
     }
 

@@ -72,6 +72,7 @@ def test_query_and_exec(workspace):
     for command in (["query", "SELECT * FROM nothing"], ["query", "DELETE FROM rows"], ["exec", "INSERT INTO nothing VALUES (1)"]):
         done = agent.cli(*command, expect=1)
         check(done.stderr.strip() and not done.stdout, f"{command}: stdout {done.stdout!r}, stderr {done.stderr!r}")
+        check("rusqlite" not in done.stderr, f"{command} prints Corrosion's prefix: {done.stderr!r}")
     done = run([workspace.patina, "--config", workspace.directory / "none.toml", "query", "SELECT 1"], expect=1)
     check("none.toml" in done.stderr, f"a missing configuration: {done.stderr}")
     (port,) = free_ports(1)

@@ -24,16 +24,20 @@ public struct StatusMetric: Sendable {
     public let unit: Unit
     /// The help text, without a final period.
     public let meaning: String
+    /// Replaces `meaning` for Prometheus, which has neither Booleans nor null.
+    public let prometheusHelp: String?
     /// A number, a Boolean, or null if unknown.
     public let value: @Sendable (TelemetrySnapshot) -> JSONValue
 
     private init(
-        _ name: String, _ kind: Kind = .gauge, _ unit: Unit, _ meaning: String, value: @escaping @Sendable (TelemetrySnapshot) -> JSONValue
+        _ name: String, _ kind: Kind = .gauge, _ unit: Unit, _ meaning: String, prometheusHelp: String? = nil,
+        value: @escaping @Sendable (TelemetrySnapshot) -> JSONValue
     ) {
         self.name = name
         self.kind = kind
         self.unit = unit
         self.meaning = meaning
+        self.prometheusHelp = prometheusHelp
         self.value = value
     }
 
@@ -84,7 +88,9 @@ extension StatusMetric {
     static let caughtUp = StatusMetric(
         "caught_up", .gauge, .truth,
         "the node has received everything its peers had when it started; false while it knows of peers but has reached none, "
-            + "even if it is ready"
+            + "even if it is ready",
+        prometheusHelp: "1 when the node has received everything its peers had when it started; 0 while it knows of peers but has "
+            + "reached none, even if it is ready"
     ) { .boolean($0.hasCaughtUp) }
     static let gaps = StatusMetric("gaps", .gauge, "versions that are known to exist but have not been received") { $0.gaps }
     static let partial = StatusMetric("partial", .gauge, "versions that have been partly received") { status in
@@ -121,7 +127,10 @@ extension StatusMetric {
     static let auditOpen = StatusMetric("audit.open", .gauge, "divergent rows for which the correct value cannot be determined") {
         UInt64($0.audit.unresolved.count)
     }
-    static let diskFree = StatusMetric("disk_free_bytes", .gauge, .bytes, "free space on the database's disk; null if unknown") {
+    static let diskFree = StatusMetric(
+        "disk_free_bytes", .gauge, .bytes, "free space on the database's disk; null if unknown",
+        prometheusHelp: "free space on the database's disk; absent if unknown"
+    ) {
         $0.freeBytes.map { .unsigned($0) } ?? .null
     }
     static let rawBytes = StatusMetric(

@@ -53,10 +53,9 @@ extension PrometheusMetric {
     private static let ofStatus = StatusMetric.all.compactMap { measure -> PrometheusMetric? in
         guard let name = otherNames[measure.name] ?? measure.name.replacing(".", with: "_") else { return nil }
         let isCounter = measure.kind == .counter
-        let meaning = measure.meaning.replacing("; null if", with: "; absent if")
         return PrometheusMetric(
             "patina_\(name)\(isCounter ? "_total" : "")", isCounter ? .counter : .gauge,
-            measure.unit == .truth ? "1 when " + meaning.replacing("; false ", with: "; 0 ") : meaning,
+            measure.prometheusHelp ?? measure.meaning,
             value: { facts in
                 switch measure.value(facts.status) {
                 case .boolean(let truth): truth ? 1 : 0

@@ -1,5 +1,6 @@
 import PatinaAccess
 import PatinaIO
+import PatinaProtocol
 import PatinaWeb
 import Synchronization
 
@@ -73,7 +74,7 @@ final class ScrapeHandler: WebHandler {
             let found = await collect().map {
                 Response(status: 200, contentType: "text/plain; version=0.0.4; charset=utf-8", body: Array($0.utf8))
             }
-            for exchange in waiting { exchange.respond(found ?? Self.text(503, "the node is shutting down")) }
+            for exchange in waiting { exchange.respond(found ?? Self.text(503, "the node is shutting down", code: .unavailable)) }
             try? await Task.sleep(for: Limits.rest)
         }
     }
@@ -82,7 +83,8 @@ final class ScrapeHandler: WebHandler {
         authenticator.authenticate(token: head.authorization.first.flatMap(Authenticator.bearerToken(in:))) != nil
     }
 
-    private static func text(_ status: Int, _ line: String, _ fields: [HeaderField] = []) -> Response {
+    private static func text(_ status: Int, _ line: String, _ fields: [HeaderField] = [], code: ErrorCode? = nil) -> Response {
         Response(status: status, contentType: "text/plain; charset=utf-8", fields: fields, body: Array((line + "\n").utf8))
+            .withErrorCode(code)
     }
 }

@@ -96,7 +96,7 @@ extension AgentClientError {
         if let answer = try? JSONValue(json: body) {
             reason = answer["error"]?.string ?? answer["results"]?.array?.lazy.compactMap { $0["error"]?.string }.first ?? reason
         }
-        return .refused(request: place, status: head.status, reason: reason).with(head.errorCode)
+        return .refused(request: place, status: head.status, reason: reason)
     }
 }
 

@@ -18,7 +18,7 @@ package final class ChangeLines {
         switch try ResponseLine(line, place) {
         case .position(let id), .missing(let id, _): last = id
         case .rowChange(let change): last = change.id
-        case .failure(let reason, let code): throw .lost(request: place, reason: reason).with(code)
+        case .failure(let reason, _): throw .lost(request: place, reason: reason)
         default: throw .malformed(request: place, reason: "the response is not a change feed")
         }
         return Array(line.drop { $0 == 0x20 })

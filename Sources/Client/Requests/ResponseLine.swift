@@ -115,6 +115,8 @@ struct RowReader: Sendable {
     private(set) var columns: [String]?
     /// The last row was read.
     private(set) var isComplete = false
+    /// The code of the error line that ended the response.
+    private(set) var errorCode: ErrorCode?
 
     /// The row in the next line, or nil if the line is not a row.
     ///
@@ -125,7 +127,9 @@ struct RowReader: Sendable {
         case (.columns(let names), nil): columns = names
         case (.row(_, let values), let columns?) where values.count == columns.count: return values
         case (.end, .some): isComplete = true
-        case (.failure(let reason, let code), _): throw .refused(request: place, status: 200, reason: reason).with(code)
+        case (.failure(let reason, let code), _):
+            errorCode = code
+            throw .refused(request: place, status: 200, reason: reason)
         default: throw .malformed(request: place, reason: "the response is not a query result")
         }
         return nil

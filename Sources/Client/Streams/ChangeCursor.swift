@@ -54,7 +54,7 @@ struct ChangeCursor: StreamCursor {
         case .missing(let id, let tables):
             last = id
             return .missing(id: id, tables: tables)
-        case .failure(let reason, let code): throw .lost(request: place, reason: reason).with(code)
+        case .failure(let reason, _): throw .lost(request: place, reason: reason)
         default: throw .malformed(request: place, reason: "the response is not a change feed")
         }
     }

@@ -43,7 +43,7 @@ struct SubscriptionCursor: StreamCursor {
     mutating func take(_ line: ResponseLine, _ place: String) throws(AgentClientError) -> SubscriptionEvent? {
         self.place = place
         switch (line, columns) {
-        case (.failure(let reason, let code), _): throw .lost(request: place, reason: reason).with(code)
+        case (.failure(let reason, _), _): throw .lost(request: place, reason: reason)
         case (.resultChange(let kind, let row, let values, let id), let columns?):
             guard let last = change else { break }
             guard id == last + 1 else { throw .lost(request: place, reason: "change \(id) came after change \(last)") }

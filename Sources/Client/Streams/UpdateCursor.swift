@@ -27,7 +27,7 @@ struct UpdateCursor: StreamCursor {
         switch line {
         case .notice(.delete, let key): return .delete(key: key)
         case .notice(_, let key): return .update(key: key)
-        case .failure(let reason, let code): throw .lost(request: place, reason: reason).with(code)
+        case .failure(let reason, _): throw .lost(request: place, reason: reason)
         default: throw .malformed(request: place, reason: "the response is not a stream of table updates")
         }
     }

@@ -2,11 +2,11 @@ import CSQLite
 import PatinaCore
 
 extension Backup {
-    /// Replaces a database by a backup, which stays as it is. No agent may have the database open. A damaged backup is refused with
+    /// Replaces a database with a backup, which is left unchanged. No agent may have the database open. A damaged backup is refused with
     /// `BackupError.unusable` before anything is replaced.
     ///
-    /// Programs that have the database open for reading see the old rows until the restored ones are committed, all at once; when
-    /// there is no database yet, it appears whole. Interrupted anywhere, the database is what it was, or the restored one.
+    /// Programs that are reading the database see the old rows until the restored ones are committed atomically. If the restore is
+    /// interrupted, the database is either unchanged or fully restored.
     public static func restore(
         _ backup: String, to database: String, as identity: Identity, progressed: (CopyProgress) -> Void = { _ in }
     ) throws(BackupError) -> Restoration {
@@ -21,7 +21,8 @@ extension Backup {
             let partial = database + ".restoring"
             guard !["", importedSuffix, BackupTrial.suffix].contains(where: { CopyFile.isSame(backup, partial + $0) }) else {
                 throw .unusable(
-                    path: backup, reason: "this is where a restore puts its copy, and an interrupted one may have left it: rename it first")
+                    path: backup, reason: "this path is used for a restore's temporary copy, and an interrupted restore may have left the file: "
+                        + "rename it first")
             }
             CopyFile.remove(partial)
             do throws(BackupError) {
@@ -37,7 +38,7 @@ extension Backup {
                     try replacePages(of: database, by: partial, progressed)
                     CopyFile.remove(partial)
                 } else {
-                    // A log without its database is of some other database.
+                    // A leftover WAL belongs to another database.
                     try inStore { () throws(StoreError) in _ = try KeptFiles.moveLog(of: database) }
                     CopyFile.remove(database)
                     try CopyFile.rename(partial, to: database, replacing: true)
@@ -60,7 +61,7 @@ extension Backup {
 
     private static let importedSuffix = "-imported"
 
-    /// A backup that Corrosion wrote is taken over first, beside the copy.
+    /// Copies the backup. One that Corrosion wrote is imported first, beside the copy.
     private static func copy(backup: String, to path: String, _ progressed: (CopyProgress) -> Void) throws(BackupError) {
         let imported = path + importedSuffix
         func clear() {
@@ -99,7 +100,7 @@ extension Backup {
             guard let found = try current() else { throw .noIdentity(database: database) }
             return found
         case .actor(let actor):
-            // The same actor must not fall back to a generation that its peers have seen. A database that cannot be read tells none.
+            // The actor must not return to a generation that its peers have seen. An unreadable database provides none.
             let found = try? current()
             return (actor, found.map { $0.actor == actor ? $0.generation : 0 } ?? 0)
         }
@@ -127,7 +128,7 @@ extension Backup {
             try destination.execute("PRAGMA journal_mode = WAL")
             try destination.execute("PRAGMA synchronous = FULL")
             try PageCopy(from: source, to: destination).run(progressed)
-            // Readers of the old rows may keep the log; the agent cuts it later. They are not waited for.
+            // Readers of the old rows may block the truncation. The agent then does it later.
             sqlite3_busy_timeout(destination.handle, 0)
             try? destination.execute("PRAGMA wal_checkpoint(TRUNCATE)")
         }

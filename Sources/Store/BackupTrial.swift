@@ -5,10 +5,10 @@ import PatinaCore
 ///
 /// Checking the file as it is would refuse backups that the next start repairs, such as those with indexes of another SQLite.
 enum BackupTrial {
-    /// Appended to the name of the file that is tried.
+    /// The suffix of the scratch copy.
     static let suffix = "-trial"
     private static let cacheKiB = 32 << 10
-    /// Violations that the refusal lists.
+    /// The most violations that the error lists.
     private static let shownLimit = 3
 
     /// - Throws: `StoreError.corrupt` when the file is damaged.

@@ -2,15 +2,15 @@ import CSQLite
 import Glibc
 import PatinaCore
 
-/// Prepares a database file that was there before it became one of ours, while nothing of ours is in it yet.
+/// Prepares an existing plain SQLite or Corrosion database before Patina's tables are added to it.
 struct ExistingDatabase {
     let connection: Connection
     let path: String
-    /// What its owner should know.
+    /// Messages for the operator.
     private(set) var notes: [String] = []
     private var origin: DatabaseOrigin
 
-    /// Takes a database of Corrosion over. To be called before anything is written, so that one which is refused stays as it is.
+    /// Imports a Corrosion database. It must be called before anything is written, so that a refused database stays unchanged.
     init(_ connection: Connection, path: String, _ options: StoreOptions) throws(StoreError) {
         self.connection = connection
         self.path = path
@@ -20,17 +20,17 @@ struct ExistingDatabase {
         guard origin == .corrosion, options.takesOverCorrosion else { return }
         try checkEncoding()
         if let reason = try CorrosionImport.reasonToSkipHistory(connection, path: path) {
-            notes.append("\(path) is a database of Corrosion whose history cannot be kept, nor a way back: \(reason)")
+            notes.append("\(path) is a Corrosion database, and is imported without its history and without keeping the original: \(reason)")
             return
         }
         _ = try CorrosionImport.takeOver(connection, path: path, options.takeOver ?? ImportSettings())
         origin = .patina
         notes.append(
-            "\(path) was a database of Corrosion and is taken over. The way back is \(CorrosionImport.keptPath(of: path)): remove it "
-                + "when that is needed no more")
+            "\(path) was a Corrosion database and has been imported. The original is kept as "
+                + "\(CorrosionImport.keptPath(of: path)): remove it when you no longer need to roll back")
     }
 
-    /// - Throws: `StoreError.corrupt` for one that cannot be taken over, with the way out.
+    /// - Throws: `StoreError.corrupt` for a database that cannot be used. The message says how to convert it.
     mutating func prepare() throws(StoreError) {
         guard origin == .corrosion || origin == .other else { return }
         try checkEncoding()
@@ -39,7 +39,7 @@ struct ExistingDatabase {
 
     // MARK: Encoding
 
-    /// SQLite changes some characters when it converts between encodings, and keys with them.
+    /// Only UTF-8 is supported, because SQLite's conversion between encodings changes some characters, and thus keys.
     private func checkEncoding() throws(StoreError) {
         let statement = try connection.prepareUncached("PRAGMA encoding")
         defer { statement.reset() }
@@ -53,16 +53,16 @@ struct ExistingDatabase {
 
     // MARK: Free space
 
-    /// A database gives free pages back only when it was made to, or after a VACUUM; and that would renumber rows later on.
+    /// Enables incremental vacuum. That requires a VACUUM, which must run now because it may change rowids.
     private mutating func makeShrinkable() throws(StoreError) {
         guard try connection.integer("PRAGMA auto_vacuum") == 0 else { return }
         let bytes = try connection.integer("PRAGMA page_count") * connection.integer("PRAGMA page_size")
         let advice =
-            "the file never gets smaller. To change that, run this before the first start: "
-            + "sqlite3 '\(path)' 'PRAGMA auto_vacuum = INCREMENTAL; VACUUM'"
-        // Once beside the file, once in the log.
+            "the file will never shrink. To change that, run this before the first start: sqlite3 '\(path)' 'PRAGMA "
+                + "auto_vacuum = INCREMENTAL; VACUUM'"
+        // VACUUM needs one temporary copy, and another in the WAL.
         guard freeBytes > 2 * bytes + bytes / 4 else {
-            notes.append("\(path): there is no room to rewrite the database, so that \(advice)")
+            notes.append("\(path): there is not enough disk space to rewrite the database, so \(advice)")
             return
         }
         do throws(StoreError) {
@@ -72,7 +72,7 @@ struct ExistingDatabase {
             }
         } catch {
             if error.isFatal { throw error }
-            notes.append("\(path): the database cannot be rewritten (\(error)), so that \(advice)")
+            notes.append("\(path): the database cannot be rewritten (\(error)), so \(advice)")
         }
     }
 

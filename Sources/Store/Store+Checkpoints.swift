@@ -1,31 +1,33 @@
 import PatinaCore
 
 extension Store {
-    /// Pages of the write-ahead log from which on somebody should move them: 4 MB. A longer log makes reads slower and opening longer.
+    /// The WAL size, in pages, at which a checkpoint is due: 4 MB. A longer WAL slows down reads and opening.
     public static var checkpointPages: Int { Checkpointer.thresholdPages }
 
-    /// Pages that the writer moves at once, so that the log can begin anew: half a megabyte to copy, and two syncs of as much. More only
-    /// when the log has become long because the disk does not keep up with the writer: a thirty-second of the log, at most 2 MB.
+    /// The most pages that the writer checkpoints itself so that the WAL can be reset. That is normally 512 KiB. When the disk falls behind
+    /// and the WAL grows, it rises to 1/32 of the WAL, up to 2 MB.
     public static func ownCheckpointPages(logPages: Int) -> Int { Checkpointer.writerPages(logPages: logPages) }
 
-    /// A connection that moves the log's pages beside this one; see `StoreOptions.leavesCheckpoints`.
+    /// Opens a connection for background checkpoints; see `StoreOptions.leavesCheckpoints`.
     public func makeCheckpointer() throws(StoreError) -> Checkpointer {
         try checkUsable()
         return try Checkpointer(location, options: options, watch: files.pages)
     }
 
-    /// `StoreOptions.leavesCheckpoints`, of a database that has a log.
+    /// `StoreOptions.leavesCheckpoints`, or false for a database without a WAL.
     public var leavesCheckpoints: Bool {
         if case .memory = location { return false }
         return options.leavesCheckpoints
     }
 
-    /// Pages in the write-ahead log after our last commit.
+    /// The number of pages in the WAL after this connection's last commit.
     public var logPages: Int { context.logPages }
 
-    /// The last part of a checkpoint: moves what was written while a `Checkpointer` moved the rest. When nothing is left and no reader
-    /// is in the log, the next commit begins it anew. Not to be called while a `Checkpointer` runs. Does nothing when so much has been
-    /// written since that it would take long: then that is for the `Checkpointer` again.
+    /// Checkpoints the frames that were written while a `Checkpointer` ran. If none remain and no reader uses the WAL, the next commit
+    /// resets it.
+    ///
+    /// It must not be called while a `Checkpointer` runs. It does nothing when too many frames remain; the `Checkpointer` should then run
+    /// again.
     public func finishCheckpoint() throws(StoreError) -> Checkpointer.Outcome {
         try checkUsable()
         if let index = WALIndex(connection) {
@@ -44,15 +46,15 @@ extension Store {
         try connection.checkpoint(noting: replica.numbers.reservation, index: WALIndex(connection), options.synchronous, files.pages)
     }
 
-    /// Right after a commit, where nobody else moves the log. The transaction has succeeded, whatever comes of it; what failed is tried
-    /// again after the next.
+    /// Checkpoints a long WAL after a commit, unless a `Checkpointer` is responsible. An error does not fail the transaction, and the
+    /// checkpoint is retried after the next one.
     func moveLongLog() {
         guard !options.leavesCheckpoints, context.logPages >= options.scale.checkpointPages else { return }
         context.forgetLog()
         do throws(StoreError) { _ = try moveLog() } catch { note(error) }
     }
 
-    /// SQLite takes the log away with the last connection, and moves it before. Then it is moved with its mark, as always.
+    /// Checkpoints before closing. SQLite would do so itself, but without updating the `LogMark`.
     func moveLogAtEnd() {
         guard failure == nil, replica.numbers.reservation != nil, !connection.isInTransaction else { return }
         _ = try? moveLog()

@@ -1,9 +1,8 @@
 import PatinaCore
 
 extension Store {
-    /// Brings the clocks that local versions left in their logs into their tables
-    /// (`docs/reference/storage-format.md`, "Clocks that are not folded yet").
-    /// Happens by itself now and then; maintenance may do it when there is nothing else to do.
+    /// Flushes the clocks of recent local versions to the clock tables (`docs/reference/storage-format.md`). This also happens
+    /// automatically, but maintenance can do it while the writer is idle.
     public func foldClocks() throws(StoreError) {
         try checkUsable()
         guard replica.overlay.last > replica.overlay.folded else { return }
@@ -14,7 +13,7 @@ extension Store {
         }
     }
 
-    /// One step of a pass that does the same, of so many rows; see `ClockTables.foldStep`. Returns false when the pass has ended.
+    /// Flushes the clocks of up to `rows` rows; see `ClockTables.foldStep`. Returns false when the pass has ended.
     func foldClocks(rows: Int) throws(StoreError) -> Bool {
         try checkUsable()
         guard replica.overlay.last > replica.overlay.folded else { return false }
@@ -26,7 +25,7 @@ extension Store {
         }
     }
 
-    /// A database that was restored under another identity: the logs of the one that wrote them are folded once and for all.
+    /// After a restore under another identity, flushes the clocks that the previous identity left unflushed.
     func foldClocksOfFormerIdentity() throws(StoreError) {
         guard Int(replica.overlay.folded >> Int64(Bookkeeping.versionBits)) != replica.ownSite else { return }
         let start = Bookkeeping.versionID(replica.ownSite, ledger.head(of: actor))

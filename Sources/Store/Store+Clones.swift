@@ -1,21 +1,21 @@
 import PatinaCore
 
-/// Two databases with one identity: somebody has copied a machine, or a file. Both give out the same version numbers, so that nobody asks
-/// the one for what the other has. When they meet, each writes what it wrote since the copy under new numbers, and the one that started
-/// later takes a new identity for that.
+/// Clone resolution. After a machine or a database file is copied, two nodes share one actor and use the same version numbers, so sync sees
+/// no difference between them. When they meet, each reissues its writes since the copy under new numbers, and the one that started later
+/// also takes a new identity.
 extension Store {
-    /// Until a database that could not part from its copy, for want of room say, is asked again. Meanwhile rows differ between nodes.
+    /// The delay before a failed clone resolution is retried, for example on a full disk. Rows may differ between nodes until it succeeds.
     public static let partingPause = Duration.seconds(5)
 
-    /// What has come of a `Parting`.
+    /// The result of a step of clone resolution.
     package enum Parted: Sendable {
-        /// The process has to start anew.
+        /// The process must restart.
         case identityGivenUp
-        /// For the node's copy of the ledger; none when nothing was left to be given a new number.
+        /// The changes for the node's copy of the ledger; empty when there was nothing to reissue.
         case renumbered([LedgerChange])
     }
 
-    /// Does what the node has decided. After an error it is to be asked again, `partingPause` later.
+    /// Performs the step that the node has decided on. After an error, the caller retries it after `partingPause`.
     package func part(_ parting: Parting) throws(StoreError) -> Parted {
         switch parting.step {
         case .giveUpIdentity:
@@ -24,7 +24,7 @@ extension Store {
         case .renumber:
             let version = try reissue(above: parting.floor, copy: parting.copy)
             if version != nil, catalog.hasPauses {
-                // There may be a second one.
+                // Pauses are reissued in a second version.
                 let ranges = ledger[actor]?.complete.ranges.filter { $0.upperBound > parting.floor } ?? []
                 return .renumbered(ranges.map { .completed(actor, versions: $0) })
             }
@@ -32,12 +32,12 @@ extension Store {
         }
     }
 
-    /// Notes that this database has to take a new identity when it is opened next.
+    /// Records that this database must take a new identity when it is next opened.
     ///
-    /// - Parameter floor: versions of its actor above this one were written since the copy.
+    /// - Parameter floor: the actor's versions above this one were written after the copy.
     public func giveUpIdentity(above floor: UInt64) throws(StoreError) {
         try checkUsable()
-        // It comes from a peer, which may say anything.
+        // The value comes from a peer, and cannot be trusted.
         let floor = min(floor, Bookkeeping.lastVersion - 1)
         try write { () throws(StoreError) in
             try Bookkeeping.writeMeta(connection, Twin.floorKey, Int64(clamping: floor))
@@ -45,19 +45,19 @@ extension Store {
         }
     }
 
-    /// Gives what this actor wrote in versions above `floor`, and what still stands of it, a version of its own far above all that
-    /// the twin can have used.
+    /// Reissues what is left of this actor's versions above `floor` as one new version, far above any number that the clone can have used.
     ///
-    /// - Parameter copy: when the twin's process was started; done once for each, and again for a lower floor, because several may have
-    ///   been started in one millisecond. Nil: done by every call.
-    /// - Returns: the version; nil when nothing was left.
+    /// - Parameter copy: the start time of the clone's process. The work is done once for each value, and again for a lower floor, because
+    ///   several processes may start in one millisecond. If nil, every call does it.
+    /// - Returns: the new version; nil when nothing was left.
     public func reissue(above floor: UInt64, copy: UInt64? = nil) throws(StoreError) -> UInt64? {
         try checkUsable()
         if let copy {
             let key = "\(Twin.copyKeyPrefix)\(copy)"
             if let done = try Bookkeeping.readMeta(connection, key), done <= Int64(clamping: floor) { return nil }
             let version = try reissue(above: floor)
-            // Last: without this the next process does it again, which is no harm. The version is there, so it must be told.
+            // This comes last, since without it the next process only repeats the work. The version is committed, so it must be returned
+            // even if this fails.
             do throws(StoreError) {
                 try write { () throws(StoreError) in try Bookkeeping.writeMeta(connection, key, Int64(clamping: floor)) }
             } catch {
@@ -70,8 +70,8 @@ extension Store {
         return try reissue(site: replica.ownSite, above: floor)
     }
 
-    /// The same for versions of the former identity, if the database has just taken a new one. They are asked for again: the twin's are
-    /// others.
+    /// Reissues the versions of the former identity, if the database has just taken a new one. Their numbers are then fetched again,
+    /// because the clone has used them for other writes.
     func reissueFormerVersions() throws(StoreError) {
         guard let site = try Bookkeeping.readMeta(connection, Twin.formerSiteKey),
             let floor = try Bookkeeping.readMeta(connection, Twin.formerFloorKey)
@@ -86,7 +86,7 @@ extension Store {
     private func reissue(site: Int, above floor: UInt64) throws(StoreError) -> UInt64? {
         let rows = try VersionReissuer(replica: replica).listedRows(of: site, above: floor)
         guard let switches = catalog.table(named: PauseSwitches.table)?.id else { return try reissue(rows, of: site, above: floor) }
-        // Pauses are known by having a version to themselves.
+        // Receivers recognise pauses only in a version of their own.
         let first = try reissue(rows.filter { $0.table == switches }, of: site, above: floor)
         return try reissue(rows.filter { $0.table != switches }, of: site, above: floor) ?? first
     }

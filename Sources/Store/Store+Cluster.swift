@@ -1,15 +1,16 @@
 import PatinaCore
 
 extension Store {
-    /// The cluster in which a node starts: the one that was chosen last, by `choose(cluster:configured:)` or by a change of `configured`.
+    /// The cluster in which the node starts: the most recent choice, made either by `choose(cluster:configured:)` or by a change of
+    /// `configured`.
     ///
     /// - Parameters:
-    ///   - configured: what the configuration says; 0, which is also what a missing key means, overrides nothing.
-    ///   - overruled: is told the cluster that was chosen, where that no longer holds.
+    ///   - configured: the configured cluster ID. The default, 0, overrides nothing.
+    ///   - overruled: called with the stored choice when the configuration overrides it.
     package func cluster(configured: UInt16, overruled: (UInt16) -> Void = { _ in }) throws(StoreError) -> UInt16 {
         try checkUsable()
         if try ClusterChoice.hasCorrosionTable(connection) {
-            // A database of Corrosion keeps its tables until all of it is taken over.
+            // A Corrosion database keeps its tables until it is fully imported.
             let isBackup = try !ClusterChoice.has("crsql_site_id", connection)
             try write(changesMemory: true) { () throws(StoreError) in
                 context.stopCapturing()
@@ -27,7 +28,7 @@ extension Store {
         return holds ? choice.cluster : configured
     }
 
-    /// Keeps the cluster for later starts, durably whatever `synchronous` says.
+    /// Stores the cluster for later starts, durably regardless of `synchronous`.
     package func choose(cluster: UInt16, configured: UInt16) throws(StoreError) {
         try checkUsable()
         let choice = ClusterChoice(cluster: cluster, configured: configured)

@@ -11,7 +11,7 @@ extension Store {
         context.recorder?.lookAgain()
     }
 
-    /// Commits, and tells the feed what the commit changed.
+    /// Commits, and publishes the commit's changes to the feed.
     func commitTold() throws(StoreError) {
         guard let recorder = context.recorder else { return try connection.commit() }
         let before = history

@@ -1,13 +1,13 @@
 /// Detects what other processes do to the database while the store has it open.
 extension Store {
-    /// Finds out whether somebody deleted, replaced or overwrote the database's file, or those of its log. Then everything is saved, as far
-    /// as it is there, and the store fails: what it acknowledged from here on would be lost with the next start.
+    /// Checks whether the database file or its WAL was deleted, replaced or overwritten. If so, the store saves what it can and fails,
+    /// because later commits would be lost at the next start.
     public func lookAfterFile() {
         lookAfterFile(hasFailed: false)
         if indexAlarm.isRaised, !isClosed { repairIndexes() }
     }
 
-    /// - Parameter hasFailed: an error is looked into; whether others have written says nothing of it.
+    /// - Parameter hasFailed: the check is to explain an error, so other connections' commits are irrelevant.
     func lookAfterFile(hasFailed: Bool) {
         guard failure == nil, !isClosed, case .file(let path) = location, !options.simulated else { return }
         guard files.isWatching else { return files.watch(path, connection) }
@@ -29,22 +29,22 @@ extension Store {
 
     // MARK: Other writers
 
-    /// Somebody else committed, past the guards: what we know from reading earlier may be stale.
+    /// Reloads the in-memory state if another connection has committed despite the guards.
     func noticeOtherWriters() throws(StoreError) {
-        // Where nobody needs to be kept from writing, nobody writes.
+        // Guards are only disabled where no other program can reach the database.
         guard options.guardsTables, let commits = try files.commitsOfOthers(connection) else { return }
         context.recorder?.hasForeignChanges = true
         let (known, actors) = (ledger, replica.sites.actors)
         do throws(StoreError) {
             try replica.sites.reload(connection)
-            // A number is never given to another actor, so anything else is another database.
+            // Site numbers are never reassigned, so a mismatch means that this is another database.
             guard replica.sites.actors.starts(with: actors), try Bookkeeping.readMeta(connection, "site") == Int64(replica.ownSite) else {
                 throw putBack
             }
             try reloadMemory()
             guard ledger.covers(known) else { throw putBack }
         } catch {
-            // Whoever writes next looks again, and compares with the same.
+            // The next transaction repeats the check against the same ledger.
             replica.ledger = known
             throw error
         }
@@ -54,18 +54,18 @@ extension Store {
     private var putBack: StoreError {
         .corrupt(
             message:
-                "\(connection.name) was put back to an earlier state while the agent had it open, or is another one: versions are missing "
-                + "that it had. The next start goes on from what is there, and gets from other nodes what they have")
+                "\(connection.name) was rolled back to an earlier state or replaced while the agent had it open: versions that "
+                    + "it had are missing. The next start continues from its current content, and fetches the rest from other nodes")
     }
 
-    /// Finds out whether somebody put the database back by way of SQLite, which no look at the files shows.
+    /// Detects a restore that went through SQLite, which the file checks cannot see.
     func lookForOtherWriters() {
         guard files.haveOthersCommitted(connection) else { return }
         do throws(StoreError) {
             try refreshStaleMemory()
             try connection.statement(.beginReading).run()
             try noticeOtherWriters()
-            // Taking it back would take the temporary triggers along that have just been made.
+            // A rollback would also drop the temporary triggers that were just created.
             try connection.statement(.commit).run()
         } catch {
             connection.rollBack()

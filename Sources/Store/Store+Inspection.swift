@@ -8,13 +8,13 @@ extension Store {
         }
     }
 
-    /// What schema files or other nodes say is dropped, and what is not here; named as in `tableAndColumnNames`. What others write to it
-    /// is left out.
+    /// The tables and columns that are known as dropped and do not exist here, named as in `tableAndColumnNames`. Incoming changes to them
+    /// are discarded.
     package var forgoneNames: [String] {
         catalog.dropped.filter { !catalog.has($0) }.sorted().map { $0.column.isEmpty ? $0.table : "\($0.table).\($0.column)" }
     }
 
-    /// The versions that may lack what they wrote to a table, or to a column of it, because that was dropped here or where they came from.
+    /// The versions that may lack their changes to a table or column, because it was dropped here or on the node that sent them.
     package func versionsLacking(_ table: String, column: String?) throws(StoreError) -> [ActorID: IntervalSet] {
         let statement = try connection.prepareUncached(
             """
@@ -31,20 +31,24 @@ extension Store {
         return lacking
     }
 
-    /// A digest of all rows of all replicated tables: equal for equal contents, whatever the order of rows, columns and clocks.
+    /// A digest of all rows of all replicated tables. It does not depend on the order of rows or columns, or on the clocks.
     public func contentFingerprint() throws(StoreError) -> Fingerprint {
         try checkUsable()
         return try catalog.contentFingerprint(connection)
     }
 
-    /// Checks that rows, clocks and bookkeeping agree. Returns a sentence for each violation; none when the database is sound.
+    /// Checks that rows, clocks and bookkeeping agree, by reading the whole database. Returns one sentence for each violation.
     ///
-    /// Costs a pass over everything. Checked: SQLite's own structures; each live row has one readable clock of its own key, each clock
-    /// a row; no key is both live and deleted; causal lengths are odd for live rows and even for tombstones; whatever a clock names is
-    /// a complete version whose row lists it, within its sequence numbers; versions with rows are complete; complete ranges and
-    /// buffered chunks are what the ledger says; no chunk of a complete version is left; the unfolded clocks in memory are those on disk;
-    /// what is held beside the tables is of columns and versions that there are, and counted. A CHECK that merged rows do not fulfil is no
-    /// violation.
+    /// These invariants are checked:
+    /// - SQLite's own structures are intact.
+    /// - Each live row has one readable clock for its key, and each clock has a row. No key is both live and deleted.
+    /// - Causal lengths are odd for live rows and even for tombstones.
+    /// - Each clock refers to a complete version that lists the row, within that version's sequence numbers.
+    /// - Versions with a row are complete. The stored ranges and chunks match the ledger, and no chunk of a complete version remains.
+    /// - The overlay in memory matches the unflushed clocks on disk.
+    /// - Held values refer to existing columns and versions, and their totals are correct.
+    ///
+    /// A merged row that fails a CHECK constraint is not a violation.
     public func verify() throws(StoreError) -> [String] {
         let verifier = try verified()
         return verifier.violations + verifier.failingExpressions
@@ -62,11 +66,11 @@ extension Store {
         return verifier
     }
 
-    /// Rows that were written since the store was opened, of its own tables too.
+    /// The number of rows written since the store was opened, including those of its own tables.
     package var writtenRows: Int64 { connection.writtenRows }
 }
 
-/// What a store was like when it was verified: equal as long as nobody has written anything since, the store or another program.
+/// A token for the state of a store. Two tokens are equal if nothing was written between them, so a repeated verification can be skipped.
 package struct VerifiedState: Equatable {
     private let rows: Int64
     private let foreign: Int64

@@ -1,33 +1,33 @@
 import PatinaCore
 
-/// What came of an operator's wish to have a buffered version merged.
+/// The result of an operator's request to merge a buffered version.
 package enum BufferedOutcome: Hashable, Sendable {
-    /// It is merged already, parts of it are missing, or nothing of it is here.
+    /// The version is already merged, incomplete or unknown.
     case notBuffered
-    /// All of it is here, and it goes on waiting; what versions wait for, as far as that is known.
+    /// The version is still deferred. The reason is that of all deferred versions, if known.
     case waiting(reason: String?)
     case merged(lastSequence: UInt64)
 }
 
-/// What operators ask of the bookkeeping.
+/// Access to the stored ledger, for operators and engines.
 extension Store {
-    /// What the next start would know: read from the database, with what is postponed. Costs a few statements for each actor.
+    /// Reads the ledger from the database, and adds the postponed ranges. It costs a few statements for each actor.
     package func storedLedger() throws(StoreError) -> VersionLedger {
         try checkUsable()
         var ranges = replica.unwritten
         return try ranges.reload(connection, replica.sites, ownSite: replica.ownSite)
     }
 
-    /// Writes down what is postponed, and reads `ledger` anew from the database.
+    /// Writes the postponed ranges, and reloads `ledger` from the database.
     package func reconcileLedger() throws(StoreError) {
         try checkUsable()
         try writePostponedRanges()
         try reloadLedger()
     }
 
-    /// Tries to merge a version of which all chunks are buffered, now. `upkeep` does so by itself after each change of the schema.
+    /// Tries now to merge a version whose chunks are all buffered. `upkeep` does this automatically after each schema change.
     ///
-    /// - Returns: also what has changed for the node's copy of the ledger.
+    /// - Returns: the outcome, and the changes for the node's copy of the ledger.
     package func mergeBuffered(_ actor: ActorID, version: UInt64) throws(StoreError) -> (BufferedOutcome, [LedgerChange]) {
         try checkUsable()
         guard let partial = ledger[actor]?.partials[version], partial.missing.isEmpty, let site = replica.sites.ordinal(of: actor) else {
@@ -40,14 +40,14 @@ extension Store {
         return (.merged(lastSequence: partial.lastSequence), changes)
     }
 
-    /// The complete versions of an actor that a process which ends now finds again when it is started.
+    /// The complete versions of an actor that would survive a crash of the process now.
     package func lastingVersions(of actor: ActorID) -> IntervalSet {
         var versions = ledger[actor]?.complete ?? IntervalSet()
         for (site, postponed) in replica.unwritten.postponed.sites where replica.sites.actors[site] == actor { versions.remove(postponed) }
         return versions
     }
 
-    /// Writes what is known of versions of which nothing won. Does nothing when there is nothing of the kind.
+    /// Writes the `PostponedRanges`, if there are any.
     func writePostponedRanges() throws(StoreError) {
         let postponed = replica.unwritten.postponed
         guard !postponed.isEmpty else { return }
@@ -55,13 +55,12 @@ extension Store {
         replica.unwritten.postponed = PostponedRanges()
     }
 
-    /// Keeps what is known of numbers that were skipped, for the next start: a node that has just begun could not tell them from versions
-    /// that it lacks.
+    /// Stores the version numbers that are known to be skipped. After a restart, the node could not tell them from missing versions.
     package func keep(_ versions: AbsentVersions) throws(StoreError) {
         try checkUsable()
         try write { () throws(StoreError) in try AbsentVersions.write(versions.bytes, connection) }
     }
 
-    /// What was kept last; empty when nothing was.
+    /// The bytes that `keep` stored last; empty when there are none.
     package func absentVersions() throws(StoreError) -> [UInt8] { try AbsentVersions.read(connection) }
 }

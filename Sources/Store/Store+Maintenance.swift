@@ -1,14 +1,14 @@
 import PatinaCore
 
 extension Store {
-    /// Free pages that are kept for what comes next, and pages that one step gives back.
+    /// The free pages that are kept for reuse, and the pages that one step releases.
     static var keptFreePages: Int64 { 256 }
     static var vacuumPages: Int64 { 64 }
 
-    /// Does one bounded step of a task: a few hundred rows or pages, and at most one commit. Deterministic; the age of things is told by
-    /// `StoreOptions.wallClock`.
+    /// Performs one bounded step of a task: a few hundred rows or pages, and at most one commit. It is deterministic, and takes the time
+    /// from `StoreOptions.wallClock`.
     ///
-    /// - Returns: true when there is more to do at once; false when the pass is over, and the next one may wait.
+    /// - Returns: true when the task has more work; false when the pass has ended.
     public func maintain(_ task: MaintenanceTask) throws(StoreError) -> Bool {
         try checkUsable()
         do throws(StoreError) {
@@ -34,17 +34,17 @@ extension Store {
         let free = try connection.integer("PRAGMA freelist_count")
         guard free > Self.keptFreePages else { return false }
         try connection.execute("PRAGMA incremental_vacuum(\(min(free - Self.keptFreePages, Self.vacuumPages)))")
-        // A database that was not made by us may not know how.
+        // A database that Patina did not create may lack incremental vacuum.
         let left = try connection.integer("PRAGMA freelist_count")
         return left < free && left > Self.keptFreePages
     }
 
-    /// Takes the node's report on its progress. An engine that sets `StoreOptions.awaitsCatchUp` calls this at the start and every few
+    /// Records the node's progress in catching up. An engine that sets `StoreOptions.awaitsCatchUp` calls this at the start and every few
     /// seconds, in order with the node's store operations.
     ///
     /// - Parameters:
     ///   - hasFullHistory: `Node.hasFullHistory`.
-    ///   - isAudited: the rows are known not to have suffered from an absence.
+    ///   - isAudited: an audit has confirmed the rows since the node's absence.
     package func noteProgress(hasFullHistory: Bool, isAudited: Bool) throws(StoreError) {
         guard options.forgetsDeletions else { return }
         try checkUsable()

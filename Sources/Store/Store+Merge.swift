@@ -1,11 +1,12 @@
 import PatinaCore
 
-/// Reduced and empty versions are correct only together with the versions that overwrote them (`docs/internals/merging.md`, "Catching up").
+/// Merges remote versions. Reduced and empty versions are correct only together with the versions that overwrote them
+/// (`docs/internals/merging.md`).
 extension Store {
-    /// Merges or buffers chunks from peers and records empty versions. If a refused chunk may have overwritten a part of the others, only
-    /// the chunks that depend on no other version are committed. The rest is neither stored nor named as refused.
+    /// Merges or buffers chunks from peers, and records empty versions. If a refused chunk may have overwritten a part of the others, only
+    /// the chunks that depend on no other version are committed. The rest is neither stored nor reported as refused.
     ///
-    /// - Parameter excluded: chunks of the same group that the caller has refused already. They are not repeated in the result.
+    /// - Parameter excluded: chunks of the same group that the caller has already refused. They are not repeated in the result.
     func apply(_ chunks: [Chunk], _ empties: [EmptyVersions], without excluded: [RefusedChunk] = []) throws(StoreError) -> StoreReply {
         let group = VersionGroup(chunks: chunks.filter { !ledger.contains($0.id) }, empties: unknown(among: empties))
         if group.chunks.isEmpty, group.empties.isEmpty { return .applied(changes: [], refused: []) }
@@ -29,15 +30,15 @@ extension Store {
             return try commit(&batch, group, without: others)
         } catch {
             guard case .constraintFailed = batch.outcome else { throw error }
-            // Rows of one chunk break a constraint of ours. Again, with a savepoint around each version, to keep the others.
+            // A chunk violates a local constraint. Retry with a savepoint around each version, so that the others are kept.
             batch = ApplyBatch(backlog, usesSavepoints: true)
             return try commit(&batch, group, without: others)
         }
     }
 
-    /// Merges or buffers the chunks of a group and notes its empty versions, all in one transaction.
+    /// Merges or buffers the chunks of a group and records its empty versions, in one transaction.
     ///
-    /// - Parameter excluded: chunks of the group that were refused before it got here.
+    /// - Parameter excluded: chunks of the group that the caller has already refused.
     private func commit(_ batch: inout ApplyBatch, _ group: VersionGroup, without excluded: [RefusedChunk]) throws(StoreError)
         -> StoreReply
     {
@@ -48,7 +49,7 @@ extension Store {
             let before = connection.writtenRows
             var rest = chunks[...]
             while let chunk = rest.first {
-                // The pieces of a version mostly come one behind the other.
+                // The chunks of a version usually arrive consecutively.
                 let pieces = rest.prefix { $0.id.actor == chunk.id.actor && $0.id.version == chunk.id.version }
                 rest = rest.dropFirst(pieces.count)
                 try backlog.courtesy.pass(pieces.reduce(0) { $0 + $1.body.count })
@@ -58,10 +59,10 @@ extension Store {
             for empty in empties { try batch.apply(empty) }
             if options.forgetsDeletions { try batch.applyRefusedAgain(chunks) }
             if !batch.refused.isEmpty || !excluded.isEmpty { try batch.checkWhole(group, without: excluded) }
-            // Nothing but knowledge: the transaction ends without a write.
+            // If only the ledger has changed, the transaction ends without a write.
             isPostponed =
                 connection.writtenRows == before && batch.isPostponable && replica.unwritten.postponed.count < PostponedRanges.limit
-            // Or all that became complete can be told from its rows: a page less to touch.
+            // If every completed version has a row, its range can be derived, which saves a page write.
             isFoundByRows = !isPostponed && batch.isPostponable && batch.allHaveRows && replica.unwritten.areFoundByRows(batch.completed)
             if !isPostponed, !isFoundByRows {
                 try batch.writeRanges()
@@ -78,10 +79,10 @@ extension Store {
         return result
     }
 
-    /// The empty versions that are news.
+    /// The empty versions that the ledger does not have yet.
     private func unknown(among empties: [EmptyVersions]) -> [EmptyVersions] { empties.compactMap(clamped).filter { !isKnown($0) } }
 
-    /// Cuts what a peer says to the version numbers that exist.
+    /// Clamps a peer's range to the valid version numbers.
     private func clamped(_ empty: EmptyVersions) -> EmptyVersions? {
         let (first, last) = (max(empty.versions.lowerBound, 1), min(empty.versions.upperBound, replica.numbers.accepted(of: empty.actor)))
         return first <= last ? EmptyVersions(actor: empty.actor, versions: first...last) : nil
@@ -89,15 +90,15 @@ extension Store {
 
     private func isKnown(_ empty: EmptyVersions) -> Bool { ledger[empty.actor]?.incomplete(in: empty.versions).isEmpty ?? false }
 
-    /// Versions that wait for the schema, for cells that a peer had dropped, or for a paused table.
+    /// The number of deferred versions, which wait for the schema, for cells that a peer had dropped, or for a paused table.
     public var waitingVersions: Int { backlog.waiting.versions }
-    /// Bytes of their chunks.
+    /// The total size of their chunks.
     public var waitingBytes: Int { backlog.waiting.bytes }
-    /// What they need: `unknown table t, unknown column u.c`; nil when nobody has looked yet.
+    /// Why they are deferred, such as `unknown table t, unknown column u.c`; nil when they have not been examined yet.
     public var waitingReason: String? { backlog.waitingReasons.text }
     /// The tables that deferred versions need and the local schema lacks.
     package var missingTables: [String] { backlog.waitingReasons.missingTables }
-    /// Values and rows of peers that no table here takes as they are. They are tried again when the schema or their row changes.
+    /// The number of held values and rows, which the local tables reject. They are retried when the schema or their row changes.
     public var heldValues: Int { catalog.held.values + catalog.held.rows }
 
     var deferredMerger: DeferredVersionMerger<Store> { DeferredVersionMerger(backlog, self) }

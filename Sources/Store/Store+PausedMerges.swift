@@ -1,14 +1,14 @@
 import PatinaCore
 
-/// Merges where tables may be paused. A version that touches such a table waits like one for which the schema lacks a table.
+/// Merges while tables may be paused. A version that touches a paused table is deferred, like one that needs a missing table.
 extension Store {
-    /// False for all chunks of a cluster in which nothing was ever paused, and cheap then.
+    /// A cheap check that is always false in a cluster in which no table was ever paused.
     @inline(__always)
     func concernsPauses(_ chunks: [Chunk]) -> Bool {
         catalog.hasPauses || chunks.contains { PauseMark.mayEnd($0.body) || PauseSwitches.isThrown(by: $0.body) }
     }
 
-    /// As `apply`. Pauses among the chunks come first, in a transaction of their own, so that they hold for the others.
+    /// Like `apply`, but it merges pauses first, in their own transaction, so that they apply to the other chunks.
     func applyBesidePauses(_ chunks: [Chunk], _ empties: [EmptyVersions]) throws(StoreError) -> StoreReply {
         var refusals: [RefusedChunk] = []
         func merge(_ chunks: [Chunk], _ empties: [EmptyVersions]) throws(StoreError) {
@@ -26,7 +26,7 @@ extension Store {
         for var chunk in chunks where !PauseSwitches.isThrown(by: chunk.body) {
             if PauseMark.remove(from: &chunk), !ledger.contains(chunk.id), heldTables(of: chunk).isEmpty {
                 refusals.append(
-                    RefusedChunk(id: chunk.id, reason: "its sender has paused a table of it, and this node has not: sync brings it later"))
+                    RefusedChunk(id: chunk.id, reason: "its sender has paused one of its tables, and this node has not yet; sync will fetch it later"))
             } else {
                 rest.append(chunk)
             }
@@ -47,7 +47,7 @@ extension Store {
 
     var arePausesDue: Bool { replica.pauses.phase != .idle && replica.pauses.isDue(now: options.wallClock()) }
 
-    /// The next step toward merging what has waited for a pause; nil when none is due.
+    /// Takes the next step toward merging the deferred versions of resumed tables. Returns nil when no step is due.
     func resumeTables() throws(StoreError) -> [LedgerChange]? {
         guard arePausesDue else { return nil }
         var changes: [LedgerChange] = []
@@ -61,24 +61,24 @@ extension Store {
             }
             try SchemaEditor(replica).makePauseTable(self)
             changes = try deferredMerger.merge(switches)
-            // The last process may have ended between a resumption and its merge.
+            // The previous process may have exited between a resumption and its merge.
             replica.pauses.phase = .merging
         case .settling:
             replica.pauses.phase = replica.pauses.lacksVersions ? .fetching(progressed: options.wallClock()) : .merging
             replica.markPausedTables()
             guard replica.pauses.lacksVersions else { return try resumeTables() }
-            // Has sync ask for them again.
+            // This makes sync request them again.
             replica.upkeepState.schemaChanged()
         case .fetching, .merging:
-            // One transaction, so that no query sees a value that a later version overwrites. Newest first, so that it is not even written;
-            // but where deletions are forgotten, only their order tells a row from its former self.
+            // One transaction keeps queries from seeing a value that a later version overwrites. Merging newest first avoids even writing
+            // it. With tombstone collection, only the original order distinguishes the incarnations of a row.
             let places = try deferredMerger.places(onlySwitches: false)
             changes = try deferredMerger.merge(options.forgetsDeletions ? places : places.reversed())
             for table in replica.pauses.resumed { replica.pauses.refused[table] = nil }
             (replica.pauses.phase, replica.pauses.resumed, replica.pauses.counted) = (.idle, [], [:])
             replica.upkeepState.schemaChanged()
         }
-        // What was merged has to be told whatever happens now, and every merge looks again.
+        // The merged changes must be returned even if this fails. The next merge reads the pauses again.
         try? replica.readPauses()
         return changes
     }

@@ -1,10 +1,11 @@
 import PatinaCore
 
-/// The switch that keeps all nodes from merging what others write to a table (`docs/guides/pause-a-table.md`).
+/// Pausing a table stops all nodes from merging remote changes to it (`docs/guides/pause-a-table.md`).
 extension Store {
-    /// Pauses a table here, and everywhere once the version has spread. A table that is paused keeps the time and host of its pause.
+    /// Pauses a table on this node, and on the others once the version reaches them. An already paused table keeps the time and host of its
+    /// pause.
     ///
-    /// - Parameter host: this one, as people know it.
+    /// - Parameter host: this host's name, for operators.
     /// - Throws: `StoreError.statementRefused` when there is no such replicated table.
     package func pause(_ name: String, host: String) throws(StoreError) -> TransactionOutcome {
         try checkUsable()
@@ -20,7 +21,7 @@ extension Store {
         return try replaceSwitches(of: table, by: [.text(table), .text(id), .integer(pause.since), .text(pause.host)])
     }
 
-    /// Ends the pauses of a table that are known here. `upkeep` merges what has waited, from a second later on.
+    /// Ends all pauses of a table that this node knows. After one second, `upkeep` starts to merge the deferred versions.
     ///
     /// - Returns: nil when the table is not paused here.
     package func resume(_ name: String) throws(StoreError) -> TransactionOutcome? {
@@ -31,7 +32,7 @@ extension Store {
         return try replaceSwitches(of: table, by: nil)
     }
 
-    /// A local transaction like that of a client, who may not write this table.
+    /// Replaces a table's rows in the pause table, which clients may not write, in an ordinary captured transaction.
     private func replaceSwitches(of table: String, by row: [Value]?) throws(StoreError) -> TransactionOutcome {
         var steps: [(sql: String, values: [Value])] = [("DELETE FROM \(PauseSwitches.table) WHERE name = ?1", [.text(table)])]
         if let row { steps.append(("INSERT INTO \(PauseSwitches.table) VALUES (?1, ?2, ?3, ?4)", row)) }
@@ -50,7 +51,7 @@ extension Store {
             return outcome
         }
         localVersions.committed(outcome)
-        // The version has to be told whatever happens now, and every merge looks again.
+        // The version must be returned even if this fails. The next merge reads the pauses again.
         try? replica.readPauses()
         return outcome
     }
@@ -64,16 +65,16 @@ extension Store {
 
     // MARK: For operators
 
-    /// Some table is paused, or what has waited for one is not merged yet.
+    /// A table is paused, or its deferred versions are not merged yet.
     package var isPausing: Bool { replica.pauses.isPausing }
 
-    /// `needsUpkeep` may become true by the passing of time alone.
+    /// A table is being resumed, so `needsUpkeep` may become true by time alone.
     package var isResuming: Bool { replica.pauses.isResuming }
 
-    /// Every replicated table, and those that are paused and not in the schema here, in the order of their names. While one is paused, it
-    /// costs a row for each version that waits.
+    /// The replication state of every replicated table, and of paused tables that the schema lacks, sorted by name. While a table is
+    /// paused, this reads one row for each deferred version.
     ///
-    /// - Returns: also how many versions wait for any of them.
+    /// - Returns: the tables, and the number of versions that are deferred for any of them.
     package func tableSpreads() throws(StoreError) -> (tables: [TableSpread], waitingVersions: Int) {
         try checkUsable()
         try replica.readPauses()

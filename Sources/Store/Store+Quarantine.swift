@@ -2,15 +2,16 @@ import PatinaCore
 
 /// The store's part of the defence against rows that crash the process (`docs/internals/quarantine.md`).
 extension Store {
-    /// From now on the store describes each merge in `note`, four words that outlive it.
+    /// From now on, the store records its current merge in `note`, which has four words and must outlive the store.
     ///
-    /// - Parameter recordFatalError: called when the noted work has made the store fail for good.
+    /// - Parameter recordFatalError: called when the recorded work has caused a fatal error.
     package func guardMerges(note: UnsafeMutablePointer<UInt64>, recordFatalError: @escaping () -> Void) {
         replica.crashGuard.note = note
         replica.crashGuard.recordFatalError = recordFatalError
     }
 
-    /// Returns true when work has left the quarantine. `upkeep` then retries what is stored here; sync has to fetch the rest again.
+    /// Sets the merge policy. Returns true when work was released from quarantine. `upkeep` then retries what is stored here, and sync has
+    /// to fetch the rest.
     @discardableResult
     package func adopt(_ policy: MergePolicy) -> Bool {
         let hasReleased = !replica.crashGuard.policy.quarantined.isSubset(of: policy.quarantined)
@@ -34,7 +35,7 @@ extension Store {
                 whole.append(pieces)
             }
         }
-        // A pause has to hold for the rest of its batch.
+        // A pause must apply to the rest of its batch.
         let first = pauses + whole
         var hasRefused = false
         for (place, pieces) in (first + reduced).enumerated() {

@@ -1,10 +1,11 @@
 import PatinaCore
 
 extension Store {
-    /// Replaces everything in an empty database by a snapshot, in one transaction. Actor, generation and members stay ours.
+    /// Replaces the content of an empty database with a streamed backup, in one transaction. The actor, the generation and the members are
+    /// kept.
     ///
-    /// Empty: no version of anybody is known, and no replicated table has rows. The tables are the snapshot's then; the schema files have
-    /// to be applied again. When anything fails, nothing has happened.
+    /// The database must have no versions and no replicated rows. Afterwards it has the backup's tables, so the schema files must be
+    /// applied again. After an error, nothing has changed.
     public func install(_ snapshot: SnapshotSink) throws(BackupError) {
         let copy = try snapshot.database()
         defer { copy.close() }

@@ -1,16 +1,15 @@
 import PatinaCore
 
 extension Store {
-    /// Brings the database's tables in line with schema files, in one transaction: creates tables, adds columns, creates, replaces and
-    /// drops indexes of the tables that the files declare. Tables that no file declares are left alone.
+    /// Brings the database's tables in line with the schema files, in one transaction. It creates tables, adds columns, and creates,
+    /// replaces and drops indexes. Tables that no file declares are left unchanged.
     ///
-    /// Throws `StoreError.schema` with file and line for what cannot be parsed or replicated, or would lose data. A column that is added
-    /// sends nothing to anybody. A table that exists already, and is not replicated yet, becomes replicated with its rows.
+    /// Adding a column replicates nothing. An existing table that is not replicated yet becomes replicated, with its rows. `upkeep` later
+    /// removes dropped data and merges the versions that were deferred for this schema.
     ///
-    /// What was dropped is cleared away, and changes of peers that waited for this schema are merged, step by step in `upkeep`.
-    ///
-    /// - Parameter allowDestructive: also drops columns that are no longer declared and tables that `DROP TABLE IF EXISTS` names, and
-    ///   changes columns: what they held is lost on this node.
+    /// - Parameter allowDestructive: also changes columns, and drops undeclared columns and the tables that `DROP TABLE IF EXISTS` names.
+    ///   Their data is lost on this node.
+    /// - Throws: `StoreError.schema`, with file and line, for a declaration that cannot be parsed or replicated, or that would lose data.
     public func applySchema(_ files: [SchemaFile], allowDestructive: Bool = false) throws(StoreError) -> SchemaReport {
         try checkUsable()
         let script = try derived.omittingSuspendedIndexes(from: try SchemaScript(files), self)
@@ -34,10 +33,10 @@ extension Store {
         return true
     }
 
-    /// `sparingMemory` makes a difference.
+    /// Whether `sparingMemory` can help, which requires a real file.
     var canSpare: Bool { if case .file = location { !options.simulated } else { false } }
 
-    /// `Connection.sparingMemory`, for what the store does.
+    /// Calls `Connection.sparingMemory`, and then recreates the temporary triggers that it drops.
     func sparingMemory<Result>(orFails: Bool = false, _ body: () throws(StoreError) -> Result) throws(StoreError) -> Result {
         defer {
             do throws(StoreError) { if failure == nil { try ExactValues.watch(catalog.tables, connection, isFresh: false) } } catch {

@@ -1,20 +1,20 @@
 import PatinaCore
 
-/// The copies that a store has in hand.
+/// The snapshots that a store is receiving or sending.
 struct StoreCopies {
     var taken: TakenCopy?
-    /// Why the last one was dropped: tasks that were on their way by then are told.
+    /// Why the last incoming snapshot was abandoned. Tasks that were already queued get this error.
     var refusal: StoreError?
-    /// Only where the writer gives copies itself, as in a simulation.
+    /// Set only when the writer produces snapshots itself, as in a simulation.
     var source: CopySource?
 }
 
-/// Taking a copy of another node's database (`docs/internals/snapshot-transfer.md`).
+/// Snapshot transfer (`docs/internals/snapshot-transfer.md`).
 ///
-/// A copy is rows and clocks, not pages: they go into the tables that are here, under the numbers that are given out here, in
-/// transactions like any other. So schema, identity and all that is local stay without being carried over, and nothing of the giver's runs.
+/// A snapshot consists of rows and clocks rather than pages. They are written into the local tables, with local ids, in ordinary
+/// transactions. The local schema and identity therefore stay, and no SQL from the sender is executed.
 extension Store {
-    /// Throws only when the storage is broken.
+    /// Performs a task of a snapshot transfer. It throws only fatal storage errors.
     func carryOut(_ task: CopyTask) throws(StoreError) -> CopyResult {
         do throws(StoreError) {
             switch task {
@@ -28,7 +28,7 @@ extension Store {
                 }
             case .install:
                 defer { dropTakenCopy() }
-                guard let copy = copies.taken else { throw copies.refusal ?? .noCopy("not all of the copy could be written") }
+                guard let copy = copies.taken else { throw copies.refusal ?? .noCopy("the snapshot could not be written completely") }
                 return .installed(try install(copy))
             case .dropTaken: dropTakenCopy()
             case .estimate, .make, .read, .dropMade:
@@ -50,7 +50,7 @@ extension Store {
             copies.taken = TakenCopy(beside: location)
         }
         guard let copy = copies.taken, copy.count == offset else {
-            throw copies.refusal ?? .noCopy("bytes before byte \(offset) of the copy were not written")
+            throw copies.refusal ?? .noCopy("the snapshot's bytes before offset \(offset) were not written")
         }
         try copy.append(bytes, to: SnapshotTransaction(backlog, self))
     }
@@ -60,20 +60,20 @@ extension Store {
         (copies.taken, copies.refusal) = (nil, refusal)
     }
 
-    /// Returns what the ledger has gained. When anything fails, no row has changed.
+    /// Installs a complete snapshot, and returns the versions that the ledger has gained. After an error, no row has changed.
     private func install(_ copy: TakenCopy) throws(StoreError) -> [LedgerChange] {
-        guard let head = copy.head else { throw .damagedCopy("it has no head") }
+        guard let head = copy.head else { throw .damagedCopy("it has no header") }
         try writePostponedRanges()
         let (before, transaction) = (ledger, SnapshotTransaction(backlog, self))
         func run() throws(StoreError) {
             try transaction.writeCopy(head) { () throws(StoreError) in
                 try transaction.replaceRows(by: copy, head)
-                guard ledger.covers(before) else { throw .noCopy("versions that the copy lacks could not be kept") }
+                guard ledger.covers(before) else { throw .noCopy("the versions that the snapshot lacks could not be kept") }
                 context.recorder?.hasForeignChanges = true
             }
         }
         if canSpare, !copy.staged.isEmpty {
-            // Indexes are made by reading and sorting whole tables.
+            // Building the indexes reads and sorts whole tables.
             try connection.execute("PRAGMA mmap_size = 0")
             defer { try? connection.execute("PRAGMA mmap_size = \(Connection.mappedBytes)") }
             try sparingMemory(orFails: true, run)
@@ -82,7 +82,7 @@ extension Store {
         }
         (keyLists, tombstones) = (KeyListCollector(), TombstoneCollector())
         catchUp.begin(options)
-        // The node has to be told whatever happens now, and every merge looks again.
+        // The changes must be returned even if this fails. The next merge reads the pauses again.
         if catalog.hasPauses { try? replica.readPauses() }
         return ledger.actors.flatMap { actor in
             (ledger[actor]?.complete ?? IntervalSet()).subtracting(before[actor]?.complete ?? IntervalSet()).ranges.map {

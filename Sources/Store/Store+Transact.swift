@@ -1,14 +1,14 @@
 import PatinaCore
 
 extension Store {
-    /// Runs the statements in order as one transaction. If any fails, nothing has happened.
+    /// Runs the statements in order as one transaction. If any fails, nothing is changed.
     ///
-    /// Statements that control transactions, change the schema or attach databases are refused; SAVEPOINT, RELEASE and ROLLBACK TO are
-    /// allowed. Returns after the commit, as durable as `StoreOptions.synchronous` says.
+    /// Statements that control transactions, change the schema or attach databases are refused. SAVEPOINT, RELEASE and ROLLBACK TO are
+    /// allowed. It returns after the commit, which is as durable as `StoreOptions.synchronous` specifies.
     ///
     /// - Parameters:
-    ///   - key: of a transaction that may come again; it is run once only.
-    ///   - willRun: called before each statement, and before the commit: so that an engine can bound the time of each.
+    ///   - key: an idempotency key. A transaction with the same key runs only once.
+    ///   - willRun: called before each statement and before the commit, so that an engine can limit the time of each.
     public func transact(
         _ statements: [Statement], key: RequestKey? = nil, willRun: () -> Void = {}
     ) throws(StoreError) -> TransactionOutcome {
@@ -35,7 +35,7 @@ extension Store {
     private func capture(_ statements: [Statement], _ willRun: () -> Void) throws(StoreError) -> TransactionOutcome {
         context.beginTransaction()
         let mark = context.recorder?.mark
-        // Of a single statement nothing is taken back but everything.
+        // A single statement is only ever rolled back completely, so it needs no savepoint tracking.
         if statements.count > 1 { try connection.statement(.enlist).run() }
         if context.visible != nil { try statementRunner.forgetLastStatement() }
         let results = try statementRunner.run(statements, willRun)
@@ -51,7 +51,7 @@ extension Store {
 
     // MARK: With access rights
 
-    /// As `transact`, for the bearer of a token.
+    /// Like `transact`, with the rights of a token.
     package func transact(_ statements: [Statement], key: RequestKey? = nil, by bearer: Bearer) throws(StoreError) -> TransactionOutcome {
         try checkUsable()
         let outcome = try write { () throws(StoreError) in try capture(statements, key: key, by: bearer, willRun: {}) }
@@ -59,7 +59,7 @@ extension Store {
         return outcome
     }
 
-    /// As `capture`, for the bearer of a token.
+    /// Like `capture`, with the rights of a token.
     func capture(
         _ statements: [Statement], key: RequestKey?, by bearer: Bearer, willRun: () -> Void
     ) throws(StoreError) -> TransactionOutcome {
@@ -73,7 +73,7 @@ extension Store {
             context.visible = try replica.visibleSchemas.schema(for: rights, of: connection, version: number)
         }
         var key = key
-        // The one token for everything keeps the keys that it had before there were others.
+        // Idempotency keys of the unrestricted token have no owner, as in releases that had only that token.
         if rights.name != Rights.everything.name { key?.owner = rights.name }
         return try capture(statements, key: key, willRun: willRun)
     }

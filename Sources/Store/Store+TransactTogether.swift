@@ -1,17 +1,17 @@
 import PatinaCore
 
-/// A local transaction that shares its commit with others.
+/// A local transaction for a group commit (`Store.transactTogether`).
 public struct SharedTransaction {
     public var statements: [Statement]
-    /// Of a transaction that may come again.
+    /// The idempotency key, if the client may retry the transaction.
     public var key: RequestKey?
-    /// Called right before the transaction begins; again when it has to be run a second time.
+    /// Called right before the transaction begins, and again if it has to be rerun.
     public var willBegin: () -> Void
     /// Called before each statement, and before its changes are turned into a version.
     public var willRun: () -> Void
-    /// Called when it has run, well or not. The commit comes later.
+    /// Called when it has succeeded or failed. The commit comes later.
     public var didEnd: () -> Void
-    /// Nil: it may do everything.
+    /// Nil means no restrictions.
     package var bearer: Bearer?
 
     public init(
@@ -35,15 +35,15 @@ public struct SharedTransaction {
 }
 
 extension Store {
-    /// Runs transactions one after the other, each as `transact` would, and commits those that succeed together: several versions,
-    /// one sync of the disk. One that fails is taken back alone.
+    /// A group commit: runs transactions in order, each as `transact` would, and commits the successful ones with a single disk sync. Each
+    /// gets its own version, and a failing one is rolled back alone.
     ///
-    /// SQLite takes back everything when it interrupts a statement that writes, or meets `ON CONFLICT ROLLBACK`. Nobody has an answer
-    /// by then, so the transactions before the one at fault are run again, without it.
+    /// SQLite rolls everything back when it interrupts a writing statement or meets `ON CONFLICT ROLLBACK`. No client has a response at
+    /// that point, so the earlier transactions are run again.
     ///
-    /// - Parameter next: the next transaction; nil ends the group. The caller bounds how many there are.
-    /// - Returns: what became of each, in the order in which `next` gave them. Those that succeeded are as durable as
-    ///   `StoreOptions.synchronous` says, and their versions follow each other. When the commit fails, all have failed.
+    /// - Parameter next: returns the next transaction, or nil to end the group. The caller limits their number.
+    /// - Returns: the result of each transaction, in order. Successful ones are as durable as `StoreOptions.synchronous` specifies, and
+    ///   have consecutive versions. If the commit fails, all of them fail.
     public func transactTogether(next: () -> SharedTransaction?) -> [Result<TransactionOutcome, StoreError>] {
         var group = TransactionGroup(store: self)
         while group.canGrow, let transaction = next() { group.run(transaction) }
@@ -54,12 +54,12 @@ extension Store {
     }
 }
 
-/// Local transactions on the way to one commit.
+/// The state of one group commit.
 private struct TransactionGroup {
     private let store: Store
     private var transactions: [SharedTransaction] = []
     private(set) var results: [Result<TransactionOutcome, StoreError>] = []
-    /// Those that have run since the SQLite transaction began, and that only lack the commit.
+    /// The transactions that have succeeded in the open SQLite transaction.
     private var uncommitted: [Int] = []
     private(set) var canGrow = true
 
@@ -84,18 +84,18 @@ private struct TransactionGroup {
         }
     }
 
-    /// Runs one in the open SQLite transaction. When it fails, its changes are taken back, or everything is.
+    /// Runs one transaction inside the open SQLite transaction. On failure, it rolls back either that one or all of them.
     private func outcome(of transaction: SharedTransaction) throws(StoreError) -> TransactionOutcome {
         transaction.willBegin()
         var hasEnded = false
-        // Whoever stops it may do so until it is told: what is done to recover must not be stopped.
+        // The caller may interrupt the connection until `didEnd`, and the recovery must not be interrupted.
         func end() {
             if !hasEnded { transaction.didEnd() }
             hasEnded = true
         }
         defer { end() }
         try store.checkUsable()
-        // The first one has nothing before it that a rollback could take away.
+        // The first transaction needs no savepoint, because a rollback loses nothing else.
         let isFirst = uncommitted.isEmpty
         let changes = store.replica.overlay.changes
         let mark = isFirst ? nil : store.context.recorder?.mark
@@ -109,7 +109,8 @@ private struct TransactionGroup {
                     try store.capture(transaction.statements, key: transaction.key, willRun: transaction.willRun)
                 }
             if !isFirst { try store.connection.statement(.release).run() }
-            // In memory before the commit, so that the next one gets the next version; `recover` and `commit` know how to take it back.
+            // Memory is updated before the commit, so that the next transaction gets the next version. `recover` and `commit` undo that on
+            // failure.
             store.localVersions.committed(outcome)
             return outcome
         } catch {
@@ -134,7 +135,7 @@ private struct TransactionGroup {
         }
     }
 
-    /// After a failure: when everything was taken back, what had succeeded before is run again.
+    /// Reruns the earlier transactions if a failure has rolled all of them back.
     private mutating func recover() {
         guard !uncommitted.isEmpty, !store.connection.isInTransaction else { return }
         let again = uncommitted
@@ -147,15 +148,15 @@ private struct TransactionGroup {
         for index in again { run(index) }
     }
 
-    /// Runs a transaction again that got no memory: what a statement needs to be taken back can lie in files, and changed pages in the log.
-    /// Not where others share the commit: they have been told nothing yet, and would wait.
+    /// Retries a transaction that ran out of memory, with its statement journal in files and dirty pages spilled to the WAL. This is slow,
+    /// so it is done only when no other transaction shares the commit.
     mutating func runSparingly() {
         guard results.count == 1, case .failure(let error) = results[0], error == StatementRunner.outOfMemory, store.canSpare,
             store.failure == nil
         else { return }
         do throws(StoreError) {
             try store.sparingMemory { () throws(StoreError) in
-                // Triggers are in the temporary database, which is another one now.
+                // The temporary database was recreated, without its triggers.
                 try ExactValues.watch(store.catalog.tables, store.connection, isFresh: false)
                 run(0)
                 commit()
@@ -193,7 +194,7 @@ private struct TransactionGroup {
 }
 
 extension Store {
-    /// Takes what the open transaction has captured away, after a rollback.
+    /// Discards the captured changes after a rollback.
     fileprivate func abandonCapture() {
         context.buffer.clear()
         if !connection.isInTransaction { context.recorder?.end() }
@@ -201,7 +202,7 @@ extension Store {
         replica.unwritten.doubtOwnRanges()
     }
 
-    /// Brings memory back to what is committed. False when that cannot be read, which leaves the store of no more use.
+    /// Reloads the in-memory state after a rollback. Returns false when that fails, which is fatal for the store.
     fileprivate func forgetUncommitted() -> Bool {
         guard failure == nil else { return false }
         do throws(StoreError) {

@@ -1,29 +1,30 @@
 import PatinaCore
 
-/// What one step of `Store.upkeep` did.
+/// The result of one step of background schema work (`Store.upkeep`).
 public struct StoreUpkeep: Hashable, Sendable {
-    /// For the node's copy of the ledger.
+    /// The changes for the node's copy of the ledger.
     public var changes: [LedgerChange] {
         get { update.encoded }
         set { update = StoreUpdate(encoded: newValue) }
     }
     /// The form of `changes` that the simulator and the runtime use.
     package var update = StoreUpdate()
-    /// Another step has something to do.
+    /// More work remains.
     public var hasMore = false
 
     public init() {}
 }
 
 extension Store {
-    /// True when `upkeep` has something to do: right after opening, after the schema changed, and after a table was resumed.
+    /// True when `upkeep` has work: after opening, after a schema change, and after a table was resumed.
     public var needsUpkeep: Bool {
         replica.upkeepState.retried != nil || replica.upkeepState.held != nil || replica.upkeepState.mayHaveCleanup || arePausesDue
     }
 
-    /// Does a bounded part of what a change of the schema leaves to be done, in one short transaction: merges versions that waited for
-    /// it, then clears away what was dropped. To be called whenever there is nothing better to do, until it says that there is no more.
-    /// When it is cut off by a crash, it goes on after the next start.
+    /// Performs one step of the background work that follows a schema change, in one short transaction. It merges deferred versions,
+    /// retries held values, and removes dropped data.
+    ///
+    /// Call it whenever the writer is idle, until it reports that no work remains. After a crash, the work resumes at the next start.
     public func upkeep() throws(StoreError) -> StoreUpkeep {
         try checkUsable()
         var done = StoreUpkeep()
@@ -47,7 +48,7 @@ extension Store {
         return done
     }
 
-    /// Nil when there is nothing of that kind to do.
+    /// Returns nil when there is no work of that kind.
     private func takeStep(of work: UpkeepState.Work) throws(StoreError) -> [LedgerChange]? {
         switch work {
         case .waiting:

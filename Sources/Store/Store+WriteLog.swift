@@ -5,7 +5,7 @@ extension Store {
         options.writeLog.map { WriteLog(connection: connection, lifetime: $0, entryLimit: options.writeLogEntries) }
     }
 
-    /// Makes the table where a log is to be kept and there is none.
+    /// Creates the write log's table if the log is enabled and the table is missing.
     func openWriteLog() throws(StoreError) {
         guard logsWrites, try !WriteLog.exists(connection) else { return }
         try write(changesMemory: true) { () throws(StoreError) in
@@ -14,7 +14,7 @@ extension Store {
         }
     }
 
-    /// As `flush`, with entries in the log.
+    /// Like `LocalVersionWriter.flush`, and adds entries to the write log.
     func flushLogging(_ results: [StatementResult]) throws(StoreError) -> TransactionOutcome {
         let counts = WriteLog.counts(of: context.buffer.events)
         let outcome = try localVersions.flush(results)
@@ -26,7 +26,7 @@ extension Store {
         return outcome
     }
 
-    /// One step, for a node at which nobody writes. False when nothing had to go.
+    /// Deletes some expired entries, which matters on a node without writes. Returns false when none had expired.
     func pruneWriteLog() throws(StoreError) -> Bool {
         guard let log = writeLog else { return false }
         let now = options.wallClock() / 1_000_000

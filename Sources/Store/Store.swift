@@ -1,21 +1,21 @@
 import CSQLite
 import PatinaCore
 
-/// A replicated SQLite database: the one connection that writes it.
+/// A replicated SQLite database, and the only connection that writes to it.
 ///
-/// Local transactions are captured while they run and become versions; versions of other actors are merged row by row; what is
-/// known of every actor's versions changes in the same transactions. `docs/internals/store.md` has its parts, `docs/internals/merging.md`
-/// the model.
+/// Local transactions are captured and become versions. Remote versions are merged row by row. The version ledger is updated in the same
+/// transactions. `Store` provides the API and owns the transactions; components that do not know it do the work
+/// (`docs/internals/store.md`). `docs/internals/merging.md` describes the model.
 ///
-/// Not sendable: one thread owns it. `interrupter` alone may be used from other threads.
+/// It is not `Sendable`: one thread owns it. Only `interrupter` may be used from other threads.
 public final class Store: TransactionOwner {
-    /// Our own identity: the actor of the versions that `transact` makes.
+    /// This node's identity, the actor of the versions that `transact` creates.
     public let actor: ActorID
-    /// How often this database was opened, this time included. Durable before the initializer returns.
+    /// How often this database was opened, including this time. It is durable before the initializer returns.
     public let generation: UInt64
-    /// What is known of every actor's versions: what is on disk, and what is postponed (`UnwrittenRanges`).
+    /// The version vector with gaps: which versions of each actor the database has, including those in `PostponedRanges`.
     public var ledger: VersionLedger { replica.ledger }
-    /// The error after which the store is of no more use, once one has occurred.
+    /// The fatal error that has made the store unusable, if any.
     public internal(set) var failure: StoreError?
 
     let location: StoreLocation
@@ -29,42 +29,42 @@ public final class Store: TransactionOwner {
     let derived: DerivedDataUpdater
     var keyLists = KeyListCollector()
     var tombstones = TombstoneCollector()
-    /// Where keys come from that a statement leaves out.
+    /// Generates the keys that an INSERT omits.
     let keySource: KeySource
-    /// The changes that are kept for programs that follow them all.
+    /// The durable log for clients of the change stream.
     var history: ChangeHistory
     /// The persisted members, in ascending order of actor; nil while they are not known.
     private var savedMembers: [MemberRecord]?
     @exclusivity(unchecked) var files: FileGuard
-    /// Set by the simulator alone.
+    /// Set only by the simulator.
     package var chaos: Chaos {
         get { localVersions.chaos }
         set { localVersions.chaos = newValue }
     }
     var catchUp = CatchUpRecord()
-    /// What was wrong with the write-ahead log when it was opened, and mended: what had been written last is lost, as after a power loss.
+    /// Describes WAL damage that was repaired on opening. The latest writes are lost, as after a power loss.
     public let damagedLog: String?
-    /// What lies beside the database and may hold what it lacks.
+    /// Saved files beside the database that may contain data that it lacks.
     public let keptFiles: [KeptFile]
-    /// What an operator should see to, as long as this store is open: found when it was opened.
+    /// Problems that were found on opening, and that need an operator's attention.
     public private(set) var problems: [String] = []
-    /// What tells this opening from another one of a copy.
+    /// Identifies this process run, and distinguishes it from a clone's.
     public let life: MemberLife
-    /// Whose copy the database was, if it has given up that identity.
+    /// The identity that the database gave up in a clone resolution, if any.
     public let former: FormerIdentity?
-    /// Tables whose rows somebody had numbered anew, by VACUUM or a dump and restore, when the database was opened. Nothing is lost by it.
+    /// The tables whose rowids a VACUUM or a dump and restore had changed. They were repaired on opening, without any loss.
     public private(set) var renumberedTables: [String] = []
-    /// What the owner should know of a database that was there before it became one of ours.
+    /// Messages for the operator about the opening, such as the import of an existing database.
     public private(set) var notes: [String]
-    /// Whoever runs other transactions on this store can have long merges give way to them.
+    /// Lets long merges yield to local transactions that are waiting.
     public var courtesy: MergeCourtesy {
         get { backlog.courtesy }
         set { backlog.courtesy = newValue }
     }
     private var isCommitting = false
-    /// A transaction was taken back, and what it changed in memory could not be read again: that comes before the next one.
+    /// Reloading the in-memory state failed after a rollback, so it must be done before the next transaction.
     private var isMemoryStale = false
-    /// Other connections can read beside this one.
+    /// Other connections can open the database.
     private var isShared: Bool
     private(set) var isClosed = false
     var copies = StoreCopies()
@@ -74,11 +74,11 @@ public final class Store: TransactionOwner {
     var catalog: Catalog { replica.catalog }
     var clocks: ClockTables { replica.clocks }
 
-    /// Opens a database, and makes it one of ours when it is new or a plain SQLite database. One of Corrosion is taken over with its
-    /// history, and kept beside it as `PATH.corrosion`.
+    /// Opens a database. A new or plain SQLite database gets Patina's tables. A Corrosion database is imported with its history, and the
+    /// original is kept as `PATH.corrosion`.
     ///
-    /// Throws `StoreError.corrupt` when the file is damaged, cut short or not a database, and `StoreError.sqlite` when it cannot be
-    /// opened or written; `StoreError.busy` when another store has the file open.
+    /// - Throws: `StoreError.corrupt` when the file is damaged, truncated or not a database; `StoreError.sqlite` when it cannot be opened
+    ///   or written; `StoreError.busy` when another store has it open.
     public init(_ location: StoreLocation, options: StoreOptions) throws(StoreError) {
         let location = location.resolved
         var lock: DatabaseLock?
@@ -113,8 +113,8 @@ public final class Store: TransactionOwner {
             AllowedSQL.dropModules(of: connection)
             try context.install()
             try QueryFunctions.install(on: connection)
-            // Connects the savepoint table. Were it connected by the first transaction, one that is interrupted just then would fail
-            // with an error of the table's constructor in place of the interruption. Nobody interrupts a simulated node.
+            // Connect the savepoint table now. If the first transaction did so and were interrupted, it would fail with a constructor error
+            // instead of the interruption. Simulated nodes are never interrupted.
             if options.pages == nil { _ = try connection.prepareUncached(SavepointModule.enlist) }
             context.watchLog()
             let identity = if let begun { begun } else { try opener.openIdentity(reservation) }
@@ -139,7 +139,7 @@ public final class Store: TransactionOwner {
                 connection, context, sites: identity.sites, ownSite: identity.site, catalog: catalog, numbers: numbers, options: options)
         } catch {
             fileLock?.release()
-            // Where there was no room, moving the log would use up what is kept for another try.
+            // On a full disk, a checkpoint would use up the space that another attempt needs.
             connection.disableCheckpointOnClose()
             connection.close()
             throw error
@@ -189,10 +189,10 @@ public final class Store: TransactionOwner {
 
     deinit { close() }
 
-    /// Closes the connection. Everything that was acknowledged is in the database. May be called twice.
+    /// Closes the connection. Every acknowledged transaction is in the database. It may be called twice.
     public func close() {
         guard !isClosed else { return }
-        // SQLite moves the log when it closes the database.
+        // Closing checkpoints the WAL, which must not write into a replaced or overwritten file.
         if files.isWatching { lookAfterFile(hasFailed: false) }
         if failure == nil { try? catchUp.close(replica, self) }
         if failure == nil { try? writePostponedRanges() }
@@ -212,15 +212,15 @@ public final class Store: TransactionOwner {
     /// The persisted members, in ascending order of actor.
     public func members() throws(StoreError) -> [MemberRecord] {
         try checkUsable()
-        // Nobody else can have written them.
+        // No other connection can have written them.
         if !isShared, let savedMembers { return savedMembers }
         return try Bookkeeping.readMembers(connection)
     }
 
-    /// A connection that reads committed data, beside this one.
+    /// Opens a connection that reads committed data.
     public func makeReader() throws(StoreError) -> StoreReader { try readers().make() }
 
-    /// What makes such connections, for whoever wants them later and on other threads.
+    /// A factory for reading connections that can be used later and on other threads.
     public func readers() throws(StoreError) -> ReaderSource {
         try checkUsable()
         try shareMemory()
@@ -229,17 +229,17 @@ public final class Store: TransactionOwner {
             activity: replica.tally?.activity, alarm: indexAlarm)
     }
 
-    /// Lets others at a database in memory that was this connection's alone.
+    /// Ends this connection's exclusive use of an in-memory database.
     private func shareMemory() throws(StoreError) {
         guard !isShared else { return }
         try options.pages?.handOver(connection)
         try connection.execute("PRAGMA locking_mode = NORMAL")
-        // The lock goes with the end of the next look at the file.
+        // SQLite releases the exclusive lock at the end of the next read.
         _ = try connection.integer("SELECT count(*) FROM __patina_meta")
         isShared = true
     }
 
-    /// Does what a node asks for. Never throws: what fails is in the result, and in `failure` when it is for good.
+    /// Performs an operation for the node. It never throws: an error is in the result, and also in `failure` if it is fatal.
     public func perform(_ operation: StoreOperation) -> StoreResult { StoreResult(execute(StoreTask(operation))) }
 
     /// The form of `perform` that the simulator and the runtime use.
@@ -254,7 +254,7 @@ public final class Store: TransactionOwner {
                     try concernsPauses(chunks) ? applyBesidePauses(chunks, empties) : apply(chunks, empties)
                 }
             case .read(let request):
-                // What is served is what the database knows.
+                // Reads are served from the database, so it must have all ranges.
                 try writePostponedRanges()
                 return try VersionReader(clocks: clocks, limits: options.limits).read(request)
             case .audit(.repair(let table, let present, let row)):
@@ -273,7 +273,7 @@ public final class Store: TransactionOwner {
         }
     }
 
-    /// Lets queries see what the node knows of its members, in `__patina_members`.
+    /// Writes the node's view of the membership to `__patina_members`.
     public func show(_ changes: MemberChanges) throws(StoreError) {
         try checkUsable()
         let now = options.wallClock() / 1_000_000
@@ -297,14 +297,14 @@ public final class Store: TransactionOwner {
 
     func note(_ error: StoreError) {
         guard error.isFatal, failure == nil else { return }
-        // A file that somebody has overwritten looks damaged.
+        // An overwritten file causes corruption errors.
         if files.isWatching, !connection.isInTransaction { lookAfterFile(hasFailed: true) }
         if failure == nil { replica.crashGuard.failed(with: error) }
         failure = failure ?? error
     }
 
-    /// Runs `body` in a write transaction that holds the write lock from the start. When anything fails, everything is taken back;
-    /// what `body` may have changed in memory is read again if `changesMemory` says so.
+    /// Runs `body` in a transaction that holds the write lock from the start. Any error rolls it back, and also reloads the in-memory state
+    /// if `changesMemory` is set.
     func write<Result>(changesMemory: Bool = false, _ body: () throws(StoreError) -> Result) throws(StoreError) -> Result {
         let changes = replica.overlay.changes
         defer { replica.crashGuard.endTransaction() }
@@ -379,7 +379,7 @@ public final class Store: TransactionOwner {
         try clocks.refresh(fromStart: true)
     }
 
-    /// All pages were replaced, by those of a database with our actor and generation.
+    /// Reloads everything after a backup has replaced all pages.
     func reloadAfterInstallation() throws(StoreError) {
         context.recorder?.hasForeignChanges = true
         dropTakenCopy()
@@ -396,7 +396,7 @@ public final class Store: TransactionOwner {
         try replica.reloadCatalog()
         replica.tally?.follow(catalog, areReplaced: true)
         try reloadMemory()
-        // Versions of the snapshot's actor whose clocks it had not folded.
+        // The backup's actor may have versions with unflushed clocks.
         try foldClocksOfFormerIdentity()
         try derived.open(self)
         try openWriteLog()

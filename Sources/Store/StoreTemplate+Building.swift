@@ -2,10 +2,10 @@ import CSQLite
 import PatinaCore
 
 extension StoreTemplate {
-    /// Stands for the actor that each copy gets.
+    /// A placeholder for the actor that each database gets.
     private static let nobody = ActorID(high: 0, low: 0)
 
-    /// The same where its bytes are to be found. They are no UTF-8, so that no schema has them.
+    /// A placeholder that can be located in the pages. Its bytes are not valid UTF-8, so no schema contains them.
     private static let somebody = ActorID(high: 0xFF70_6174_696E_61FE, low: 0xFD73_6974_6530_31FC)
 
     /// Throws `StoreError.schema` for what `Store.applySchema` refuses.
@@ -19,7 +19,7 @@ extension StoreTemplate {
         defer { store.close() }
         _ = try store.applySchema(schema)
         while store.needsUpkeep { _ = try store.upkeep() }
-        // Generation 0 says that nobody has opened it.
+        // Generation 0 marks a database that was never opened.
         try Bookkeeping.writeMeta(store.connection, "generation", 0)
         let tables = store.catalog.tables.map(\.description)
         let keyings = store.catalog.keyings

@@ -1,7 +1,7 @@
 import PatinaCore
 
-/// What this database cannot know of the rows of a table: it dropped a part of them, forgot that some were deleted, or caught
-/// up after its peers had forgotten that.
+/// Decides whether this node is unable to judge a row that differs in an audit. That is the case when it has dropped a part of the table,
+/// has garbage-collected tombstones, or caught up after its peers had collected theirs.
 struct AuditEvidence {
     let connection: Connection
     let sites: SiteTable
@@ -9,7 +9,8 @@ struct AuditEvidence {
     /// False when nothing was ever dropped here.
     private let hasThinVersions: Bool
     private let collected: CollectedTombstones
-    /// A row that was written before this time may have been deleted and forgotten before this node caught up. Nil without a retention.
+    /// A row written before this time may have been deleted, and its tombstone collected, before this node caught up. Nil without a
+    /// retention.
     private let unknownBefore: Int64?
 
     init(_ table: Table, _ clocks: ClockTables) throws(StoreError) {
@@ -23,14 +24,14 @@ struct AuditEvidence {
         }
     }
 
-    /// Why nothing can be said about a row which others have otherwise; nil when its difference has to have another cause.
+    /// Returns why this node cannot judge a row that differs on other nodes, or nil when the difference must have another cause.
     ///
     /// - Parameters:
-    ///   - own: the row as it is here.
-    ///   - marks: what it is made of there.
-    ///   - causalLength: that of the row there; nil when it is not known.
-    ///   - times: when those versions were written that are of interest, where that is known better than here.
-    ///   - reach: how late a change may come, in nanoseconds: the row may have been deleted by somebody who did not have all of it.
+    ///   - own: the row on this node.
+    ///   - marks: the writes that the row consists of on the other nodes.
+    ///   - causalLength: the row's causal length on the other nodes; nil when it is unknown.
+    ///   - times: the timestamps of the relevant versions, where the other nodes know them better.
+    ///   - reach: the longest delay of a change, in nanoseconds. A node that lacked some of the row's changes may have deleted it.
     func doubt(
         about own: AuditedRow, madeOf marks: [AuditedRow.Mark], causalLength: UInt64? = nil, times: [AuditedRow.Origin] = [],
         reach: Int64 = 0
@@ -46,8 +47,8 @@ struct AuditEvidence {
         return nil
     }
 
-    /// Whether something was written long before the row here was inserted: the deletion between the two is forgotten, maybe
-    /// before this node was there.
+    /// Whether a write is much older than the local row's insertion. The tombstone between the two was then collected, possibly before this
+    /// node joined.
     private func isOfFormerLife(
         _ marks: [AuditedRow.Mark], beside own: AuditedRow, _ times: [AuditedRow.Origin], _ reach: Int64
     ) throws(StoreError) -> Bool {
@@ -59,10 +60,10 @@ struct AuditEvidence {
         return false
     }
 
-    /// A row that is not here went with its table; one that is here may lack what was in a column.
+    /// Whether the row is missing because its table was dropped, or lacks cells because a column was dropped.
     private func isDropped(_ own: AuditedRow, _ marks: [AuditedRow.Mark]) throws(StoreError) -> Bool {
         guard hasThinVersions else { return false }
-        // A sentinel without a cell of its version may stand for a cell that was left out, and has the same mark as that has elsewhere.
+        // A sentinel without a cell of its version may stand in for an omitted cell. It then has the mark that the cell has on other nodes.
         let hasItsCells = own.cells.contains { $0.mark.actor == own.sentinel?.actor && $0.mark.version == own.sentinel?.version }
         let known = own.causalLength == 1 && !hasItsCells ? own.cells.map(\.mark) : own.marks
         for mark in marks where !known.contains(mark) {

@@ -1,30 +1,30 @@
 import PatinaCore
 
-/// Reads rows for an audit: from the tables themselves, with what their clocks say of them. Works on any connection, within a snapshot.
+/// Reads rows and their clocks for an audit. It works on any connection, inside a read transaction.
 struct RowAuditor {
     let clocks: ClockTables
 
     private var connection: Connection { clocks.connection }
 
-    /// Rows of one slice, and of one of its ranges.
+    /// The number of rows in one survey, and in each range of it.
     private static let sliceRows = 512
     private static let rangeRows = 32
-    /// Rows that are told of a range at most: another node may have many more in it.
+    /// The most rows that are reported for one range. Another node may have many more rows in it.
     private static let toldRows = 4 * rangeRows
 
     func answer(_ task: AuditTask, byteLimit: Int) throws(StoreError) -> AuditResult {
         switch task {
         case .survey(let place): .survey(try survey(after: place))
         case .examine(let question): .answer(try examine(question, byteLimit: byteLimit))
-        case .repair: preconditionFailure("a reader repairs nothing")
+        case .repair: preconditionFailure("a reader cannot repair rows")
         }
     }
 
     // MARK: Tasks
 
-    /// The next rows behind a place; nil behind the last table.
+    /// Surveys the rows that follow `place`. Returns nil after the last table.
     private func survey(after place: AuditPlace) throws(StoreError) -> AuditSurvey? {
-        // By name, because every node numbers its tables otherwise.
+        // Tables are ordered by name, because their ids differ between nodes.
         let paused = try pausedNames()
         let tables = clocks.catalog.tables.filter { !paused.contains(folded($0.name)) }.sorted { folded($0.name) < folded($1.name) }
         guard let table = tables.first(where: { place.key == nil ? folded($0.name) > place.table : folded($0.name) >= place.table }) else {
@@ -86,12 +86,12 @@ struct RowAuditor {
         return answer
     }
 
-    /// Their rows differ on purpose.
+    /// Paused tables are expected to differ between nodes.
     private func pausedNames() throws(StoreError) -> [String] { try PauseSwitches.read(connection, clocks.catalog).map(\.table) }
 
     // MARK: Rows
 
-    /// A row by its key, also one that is not there; nil when the table cannot have it.
+    /// Reads a row by its key, even a deleted or unknown one. Returns nil when the key does not fit the table.
     func row(_ key: [UInt8], of audited: AuditedTable, withOrigins: Bool) throws(StoreError) -> AuditedRow? {
         guard let values = try? KeyFit.values(key, in: audited.table), !values.isEmpty else { return nil }
         let statement = try connection.statement(audited.select + " WHERE " + audited.bound("="))
@@ -115,7 +115,7 @@ struct RowAuditor {
         var values: [Value] = []
         for (key, comparison) in [(after, ">"), (through, "<=")] {
             guard let key else { continue }
-            // Bounds come from peers, too: one that is no key of this table bounds nothing here.
+            // Bounds also come from peers. One that is not a key of this table selects no rows.
             guard let bound = try? PackedKey.decode(key), bound.count == audited.table.keyColumns.count else { return }
             conditions.append(audited.bound(comparison, from: values.count + 1))
             values += bound
@@ -133,7 +133,7 @@ struct RowAuditor {
         let table = audited.table
         var key: [UInt8] = [UInt8(table.keyColumns.count)]
         for offset in table.keyColumns.indices { statement.appendKeyColumn(Int32(1 + offset), to: &key) }
-        // A record that is damaged, or another row's, says nothing of this one: the row counts as written by nobody.
+        // If the clock record is damaged or belongs to another row, the row counts as having no writes.
         guard let clock = try clock(of: table, statement.integer(0), key) else {
             return AuditedRow(key: key, causalLength: 1, cells: [], sentinel: nil)
         }
@@ -182,12 +182,12 @@ struct RowAuditor {
     }
 }
 
-/// A table as audits see it: its columns in the order of their names.
+/// A table as audits compare it. Its columns are ordered by name, so that the declared order does not matter.
 struct AuditedTable {
     let table: Table
     let columns: [(name: String, number: Int)]
     let shape: UInt64
-    /// The rowid or 0, the key columns, the columns.
+    /// Selects the rowid (or 0), the key columns and the other columns.
     let select: String
 
     init(_ table: Table) {
@@ -210,14 +210,14 @@ struct AuditedTable {
 
     var order: String { table.keyColumns.map { quoted($0.name) }.joined(separator: ", ") }
 
-    /// Compares the key with parameters.
+    /// Returns an SQL condition that compares the key with numbered parameters.
     func bound(_ comparison: String, from first: Int = 1) -> String {
         let parameters = table.keyColumns.indices.map { "?\(first + $0)" }.joined(separator: ", ")
         return "(\(order)) \(comparison) (\(parameters))"
     }
 }
 
-/// The digest of rows in their order.
+/// An order-dependent digest of the rows in a key range. Audits compare digests before they exchange rows.
 package struct RangeDigest {
     private var hasher = Fingerprint.Hasher(seed: 0x7261_6E67)
 
@@ -225,7 +225,7 @@ package struct RangeDigest {
 
     package mutating func add(_ row: AuditedRow) { hasher.combine(row.digest) }
 
-    /// Never 0, and begins anew.
+    /// Returns the digest, which is never 0, and resets it.
     package mutating func take() -> UInt64 {
         defer { hasher = Fingerprint.Hasher(seed: 0x7261_6E67) }
         return hasher.finish().low | 1
@@ -233,6 +233,6 @@ package struct RangeDigest {
 }
 
 extension AuditedRow {
-    /// What it takes in an answer, about.
+    /// The approximate size of the row in a response.
     fileprivate var bytes: Int { cells.reduce(64 + key.count) { $0 + 48 + $1.value.contentBytes } }
 }

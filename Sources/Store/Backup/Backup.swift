@@ -1,38 +1,38 @@
 import CSQLite
 import PatinaCore
 
-/// Backups of a database file, and databases from backups. `docs/guides/backup.md` says what is promised.
+/// Writes and restores backups of a database file. `docs/guides/backup.md` describes the guarantees.
 public enum Backup {
-    /// What `write` did.
+    /// The result of `write`.
     public struct Report: Hashable, Sendable {
-        /// Bytes of the backup.
+        /// The size of the backup.
         public var bytes: Int64
-        /// The actor of the database; in the backup it is one among others. Nil when the database was a copy itself.
+        /// The database's actor, which the backup treats like any other. Nil when the source was itself a backup.
         public var actor: ActorID?
     }
 
-    /// Who writes in a database that is restored.
+    /// The actor that writes in a restored database.
     public enum Identity: Hashable, Sendable {
-        /// An actor that nobody was before; drawn when the database is opened.
+        /// A new random actor, generated when the database is opened.
         case fresh
         /// The actor of the database that is replaced.
         case ofDatabase
         case actor(ActorID)
     }
 
-    /// What `restore` did.
+    /// The result of `restore`.
     public struct Restoration: Hashable, Sendable {
-        /// Bytes of the database before; nil when there was none.
+        /// The size of the replaced database; nil when there was none.
         public var bytesBefore: Int64?
         public var bytes: Int64
-        /// The actor of the restored database; nil: it takes a new one when it is opened.
+        /// The actor of the restored database. Nil means that a new one is generated when it is opened.
         public var actor: ActorID?
     }
 
-    /// Writes a consistent copy without an identity to `path`: one file, no log beside it.
+    /// Writes a consistent copy without an identity to `path`, as a single file without a WAL.
     ///
-    /// The database may be in use; its writer goes on and never waits. Changes committed after the beginning are not in the copy. While
-    /// the copy is made the database's log cannot be cut. The file appears under its name when it is whole and durable.
+    /// The database may be in use, and its writer is never blocked. Changes committed after the start are not included. The WAL cannot be
+    /// truncated while the backup runs. The file appears under its name only once it is complete and durable.
     public static func write(
         _ database: StoreLocation, to path: String, progressed: (CopyProgress) -> Void = { _ in }
     ) throws(BackupError) -> Report {
@@ -49,7 +49,7 @@ public enum Backup {
         }
     }
 
-    /// Copies a database to a new file, takes its identity out and its free pages, and leaves no log. Returns the identity.
+    /// Copies a database to a new file without its identity, its free pages and its WAL. Returns the identity.
     @discardableResult
     static func copy(
         _ database: StoreLocation, to path: String, _ progressed: (CopyProgress) -> Void
@@ -63,7 +63,7 @@ public enum Backup {
             let destination = try Connection(.file(path), readOnly: false, userStatementLimit: 0)
             defer { destination.close() }
             let actor = try CopyIdentity.read(source)?.actor
-            // Until it has its name nobody needs the copy.
+            // The file need not be durable until it is renamed.
             try destination.execute("PRAGMA synchronous = OFF")
             try PageCopy(from: source, to: destination).run(progressed)
             try finish(destination)
@@ -75,11 +75,11 @@ public enum Backup {
         try CopyIdentity(connection: copy).remove()
         try copy.execute("PRAGMA incremental_vacuum")
         copy.dropStatements()
-        // The pages say that the database keeps a log; a single file has none. Opening it as a database brings the log back.
+        // The copied header says WAL mode, but a backup is a single file. Opening it as a store switches WAL mode back on.
         try copy.execute("PRAGMA journal_mode = DELETE")
     }
 
-    /// How long another program's lock is waited for.
+    /// How long to wait for another process's lock.
     static let busyMilliseconds: Int32 = 30_000
 
     static func inStore<Result>(_ body: () throws(StoreError) -> Result) throws(BackupError) -> Result {
@@ -88,8 +88,8 @@ public enum Backup {
 }
 
 extension Backup {
-    /// Gives a backup the table `__corro_state`. Who seeds a new cluster from a backup of Corrosion writes its `cluster_id` there, and a
-    /// node that is restored from this one follows that too.
+    /// Adds the table `__corro_state` to a backup. Operators of Corrosion seed a new cluster by setting `cluster_id` there, and a node
+    /// restored from this backup honours that setting too.
     package static func addCorrosionState(to backup: String) throws(BackupError) {
         do throws(StoreError) {
             let connection = try Connection(.file(backup), readOnly: false, userStatementLimit: 0)

@@ -1,19 +1,18 @@
 import PatinaCore
 
-/// The identity of a copied database: taken out, so that two databases never write as one actor, and put in again.
+/// Removes the identity from a backup and assigns one on restore, so that two databases never write as the same actor.
 ///
-/// Works on the copy alone, in a transaction. The actor that wrote the original stays in the table of sites as one among others, with
-/// everything that is known of its versions.
+/// It changes only the backup, in a transaction. The original's actor stays in the site table like any other, with all its versions.
 struct CopyIdentity {
-    /// The row of `__patina_meta` that says that this is a copy, which takes an actor of its own when it is opened.
+    /// The key in `__patina_meta` that marks a backup. Such a database gets its own actor when it is opened.
     static let copyKey = "copy"
-    /// The row that says, while it is not 0, that the database was brought back from a backup and not opened since: its next version
-    /// must be above every number that its actor may have given out in the meantime.
+    /// The key whose value is not 0 between a restore and the next opening. The next version must then be above every number that the actor
+    /// may have used since the backup.
     static let restoredKey = "restored"
 
     let connection: Connection
 
-    /// The actor and generation of a database; nil when it is a copy that was never opened.
+    /// The actor and generation of a database; nil for a backup that was never opened.
     static func read(_ connection: Connection) throws(StoreError) -> (actor: ActorID, generation: UInt64)? {
         try checkFormat(connection)
         guard let site = try Bookkeeping.readMeta(connection, "site") else {
@@ -33,18 +32,18 @@ struct CopyIdentity {
     private static func checkFormat(_ connection: Connection) throws(StoreError) {
         let origin = try DatabaseOrigin(connection)
         guard origin == .patina else {
-            let advice = origin == .corrosion ? ", but of Corrosion: an agent takes it over, and so does `patina import corrosion`" : ""
-            throw .corrupt(message: "\(connection.name): not a database of Patina\(advice)")
+            let advice = origin == .corrosion ? ", but a Corrosion database: start an agent on it, or run `patina import corrosion`" : ""
+            throw .corrupt(message: "\(connection.name): not a Patina database\(advice)")
         }
         _ = try DatabaseFormat.read(connection)
     }
 
-    /// Takes the identity out, and the members: who opens the copy is nobody's peer yet.
+    /// Removes the identity and the members, since the node that opens the backup has not joined a cluster yet.
     func remove() throws(StoreError) {
         guard try Self.read(connection) != nil else { return }
         try transact { () throws(StoreError) in
             if let site = try Bookkeeping.readMeta(connection, "site") {
-                // Ranges may lag behind; those of other actors go on being found by their rows.
+                // The stored ranges may lag behind. Those of other actors can still be derived from their version rows.
                 let complete = try Bookkeeping.readComplete(connection, site: Int(site))
                 for range in complete.ranges { try Bookkeeping.writeRange(connection, site: Int(site), range) }
                 try keepSkipped(complete, site: Int(site))
@@ -53,7 +52,7 @@ struct CopyIdentity {
             try Bookkeeping.writeMeta(connection, "generation", 0)
             try Bookkeeping.writeMeta(connection, Self.copyKey, 1)
             try MembersTable.empty(connection)
-            // A database that an earlier build left has them in the other table.
+            // Older formats keep the members in `__patina_members`.
             if try DatabaseFormat.read(connection) >= 6 { try connection.execute("DELETE FROM __patina_contacts") }
             try DerivedStamp.remove(connection)
             try ChangeHistory.end(connection)
@@ -62,7 +61,8 @@ struct CopyIdentity {
         }
     }
 
-    /// Of its own numbers a database knows that it skipped what it lacks. Whoever opens the copy is somebody else, and could not tell.
+    /// Records the actor's own gaps as skipped numbers. The backup is opened by another actor, which could not tell them from missing
+    /// versions.
     private func keepSkipped(_ complete: IntervalSet, site: Int) throws(StoreError) {
         let sites = SiteTable()
         try sites.reload(connection)
@@ -71,8 +71,8 @@ struct CopyIdentity {
         if !skipped.isEmpty { try AbsentVersions.write(try AbsentVersions.read(connection) + skipped, connection) }
     }
 
-    /// Makes `actor` the identity of a copy.
-    /// - Parameter isRestored: the actor may have written more than the copy knows.
+    /// Makes `actor` the identity of a backup.
+    /// - Parameter isRestored: the actor may have written versions that the backup lacks.
     func give(_ actor: ActorID, generation: UInt64, isRestored: Bool) throws(StoreError) {
         try transact { () throws(StoreError) in try Self.give(connection, actor, generation: generation, isRestored: isRestored) }
     }

@@ -2,12 +2,12 @@ import CSQLite
 import Glibc
 import PatinaCore
 
-/// A consistent copy of a database without an identity, handed out in pieces: what a backup over a stream is made of.
+/// Produces a backup as a stream of pieces. Despite the name, it is unrelated to snapshot transfer between nodes.
 ///
-/// The copy is made at once, into a file beside the database that has no name any more (or in memory, for a database in memory), so
-/// that sending it slowly keeps neither the writer nor the log waiting. Not sendable: one thread at a time owns it.
+/// The whole backup is first written to an unlinked file beside the database (or to memory, for an in-memory database). A slow consumer
+/// therefore blocks neither the writer nor checkpoints. It is not `Sendable`: one thread at a time may use it.
 public final class SnapshotSource {
-    /// Bytes of the whole snapshot.
+    /// The size of the whole backup.
     public let byteCount: Int64
     /// The fingerprint of all bytes, for the sink.
     public let fingerprint: Fingerprint
@@ -19,11 +19,11 @@ public final class SnapshotSource {
         case memory([UInt8])
     }
 
-    /// Bytes that the fingerprint is computed over at once.
+    /// The size of each read while the fingerprint is computed.
     private static let readBytes = 1 << 20
 
-    /// Copies the database. Blocks as long as that takes.
-    /// - Parameter path: a file to make and remove; unused for a database in memory.
+    /// Copies the database, and blocks until that is done.
+    /// - Parameter path: a temporary file to create and remove; unused for an in-memory database.
     public init(of database: StoreLocation, temporaryFile path: String) throws(BackupError) {
         if case .memory = database {
             let bytes = try Backup.serialized(database)
@@ -92,20 +92,20 @@ public final class SnapshotSource {
     }
 }
 
-/// Takes the pieces of a snapshot until `Store.install` puts them into place.
+/// Collects and verifies the pieces of a streamed backup, for `Store.install` or `save(as:)`.
 public final class SnapshotSink {
     private let byteCount: Int64
     private let fingerprint: Fingerprint
     private var received: Int64 = 0
     private var sum = SnapshotFingerprint()
     private var memory: [UInt8] = []
-    /// Nil: kept in memory.
+    /// Nil when the backup is kept in memory.
     private let path: String?
     private var descriptor: Int32 = -1
 
     /// - Parameters:
-    ///   - byteCount: as the source says; no more is taken.
-    ///   - path: a file to make, removed with the sink; nil keeps the snapshot in memory.
+    ///   - byteCount: the size that the source announced. More bytes are refused.
+    ///   - path: a file to create, which is removed with the sink. Nil keeps the backup in memory.
     public init(byteCount: Int64, fingerprint: Fingerprint, file path: String?) throws(BackupError) {
         self.byteCount = byteCount
         self.fingerprint = fingerprint
@@ -121,9 +121,9 @@ public final class SnapshotSink {
         if let path { CopyFile.remove(path) }
     }
 
-    /// Takes the next piece. Throws `BackupError.damaged` when there is more than the source said.
+    /// Appends the next piece. Throws `BackupError.damaged` when the announced size is exceeded.
     public func append(_ piece: [UInt8]) throws(BackupError) {
-        guard received + Int64(piece.count) <= byteCount else { throw .damaged(reason: "more than its \(byteCount) bytes came") }
+        guard received + Int64(piece.count) <= byteCount else { throw .damaged(reason: "received more than the announced \(byteCount) bytes") }
         received += Int64(piece.count)
         sum.append(piece)
         guard let path else {
@@ -139,23 +139,23 @@ public final class SnapshotSink {
         }
     }
 
-    /// True when all bytes have come.
+    /// True when all bytes have arrived.
     public var isWhole: Bool { received == byteCount }
 
-    /// Throws `BackupError.damaged` unless all bytes have come and are what the source made.
+    /// Throws `BackupError.damaged` unless all bytes have arrived and match the fingerprint.
     public func checkWhole() throws(BackupError) {
-        guard isWhole else { throw .damaged(reason: "\(received) of \(byteCount) bytes came") }
-        guard sum.finish() == fingerprint else { throw .damaged(reason: "its bytes are others than those that were sent") }
+        guard isWhole else { throw .damaged(reason: "received \(received) of \(byteCount) bytes") }
+        guard sum.finish() == fingerprint else { throw .damaged(reason: "its checksum does not match") }
     }
 
-    /// Gives the file its final name, durably, once it is whole. An existing file is never replaced.
+    /// Verifies the file and durably gives it its final name. An existing file is never replaced.
     public func save(as name: String) throws(BackupError) {
         try checkWhole()
         guard let path else { preconditionFailure("a snapshot in memory has no file") }
         try CopyFile.rename(path, to: name, replacing: false)
     }
 
-    /// The snapshot as a database, once it is whole and what its source made.
+    /// Verifies the backup and opens it as a database.
     func database() throws(BackupError) -> Connection {
         try checkWhole()
         do throws(StoreError) {
@@ -167,7 +167,7 @@ public final class SnapshotSink {
     }
 }
 
-/// The fingerprint of bytes that come in pieces of any size.
+/// A streaming checksum whose result does not depend on how the bytes are split into pieces.
 struct SnapshotFingerprint {
     private var hasher = Fingerprint.Hasher(seed: 0x736E_6170_7368_6F74)
     private var rest: [UInt8] = []
@@ -197,7 +197,7 @@ struct SnapshotFingerprint {
 }
 
 extension Backup {
-    /// The bytes of a copy without an identity of a database in memory.
+    /// The bytes of a backup of an in-memory database.
     static func serialized(_ database: StoreLocation) throws(BackupError) -> [UInt8] {
         do throws(StoreError) {
             let source = try Connection(database, readOnly: true, userStatementLimit: 0)

@@ -1,13 +1,12 @@
 import Glibc
 import PatinaCore
 
-/// What stands before the bytes of a snapshot in a stream or a file: how many there are, and their fingerprint. With it, whoever reads the
-/// stream knows whether all of it has come, and unharmed.
+/// The header of a streamed backup: its size and checksum. It lets the reader detect a truncated or corrupted stream.
 public struct SnapshotHeader: Hashable, Sendable {
     public var byteCount: Int64
     public var fingerprint: Fingerprint
 
-    /// Bytes of the encoded header.
+    /// The size of the encoded header.
     public static let encodedBytes = 48
     /// "PATINASS", as bytes in this order.
     private static let magic: UInt64 = 0x5353_414E_4954_4150
@@ -18,13 +17,13 @@ public struct SnapshotHeader: Hashable, Sendable {
         self.fingerprint = fingerprint
     }
 
-    /// Magic, format, byte count, fingerprint, and the sum of these; little endian.
+    /// Magic, format, byte count, fingerprint, and a checksum of these, all little-endian.
     public var encoded: [UInt8] {
         let words = [Self.magic, Self.format, UInt64(byteCount), fingerprint.high, fingerprint.low]
         return (words + [Self.sum(words)]).flatMap { word in (0..<8).map { UInt8(truncatingIfNeeded: word >> (8 * $0)) } }
     }
 
-    /// Nil when the bytes are no header, or one that was damaged or is of another format.
+    /// Returns nil unless the bytes are an intact header of this format.
     public init?(_ bytes: [UInt8]) {
         guard bytes.count == Self.encodedBytes else { return nil }
         let words = bytes.withUnsafeBytes { buffer in
@@ -43,7 +42,7 @@ public struct SnapshotHeader: Hashable, Sendable {
         return hasher.finish().low
     }
 
-    /// True when a file begins as a snapshot's stream does, and not as a database.
+    /// True when a file starts like a streamed backup rather than like a database.
     public static func begins(_ path: String) -> Bool {
         let descriptor = open(path, O_RDONLY | O_CLOEXEC)
         guard descriptor >= 0 else { return false }
@@ -54,24 +53,24 @@ public struct SnapshotHeader: Hashable, Sendable {
 }
 
 extension SnapshotSource {
-    /// What a stream of this snapshot begins with.
+    /// The header that precedes the pieces in a stream.
     public var header: SnapshotHeader { SnapshotHeader(byteCount: byteCount, fingerprint: fingerprint) }
 
-    /// Bytes of a snapshot that are in memory at once.
+    /// How many bytes of a backup are held in memory at a time.
     public static var pieceBytes: Int { 256 << 10 }
 }
 
 extension SnapshotSink {
-    /// Reads a whole stream into a file: header, content, end. Takes `SnapshotSource.pieceBytes` of memory.
+    /// Reads a whole stream into a file, using `SnapshotSource.pieceBytes` of memory.
     ///
     /// - Parameters:
-    ///   - descriptor: a file or a pipe, read to its end.
-    ///   - path: a file to make, removed with the sink.
-    /// - Throws: `BackupError.damaged` when the stream is cut short, too long, or not what its source made.
+    ///   - descriptor: a file or a pipe, which is read to its end.
+    ///   - path: a file to create, which is removed with the sink.
+    /// - Throws: `BackupError.damaged` when the stream is truncated, too long or corrupted.
     public static func reading(_ descriptor: Int32, file path: String) throws(BackupError) -> SnapshotSink {
         let head = try read(descriptor, upTo: SnapshotHeader.encodedBytes)
         guard let header = SnapshotHeader(head) else {
-            throw .damaged(reason: head.count < SnapshotHeader.encodedBytes ? "only \(head.count) bytes came" : "it does not begin as one")
+            throw .damaged(reason: head.count < SnapshotHeader.encodedBytes ? "received only \(head.count) bytes" : "it has no valid header")
         }
         let sink = try SnapshotSink(byteCount: header.byteCount, fingerprint: header.fingerprint, file: path)
         while true {
@@ -83,7 +82,7 @@ extension SnapshotSink {
         return sink
     }
 
-    /// Fewer than `count` bytes at the end only.
+    /// Returns fewer than `count` bytes only at the end of the stream.
     private static func read(_ descriptor: Int32, upTo count: Int) throws(BackupError) -> [UInt8] {
         var problem: BackupError?
         let bytes = [UInt8](unsafeUninitializedCapacity: count) { buffer, filled in

@@ -1,13 +1,14 @@
 import CSQLite
 import PatinaCore
 
-/// The tables that say what is known of every actor's versions. They change in the transaction that changes the rows.
+/// The SQL for Patina's own tables that record every actor's versions, the stored chunks, the metadata and the known members. They are
+/// updated in the same transaction as the rows.
 enum Bookkeeping {
-    /// A version's row id is `site << 44 | version`: room for 500 years of 1,000 versions a second, and half a million actors.
+    /// A version's rowid is `site << 44 | version`. That allows 1,000 versions a second for 500 years, and half a million actors.
     static let versionBits: UInt64 = 44
     static let siteLimit = 1 << 19
     static let lastVersion: UInt64 = (1 << versionBits) - 1
-    /// The row of `__patina_meta` that says, while it is not 0, that the database was brought back from a backup and not opened since.
+    /// The key in `__patina_meta` whose value is not 0 between a restore from a backup and the next opening.
     static let restoredKey = "restored"
     /// The key in `__patina_meta` of `CatchUpRecord.Stored.catchUpAt`.
     static let catchUpKey = "catch-up-at"
@@ -41,7 +42,7 @@ enum Bookkeeping {
         contacts, MembersTable.definition,
     ]
 
-    /// The members to find the cluster by after a restart.
+    /// The members that the node contacts to rejoin the cluster after a restart.
     static let contacts = """
         CREATE TABLE __patina_contacts (actor BLOB NOT NULL PRIMARY KEY, address TEXT NOT NULL, generation INTEGER NOT NULL) WITHOUT ROWID
         """
@@ -52,7 +53,7 @@ enum Bookkeeping {
         _ connection: Connection, site: Int, version: UInt64, timestamp: HybridTimestamp, lastSequence: UInt64, keys: [UInt8],
         clocks: [UInt8]? = nil
     ) throws(StoreError) {
-        // A version has no row before it is complete, save in a damaged database. OR REPLACE costs more.
+        // A version has no row before it is complete, except in a damaged database. OR REPLACE is slower, so it is only the fallback.
         for kind in [FrequentStatement.insertVersion, .replaceVersion] {
             let statement = try connection.statement(kind)
             try statement.bind(1, versionID(site, version))
@@ -88,7 +89,7 @@ enum Bookkeeping {
 
     // MARK: Complete versions
 
-    /// Writes the complete range that now holds `version`, in place of the ranges that it swallowed.
+    /// Writes a range of complete versions, replacing the ranges that it contains.
     static func writeRange(_ connection: Connection, site: Int, _ range: ClosedRange<UInt64>) throws(StoreError) {
         let delete = try connection.statement(.dropRanges)
         try delete.bind(1, site)
@@ -102,10 +103,10 @@ enum Bookkeeping {
         try insert.run()
     }
 
-    /// The complete versions of a site as they are on disk. Versions above the last written range are complete when they have a row:
-    /// heads move with every transaction and merge, and their ranges are written only now and then.
+    /// Reads the complete versions of a site. Ranges are written only occasionally, so a version above the last written range counts as
+    /// complete if it has a row.
     ///
-    /// - Parameter versions: only these are of interest: what is read, and what it costs, is about them.
+    /// - Parameter versions: restricts the result, and the cost, to this range.
     static func readComplete(
         _ connection: Connection, site: Int, within versions: ClosedRange<UInt64> = 1...lastVersion
     ) throws(StoreError) -> IntervalSet {
@@ -142,7 +143,7 @@ enum Bookkeeping {
         var ends = [UInt64](repeating: 0, count: sites)
         let statement = try connection.statement("SELECT site, max(last) FROM __patina_ledger GROUP BY site")
         while try statement.step() {
-            // A site that does not exist is what `DatabaseCheck` names.
+            // `DatabaseCheck` reports a site that does not exist.
             if let site = Int(exactly: statement.integer(0)), ends.indices.contains(site) { ends[site] = statement.unsigned(1) }
         }
         return ends
@@ -157,7 +158,7 @@ enum Bookkeeping {
         return max(try lastWritten(connection, site: site), try newest.step() ? version(ofID: newest.integer(0)) : 0)
     }
 
-    /// The highest version of a site of which anything is on disk; 0 when nothing is.
+    /// The highest version of a site that is stored completely or in part; 0 when there is none.
     static func readHead(_ connection: Connection, site: Int) throws(StoreError) -> UInt64 {
         let statement = try connection.statement("SELECT coalesce(max(version), 0) FROM __patina_chunks WHERE site = ?1")
         try statement.bind(1, site)
@@ -166,7 +167,7 @@ enum Bookkeeping {
         return max(buffered, try readComplete(connection, site: site).max ?? 0)
     }
 
-    /// When the highest version of a site that has a row was written; nil when none has.
+    /// The timestamp of a site's highest version that has a row; nil when none has.
     static func readNewestTimestamp(_ connection: Connection, site: Int) throws(StoreError) -> HybridTimestamp? {
         let statement = try connection.statement(
             "SELECT timestamp FROM __patina_versions WHERE id BETWEEN ?1 AND ?2 ORDER BY id DESC LIMIT 1")
@@ -230,8 +231,8 @@ enum Bookkeeping {
         return intervals
     }
 
-    /// As `readChunks`, with the sequence numbers that each chunk accounts for where they are not all of its range.
-    /// - Parameter range: of the one chunk that is wanted; nil: all.
+    /// Like `readChunks`, and includes the sequence numbers that each chunk accounts for.
+    /// - Parameter range: selects the one chunk with this range; nil selects all.
     static func readBuffered(
         _ connection: Connection, site: Int, actor: ActorID, _ versions: ClosedRange<UInt64>, range: ClosedRange<UInt64>? = nil,
         withBodies: Bool
@@ -266,7 +267,7 @@ enum Bookkeeping {
             if !statement.isNull(6) {
                 do { buffered.claimed = try decodeIntervals(statement.blob(6)) } catch {
                     statement.reset()
-                    throw .corrupt(message: "\(connection.name): what a buffered chunk of \(actor) accounts for is damaged")
+                    throw .corrupt(message: "\(connection.name): the sequence numbers of a buffered chunk of \(actor) are damaged")
                 }
             }
             chunks.append(buffered)
@@ -321,8 +322,8 @@ enum Bookkeeping {
 
     /// Replaces the persisted members.
     ///
-    /// - Parameter written: those that are known to be persisted, so that only what differs is written; nil: not known. Both lists are
-    ///   in ascending order of actor.
+    /// - Parameter written: the members known to be persisted, so that only differences are written; nil when they are unknown. Both lists
+    ///   are sorted by actor.
     static func writeMembers(_ connection: Connection, _ members: [MemberRecord], over written: [MemberRecord]?) throws(StoreError) {
         if written == nil { try connection.statement("DELETE FROM __patina_contacts").run() }
         var former = (written ?? [])[...]
@@ -331,7 +332,7 @@ enum Bookkeeping {
             while let first = former.first, first.actor < member.actor { try deleteMember(connection, former.removeFirst().actor) }
             if former.first?.actor == member.actor, former.removeFirst() == member { continue }
             var address = member.address.description
-            // Both are bound anew before the statement runs again.
+            // Both parameters are bound again before the statement's next run.
             try withUnsafeBytes(of: (member.actor.high.bigEndian, member.actor.low.bigEndian)) { (actor) throws(StoreError) in
                 try insert.bindBorrowed(1, blob: actor)
                 try insert.bind(3, member.generation)
@@ -354,20 +355,20 @@ enum Bookkeeping {
     }
 }
 
-/// A chunk of a version that is not merged yet.
+/// A stored chunk of a partial or deferred version.
 struct BufferedChunk {
     var chunk: Chunk
-    /// Of its body, which may have been left out.
+    /// The size of its body, even if the body was not read.
     var bytes: Int
     /// The sequence numbers that the chunk accounts for; nil: all of its range.
     var claimed: IntervalSet?
 
-    /// What the ledger holds of it.
+    /// The ledger changes that record it.
     var changes: [LedgerChange] { chunk.id.changes(claiming: claimed) }
 }
 
 extension ChunkID {
-    /// The ledger's changes when a chunk has been buffered that accounts for `claimed`; nil: for all of its range.
+    /// The ledger changes for a stored chunk that accounts for `claimed`, or for its whole range if that is nil.
     func changes(claiming claimed: IntervalSet?) -> [LedgerChange] {
         guard let claimed else { return [.buffered(self)] }
         return claimed.ranges.compactMap { range in

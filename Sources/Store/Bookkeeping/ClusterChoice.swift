@@ -1,19 +1,20 @@
 import PatinaCore
 
-/// The cluster that an operator has put a running node into. It stands in `__patina_meta`, and so in backups.
+/// The cluster ID that an operator has assigned to a running node. It is stored in `__patina_meta`, so backups include it.
 ///
-/// The configuration may name a cluster too, and the later word holds. So it is kept what the configuration said when it was last seen.
+/// The configuration may name a cluster too, and the more recent change wins. To detect such a change, the configured value is stored as
+/// well.
 struct ClusterChoice: Equatable {
     static let key = "cluster"
     private static let configuredKey = "cluster_configured"
-    /// Where Corrosion has it, under the key `cluster_id`.
+    /// The table in which Corrosion stores it, under the key `cluster_id`.
     private static let corrosionTable = "__corro_state"
 
     var cluster: UInt16
-    /// 0: the configuration named none.
+    /// 0 when the configuration named none.
     var configured: UInt16
 
-    /// Nil when nobody has chosen.
+    /// Returns nil when no operator has assigned a cluster.
     static func read(_ connection: Connection) throws(StoreError) -> ClusterChoice? {
         guard let cluster = try Bookkeeping.readMeta(connection, key) else { return nil }
         return ClusterChoice(
@@ -28,13 +29,13 @@ struct ClusterChoice: Equatable {
 
     // MARK: Corrosion's table
 
-    /// Takes over the id of a database of Corrosion, within a transaction, unless one was chosen here since.
+    /// Imports the cluster ID of a Corrosion database, unless one was assigned since. It runs inside a transaction.
     static func takeOver(_ connection: Connection) throws(StoreError) {
         guard try read(connection) == nil, let cluster = try readCorrosionTable(connection) else { return }
         try write(ClusterChoice(cluster: cluster, configured: 0), connection)
     }
 
-    /// Takes what the table of a backup says, within a transaction, and drops it: queries would see it in place of the computed one.
+    /// Imports the cluster ID from a backup's table, then drops the table, which would hide the virtual one. It runs inside a transaction.
     static func takeFromBackup(_ connection: Connection) throws(StoreError) {
         if let cluster = try readCorrosionTable(connection), try cluster != read(connection)?.cluster {
             try write(ClusterChoice(cluster: cluster, configured: 0), connection)
@@ -56,7 +57,7 @@ struct ClusterChoice: Equatable {
         let text = statement.text(0)
         guard let cluster = UInt16(text) else {
             throw .statementRefused(
-                message: "cluster_id in its table \(corrosionTable) is '\(text.prefix(40))': make it a number from 0 to 65535", sql: "")
+                message: "cluster_id in table \(corrosionTable) is '\(text.prefix(40))': set it to a number from 0 to 65535", sql: "")
         }
         return cluster
     }

@@ -1,14 +1,14 @@
 import PatinaCore
 
-/// The layout of our tables in a database, and what brings an older one up to date.
+/// The format number of Patina's own tables, and the migration from older formats.
 enum DatabaseFormat {
-    /// The number that stands in `__patina_meta`.
+    /// The value of `format` in `__patina_meta`.
     static let current: Int64 = 6
-    /// The oldest layout that is still read. 5 added the tables of `HeldTables`; in 6 the members to find the cluster by are called
-    /// `__patina_contacts`, and `__patina_members` is for queries.
+    /// The oldest format that is supported. Format 5 added the `HeldTables`. Format 6 moved the persisted members to `__patina_contacts`,
+    /// and made `__patina_members` a table for queries.
     static let oldest: Int64 = 4
 
-    /// The layout of a database. Throws for one that this build does not read.
+    /// Reads a database's format. Throws when this release does not support it.
     static func read(_ connection: Connection) throws(StoreError) -> Int64 {
         guard let format = try Bookkeeping.readMeta(connection, "format") else {
             throw .corrupt(message: "\(connection.name): the database has lost its identity (a row of __patina_meta is missing)")
@@ -19,7 +19,7 @@ enum DatabaseFormat {
         return format
     }
 
-    /// Brings a database up to date, within the open transaction. Does nothing where it is.
+    /// Migrates a database to the current format, inside the open transaction.
     static func migrate(_ connection: Connection) throws(StoreError) {
         let format = try read(connection)
         guard format < current else { return }
@@ -36,7 +36,7 @@ enum DatabaseFormat {
         try Bookkeeping.writeMeta(connection, "format", current)
     }
 
-    /// Lets a connection that cannot write see an older database as if it were up to date.
+    /// Lets a read-only connection use an older database, by creating the missing tables as temporary ones.
     static func bridge(_ connection: Connection) throws(StoreError) {
         let format = try read(connection)
         guard format < current else { return }

@@ -1,6 +1,6 @@
 import PatinaCore
 
-/// Who has made a database.
+/// The program that created a database, as far as its tables show.
 enum DatabaseOrigin {
     case new, patina, corrosion, other
 

@@ -1,17 +1,18 @@
-/// The tables of what nodes wrote and a table here does not show as it was written (`docs/internals/merging.md`, "What a table does not
-/// take").
+/// The definitions of the tables for held values and held rows: replicated writes that the local table rejects or converts. See
+/// `docs/internals/merging.md`.
 enum HeldTables {
-    /// - Parameter temporary: for the connection alone, where the database is of a layout that has none.
+    /// - Parameter temporary: creates them for this connection only, in a database of an older format.
     static func definitions(temporary: Bool = false) -> [String] {
         let create = temporary ? "CREATE TEMP TABLE" : "CREATE TABLE"
         let tables = [
-            // Written values of cells. `number` is the column's in clock records. Without a `reason` the table shows a conversion.
+            // The original values of cells. `number` is the column's number in clock records. Without a `reason`, the table shows a
+            // converted value.
             """
             \(create) __patina_held (table_id INTEGER NOT NULL, key BLOB NOT NULL, number INTEGER NOT NULL, site INTEGER NOT NULL,
                 version INTEGER NOT NULL, sequence INTEGER NOT NULL, value, reason TEXT, key_text TEXT,
                 bytes INTEGER NOT NULL, PRIMARY KEY (table_id, key, number)) WITHOUT ROWID
             """,
-            // What versions did to rows that cannot exist here, each as a changeset of that row alone.
+            // Changes to rows that cannot exist here, each stored as a changeset of that one row.
             """
             \(create) __patina_held_rows (site INTEGER NOT NULL, version INTEGER NOT NULL, sequence INTEGER NOT NULL,
                 table_name TEXT NOT NULL, key BLOB NOT NULL, key_text TEXT NOT NULL, reason TEXT NOT NULL,
@@ -21,11 +22,11 @@ enum HeldTables {
         return tables + (temporary ? ["CREATE TEMP VIEW \(view)"] : [waitingIndex, rowIndex, "CREATE VIEW \(view)"])
     }
 
-    /// Conversions may be as many as there are rows; what waits is found without them.
+    /// There may be a converted value in every row. This index finds the rejected values without scanning those.
     private static let waitingIndex = "CREATE INDEX __patina_held_waiting ON __patina_held (table_id, key, number) WHERE reason IS NOT NULL"
     private static let rowIndex = "CREATE INDEX __patina_held_rows_key ON __patina_held_rows (table_name, key)"
 
-    /// Everything that is here and that no table shows, for whoever looks with SQL.
+    /// Lists every received change that no table shows, for operators who inspect the database with SQL.
     private static let view = """
         __patina_unapplied (table_name, key, column_name, reason, actor, version, bytes) AS
         SELECT t.name, h.key_text, c.name, h.reason, lower(hex(s.actor)), h.version, h.bytes

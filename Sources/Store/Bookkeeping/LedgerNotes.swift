@@ -1,12 +1,13 @@
 import PatinaCore
 import Synchronization
 
-/// What is known of versions and not in the database, for whoever reads beside the connection that writes.
+/// The writer's in-memory knowledge about versions and members, shared with the reading connections.
 final class LedgerNotes: Sendable {
     private struct State {
-        /// Complete versions that are not written yet (`PostponedRanges`). They stay here afterwards: a reader's snapshot may be older.
+        /// Complete versions that are not written yet (`PostponedRanges`). They stay here afterwards, because a reader's snapshot may be
+        /// older.
         var postponed: [(site: Int, versions: IntervalSet)] = []
-        /// Nil until a node has told.
+        /// Nil until the node has reported them.
         var absent: AbsentVersions?
         var members: MemberDetails?
     }
@@ -19,16 +20,17 @@ final class LedgerNotes: Sendable {
 
     func note(_ absent: AbsentVersions) { state.withLock { $0.absent = absent } }
 
-    /// Nil until a node has told.
+    /// Nil until the node has reported them.
     var members: MemberDetails? {
         get { state.withLock { $0.members } }
         set { state.withLock { $0.members = newValue } }
     }
 
-    /// The database is another one.
+    /// Called when the database's content has been replaced.
     func forget() { state.withLock { $0 = State(members: $0.members) } }
 
-    /// The complete versions of all sites that may not be in the database. To be taken before a snapshot, which has the earlier ones then.
+    /// The complete versions that may not be in the database yet. Read this before starting a read transaction, which then has all earlier
+    /// ones.
     var postponed: UnwrittenRanges.Versions { state.withLock { $0.postponed } }
 
     /// The complete versions of a site that may not be in the database.
@@ -36,16 +38,16 @@ final class LedgerNotes: Sendable {
         state.withLock { $0.postponed.first { $0.site == site }?.versions } ?? IntervalSet()
     }
 
-    /// The versions of an actor that are missing here and may be elsewhere.
+    /// The versions of an actor that are missing here and may exist on other nodes.
     func missing(_ entry: LedgerEntry, of actor: ActorID, isOwn: Bool) -> IntervalSet {
         let absent = state.withLock { $0.absent }
-        // As long as nobody has told otherwise, own numbers that we lack are numbers that we skipped.
+        // Until the node reports otherwise, gaps in its own versions are numbers that it skipped.
         return absent?.missing(entry, of: actor) ?? (isOwn ? IntervalSet() : entry.gaps)
     }
 }
 
 extension AbsentVersions {
-    /// The name in `__patina_meta`.
+    /// The key in `__patina_meta`.
     private static let key = "absent"
 
     static func write(_ bytes: [UInt8], _ connection: Connection) throws(StoreError) {
@@ -65,13 +67,13 @@ extension AbsentVersions {
 }
 
 extension VersionLedger {
-    /// What the database says of all actors.
+    /// Reads the ledger of all actors from the database.
     init(_ connection: Connection, _ sites: SiteTable) throws(StoreError) {
         self.init()
         for (site, actor) in sites.actors.enumerated() { try read(actor, site: site, from: connection) }
     }
 
-    /// Adds what the database says of an actor's versions.
+    /// Reads one actor's versions from the database.
     mutating func read(_ actor: ActorID, site: Int, from connection: Connection) throws(StoreError) {
         for range in try Bookkeeping.readComplete(connection, site: site).ranges { apply(.completed(actor, versions: range)) }
         let buffered = try Bookkeeping.readBuffered(connection, site: site, actor: actor, 1...Bookkeeping.lastVersion, withBodies: false)

@@ -32,7 +32,7 @@ package final class MemberDetails: Sendable {
     /// - Parameters:
     ///   - member: the `member_id` that all members share.
     ///   - hasCorrosionForms: if true, `ts` is a time, `updated_at` is text and `rtt_min` is set. Otherwise they are a generation, seconds
-    /// and NULL.
+    ///     and NULL.
     package init(cluster: UInt16, member: UInt16?, hasCorrosionForms: Bool) {
         self.member = member
         self.hasCorrosionForms = hasCorrosionForms

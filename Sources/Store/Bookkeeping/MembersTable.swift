@@ -1,11 +1,11 @@
 import PatinaCore
 
-/// `__patina_members`: what the node knows of every member, for queries. Local to this database, and written by nobody else.
+/// Maintains `__patina_members`, which exposes the node's view of the membership to queries. The table is not replicated.
 ///
-/// It is emptied whenever the database is opened: a member has a row from when this run of the node hears of it.
+/// It is emptied whenever the database is opened. A member gets its row when the running node first learns of it.
 enum MembersTable {
     static let definition = create("CREATE TABLE")
-    /// For a connection that cannot write, where the database is of a layout that has none.
+    /// For a read-only connection to a database of an older format.
     static let temporary = create("CREATE TEMP TABLE")
 
     private static func create(_ verb: String) -> String {
@@ -15,10 +15,10 @@ enum MembersTable {
         """
     }
 
-    /// What was known of the last run says nothing of this one.
+    /// Removes all rows, since the previous run's view is out of date.
     static func empty(_ connection: Connection) throws(StoreError) { try connection.execute("DELETE FROM __patina_members") }
 
-    /// Puts the rows of one database into another, in place of those that are there.
+    /// Replaces the rows of `target` with those of `source`.
     static func copy(from source: Connection, to target: Connection) throws(StoreError) {
         try empty(target)
         let rows = try source.prepareUncached("SELECT * FROM __patina_members ORDER BY actor")
@@ -36,7 +36,7 @@ enum MembersTable {
             try delete.bind(1, blob: actor.bytes)
             try delete.run()
         }
-        // A row that stays as it is costs nothing. Host and region stay while those of a new run are not known (?9).
+        // An unchanged row is not written. Host and region are kept while a restarted member has not announced its own (?9).
         let put = try connection.statement(
             """
             INSERT INTO __patina_members VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8)

@@ -1,15 +1,16 @@
 import PatinaCore
 
-/// Versions that are complete although nothing of them was written, because nothing of them won: known in memory, and written to
-/// `__patina_ledger` with the next merge that writes anything, or after a while. A crash in between loses nothing but the knowledge: sync
-/// brings the versions again, and they lose again.
+/// Complete versions that changed nothing, because they lost every conflict, and that are not yet recorded in `__patina_ledger`.
+///
+/// They are recorded with the next merge that writes anything, or by maintenance. A crash before that is harmless: sync fetches the
+/// versions again, and they lose again.
 struct PostponedRanges {
     /// In ascending order of site.
     private(set) var sites: [(site: Int, versions: IntervalSet)] = []
-    /// Additions since the last time that they were written.
+    /// The number of additions since the ranges were last written.
     private(set) var count = 0
 
-    /// So many additions are written at the latest.
+    /// The ranges are written after this many additions at the latest.
     static let limit = 64
 
     var isEmpty: Bool { sites.isEmpty }

@@ -1,42 +1,42 @@
 import PatinaCore
 
-/// The tables that remember what a schema has had, and what waits for a schema to come. `docs/guides/schemas.md` has the design.
+/// The SQL for Patina's own tables that record column numbers, dropped tables and columns, deferred versions and clean-up jobs. See
+/// `docs/guides/schemas.md`.
 enum SchemaBookkeeping {
     static let tables = [
-        // The numbers that clock records know columns by. Never given out again; the name of a dropped column is NULL.
+        // The numbers by which clock records refer to columns. They are never reused. A dropped column's name is NULL.
         """
         CREATE TABLE __patina_columns (table_id INTEGER NOT NULL, number INTEGER NOT NULL, name TEXT,
             PRIMARY KEY (table_id, number)) WITHOUT ROWID
         """,
-        // What was dropped, here or as a peer told; `column_name` is empty for a whole table. While `active`, what peers send for it
-        // is left out.
+        // Tables and columns that were dropped here or on a peer. `column_name` is empty for a whole table. While `active` is set, incoming
+        // changes to it are discarded.
         """
         CREATE TABLE __patina_dropped (id INTEGER PRIMARY KEY AUTOINCREMENT, table_name TEXT NOT NULL, column_name TEXT NOT NULL,
             active INTEGER NOT NULL, UNIQUE (table_name, column_name))
         """,
-        // Versions that may lack cells of something dropped. With a table's id: only those that list rows of it; 0: each of them, and -1
-        // as well, of something that was not dropped here.
+        // Thin versions, which may lack cells of a dropped table or column. A positive `table_id` restricts this to versions that list rows
+        // of that table. 0 means all versions in the range. So does -1, for a name that was not dropped here.
         """
         CREATE TABLE __patina_thin (dropped INTEGER NOT NULL, site INTEGER NOT NULL, table_id INTEGER NOT NULL, first INTEGER NOT NULL,
             last INTEGER NOT NULL, PRIMARY KEY (dropped, site, table_id, first)) WITHOUT ROWID
         """,
-        // Versions whose chunks lie in __patina_chunks because the schema does not fit them.
+        // Deferred versions: their chunks are in __patina_chunks because they do not fit the schema.
         """
         CREATE TABLE __patina_waiting (site INTEGER NOT NULL, version INTEGER NOT NULL, bytes INTEGER NOT NULL,
             PRIMARY KEY (site, version)) WITHOUT ROWID
         """,
-        // What is left to clear away: a table under a name of ours that is emptied and dropped, or (`kind` 1) clock records that are
-        // rid of dropped columns, from `cursor` on.
+        // Background clean-up jobs (`CleanupKind`). `cursor` is the position at which a job resumes.
         """
         CREATE TABLE __patina_cleanup (id INTEGER PRIMARY KEY AUTOINCREMENT, kind INTEGER NOT NULL, name TEXT NOT NULL, cursor BLOB)
         """,
     ]
 
-    /// In place of a table's id: versions that came without cells of what is there, because nobody had them. Should somebody turn up who
-    /// has, an audit takes them.
+    /// A special table id for versions that lack cells of an existing column because no peer had them. An audit fetches the cells if a node
+    /// that has them appears.
     static let lackingFromOthers: Int64 = -1
 
-    /// In place of a table's id: another program has dropped the table, so that its rows lack here and nobody meant it.
+    /// A special table id for versions whose rows are missing because another program dropped the table.
     static func lackingByAccident(_ table: Int64) -> Int64 { -1 - table }
 
     // MARK: Column numbers
@@ -55,7 +55,7 @@ enum SchemaBookkeeping {
         return names
     }
 
-    /// Gives numbers to the columns that have none, and takes the names of those that are gone, with what is held of them.
+    /// Assigns numbers to new columns. For dropped columns it clears the name and deletes the held values.
     static func registerColumns(_ connection: Connection, table: Int64, _ present: [String]) throws(StoreError) {
         let known = try readColumns(connection, table: table).map { $0.map(folded) }
         let wanted = Set(present.map(folded))
@@ -87,10 +87,10 @@ enum SchemaBookkeeping {
 
     private static let isNamed = "table_name = ?1 COLLATE NOCASE AND column_name = ?2 COLLATE NOCASE"
 
-    /// Notes that a table, or a column of it, is dropped. Returns the id of the note.
-    /// - Parameter active: what peers send for it is left out from now on; otherwise that stays as it is.
+    /// Records that a table or column is dropped, and returns the record's id.
+    /// - Parameter active: incoming changes to it are discarded from now on. False leaves that setting unchanged.
     static func noteDropped(_ connection: Connection, _ name: DroppedName, active: Bool = true) throws(StoreError) -> Int64 {
-        // The name may be there in another spelling.
+        // The name may already be recorded in another letter case.
         for sql in [
             "UPDATE __patina_dropped SET active = max(active, ?3) WHERE \(isNamed) RETURNING id",
             "INSERT INTO __patina_dropped (table_name, column_name, active) VALUES (?1, ?2, ?3) RETURNING id",
@@ -103,10 +103,10 @@ enum SchemaBookkeeping {
             while try statement.step() { id = id ?? statement.integer(0) }
             if let id { return id }
         }
-        throw .corrupt(message: "\(connection.name): a dropped column cannot be noted")
+        throw .corrupt(message: "\(connection.name): cannot record a dropped column")
     }
 
-    /// A table or column of this name exists again: what peers send for it is wanted.
+    /// Records that a table or column of this name exists again, so that incoming changes to it are merged.
     static func revive(_ connection: Connection, _ name: DroppedName) throws(StoreError) {
         let update = try connection.statement("UPDATE __patina_dropped SET active = 0 WHERE \(isNamed)")
         try update.bind(1, text: name.table)
@@ -114,7 +114,7 @@ enum SchemaBookkeeping {
         try update.run()
     }
 
-    /// Notes that versions may lack cells of something dropped.
+    /// Records that versions may lack cells of a dropped table or column.
     static func addThin(
         _ connection: Connection, dropped: Int64, site: Int, _ versions: ClosedRange<UInt64>, table: Int64
     ) throws(StoreError) {
@@ -169,7 +169,7 @@ enum SchemaBookkeeping {
         return totals
     }
 
-    /// The bytes that wait of a version; nil when it does not wait.
+    /// The stored size of a deferred version; nil when the version is not deferred.
     static func waitingBytes(_ connection: Connection, site: Int, version: UInt64) throws(StoreError) -> Int? {
         let statement = try connection.statement("SELECT bytes FROM __patina_waiting WHERE site = ?1 AND version = ?2")
         try statement.bind(1, site)
@@ -187,7 +187,7 @@ enum SchemaBookkeeping {
         try statement.run()
     }
 
-    /// Returns how much it was.
+    /// Returns the totals of the deleted entries.
     static func deleteWaiting(_ connection: Connection, site: Int, _ versions: ClosedRange<UInt64>) throws(StoreError) -> WaitingTotals {
         let statement = try connection.statement(
             "DELETE FROM __patina_waiting WHERE site = ?1 AND version BETWEEN ?2 AND ?3 RETURNING bytes")
@@ -210,15 +210,15 @@ enum SchemaBookkeeping {
 }
 
 enum CleanupKind: Int {
-    /// A table that is out of sight: its rows are deleted, then it is dropped.
+    /// Deletes the rows of a discarded table, and then drops it.
     case emptyTable = 0
-    /// The clock records of a replicated table still have cells of columns that were dropped.
+    /// Removes the cells of dropped columns from a table's clock records.
     case sweepClocks = 1
-    /// Rows of a replicated table may be those that tombstones with a `HashedKey` are of.
+    /// Looks for the rows that tombstones with a `HashedKey` refer to.
     case findDeletedRows = 2
 }
 
-/// A table that was dropped, or a column of a table. Equal to every other spelling that SQLite takes for the same names.
+/// The name of a dropped table or column. Like SQLite's identifiers, it compares without regard to ASCII case.
 struct DroppedName: Hashable, Comparable {
     var table: String
     /// Empty for the whole table.
@@ -235,7 +235,7 @@ struct DroppedName: Hashable, Comparable {
     }
 }
 
-/// How much waits for the schema.
+/// The number and total size of the deferred versions.
 struct WaitingTotals: Hashable {
     var versions = 0
     var bytes = 0

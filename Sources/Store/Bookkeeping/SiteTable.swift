@@ -1,13 +1,13 @@
 import PatinaCore
 
-/// The actors that clock records name by small numbers. A number is never given to another actor.
+/// Maps actors to the small site numbers that clock records use. A number is never reassigned.
 final class SiteTable {
     private(set) var actors: [ActorID] = []
     private var ordinals: [ActorID: Int] = [:]
 
     init() {}
 
-    /// That of a database in which nobody has written yet but its own actor.
+    /// The table of a database that knows only its own actor.
     init(_ own: ActorID) {
         actors = [own]
         ordinals = [own: 0]
@@ -15,7 +15,7 @@ final class SiteTable {
 
     var count: Int { actors.count }
 
-    /// Reads the table anew: at the start, and after a transaction that added actors was taken back.
+    /// Reloads the table: on opening, and after the rollback of a transaction that added actors.
     func reload(_ connection: Connection) throws(StoreError) {
         actors.removeAll()
         ordinals.removeAll()
@@ -32,7 +32,7 @@ final class SiteTable {
 
     func ordinal(of actor: ActorID) -> Int? { ordinals[actor] }
 
-    /// The number of an actor, given out now if need be. Must run within a write transaction.
+    /// Returns an actor's number, and assigns one if necessary. It must run inside a write transaction.
     func makeOrdinal(of actor: ActorID, _ connection: Connection) throws(StoreError) -> Int {
         if let known = ordinals[actor] { return known }
         guard actors.count < Bookkeeping.siteLimit else { throw .tooLarge(message: "more than \(Bookkeeping.siteLimit) actors") }

@@ -1,6 +1,6 @@
 import PatinaCore
 
-/// A row of the table of versions.
+/// A row of `__patina_versions`: the metadata and the key list of a complete version.
 struct StoredVersion {
     let actor: ActorID
     let site: Int

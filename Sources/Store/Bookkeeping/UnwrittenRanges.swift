@@ -1,11 +1,13 @@
 import PatinaCore
 
-/// How far the ranges in `__patina_ledger` lag behind the ledger in memory. They may, because that spares most transactions a page:
-/// versions past the written ranges are found by their rows when the database is opened, and those without rows are postponed.
+/// Tracks how far the ranges in `__patina_ledger` lag behind the ledger in memory.
+///
+/// The lag saves most transactions a page write. On opening, versions beyond the written ranges are derived from their rows in
+/// `__patina_versions`. Versions without a row are tracked in `PostponedRanges`.
 struct UnwrittenRanges {
     typealias Versions = [(site: Int, versions: IntervalSet)]
 
-    /// What is known, and where it is written.
+    /// The ledger to write, and the database to write it to.
     struct Books {
         let ledger: VersionLedger
         let sites: SiteTable
@@ -13,20 +15,20 @@ struct UnwrittenRanges {
         let connection: Connection
     }
 
-    /// So many of our own versions, and of those of all other actors, lie past the written ranges at most.
+    /// The most local versions, and the most versions of all other actors together, that may lie beyond the written ranges.
     static var ownVersionLimit: Int { 512 }
     static var foundByRowLimit: Int { 512 }
 
-    /// What is in the ledger and cannot be told from the database yet.
+    /// The versions in the ledger that cannot be derived from the database yet.
     var postponed = PostponedRanges() {
         didSet { notes.note(postponed) }
     }
     let notes = LedgerNotes()
-    /// Own versions since the range of our own complete versions was last written.
+    /// The number of local versions since the local ranges were last written.
     var ownVersions = Self.ownVersionLimit
-    /// The end of the last written range of each other site; a site that is missing has none.
+    /// The end of the last written range of each remote site. A site beyond the array has none.
     private var ends: [UInt64] = []
-    /// Versions of other actors past those ends, at most.
+    /// An upper bound on the number of remote versions beyond those ends.
     private(set) var foundByRow = 0
 
     /// How far the ranges are written. It is saved before a transaction and restored after a rollback.
@@ -35,7 +37,7 @@ struct UnwrittenRanges {
         set { (ends, foundByRow) = newValue }
     }
 
-    /// Reads the ledger, and finds out how far the ranges lag behind it.
+    /// Reads the ledger, and determines how far the ranges lag behind it.
     mutating func reload(_ connection: Connection, _ sites: SiteTable, ownSite: Int) throws(StoreError) -> VersionLedger {
         // Whatever the last run left unwritten is written with the next transaction.
         doubtOwnRanges()
@@ -46,7 +48,7 @@ struct UnwrittenRanges {
             guard let entry = ledger[actor] else { continue }
             let end = end(of: site)
             count += max(entry.contiguous, end) - end
-            // A range that is written in part goes on in its rows.
+            // The rest of a partly written range is derived from rows.
             for range in entry.beyond.ranges where range.upperBound > end { count += range.upperBound - max(range.lowerBound - 1, end) }
         }
         foundByRow = Int(clamping: count)
@@ -56,13 +58,13 @@ struct UnwrittenRanges {
         return ledger
     }
 
-    /// A transaction that may have written them was taken back.
+    /// Called after the rollback of a transaction that may have written the local ranges.
     mutating func doubtOwnRanges() { ownVersions = Self.ownVersionLimit }
 
     // MARK: Not writing
 
-    /// True when these versions, which have rows, need no range yet: all lie past what is written of their sites, as
-    /// `Bookkeeping.readComplete` expects, not too many do, and nothing is postponed.
+    /// True when the ranges of these versions, which all have rows, need not be written yet. That requires that they lie beyond the written
+    /// ranges (as `Bookkeeping.readComplete` expects), that the limit is not exceeded, and that nothing is postponed.
     func areFoundByRows(_ completed: Versions) -> Bool {
         guard postponed.isEmpty else { return false }
         var count = foundByRow
@@ -74,7 +76,7 @@ struct UnwrittenRanges {
         return true
     }
 
-    /// Notes versions whose ranges are not written.
+    /// Counts versions whose ranges are not written.
     mutating func leaveToRows(_ completed: Versions) {
         for (_, versions) in completed {
             for range in versions.ranges { foundByRow += Int(clamping: range.upperBound - range.lowerBound + 1) }
@@ -83,11 +85,11 @@ struct UnwrittenRanges {
 
     // MARK: Writing, within a transaction
 
-    /// Writes the ranges of complete versions that these lie in.
+    /// Writes the ranges that contain these complete versions.
     mutating func write(_ completed: Versions, _ books: Books) throws(StoreError) {
         for (site, versions) in completed {
             guard let entry = books.ledger[books.sites.actors[site]] else { continue }
-            // Ranges may lag behind; they must not once a version beyond them is written.
+            // Ranges may lag behind only until a range beyond them is written.
             var end = UInt64.max
             if site == books.ownSite {
                 try writeOwn(books)
@@ -104,14 +106,14 @@ struct UnwrittenRanges {
         }
     }
 
-    /// Writes the complete ranges of our own actor.
+    /// Writes the complete ranges of the local actor.
     mutating func writeOwn(_ books: Books) throws(StoreError) {
         guard ownVersions > 0, let entry = books.ledger[books.sites.actors[books.ownSite]] else { return }
         for range in entry.complete.ranges { try Bookkeeping.writeRange(books.connection, site: books.ownSite, range) }
         ownVersions = 0
     }
 
-    /// Writes, for each other actor, the ranges past those that are written.
+    /// Writes the unwritten ranges of all other actors.
     mutating func writeFoundByRows(_ books: Books) throws(StoreError) {
         for (site, actor) in books.sites.actors.enumerated() where site != books.ownSite {
             if let entry = books.ledger[actor] { try writePastEnd(of: site, entry, books.connection) }
@@ -138,7 +140,7 @@ struct UnwrittenRanges {
 }
 
 extension LedgerEntry {
-    /// The range of complete versions that a complete version lies in.
+    /// The range of complete versions that contains the given complete version.
     func completeRange(holding version: UInt64) -> ClosedRange<UInt64> {
         if version <= contiguous { return 1...contiguous }
         guard let range = beyond.ranges.first(where: { $0.contains(version) }) else {

@@ -1,7 +1,7 @@
 import PatinaCore
 
 extension CaptureBuffer {
-    /// Cuts the events into parts of at least `size`, but for the last one, so that no two parts have a row in common.
+    /// Splits the events into parts that have no row in common. Each part except the last has at least `size` events.
     func parts(of size: Int) -> [Range<Int>] {
         let ends = lastMentions()
         var parts: [Range<Int>] = []
@@ -17,10 +17,10 @@ extension CaptureBuffer {
         return parts
     }
 
-    /// For the first event about each row the position of the last one, and for each rollback that of the last event that it took back.
+    /// Maps the first event of each row to the position of its last event, and each rollback to the last event that it undid.
     private func lastMentions() -> [Int32] {
         var ends = events.indices.map { Int32($0) }
-        // Nothing can be inserted twice, or deleted twice, unless the other happens as well.
+        // A row cannot appear twice among inserts alone, or among deletes alone.
         if events.allSatisfy({ $0.kind == .insert }) || events.allSatisfy({ $0.kind == .delete }) { return ends }
         var mentions: [(hash: UInt64, position: Int32)] = []
         mentions.reserveCapacity(events.count)

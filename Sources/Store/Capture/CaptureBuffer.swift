@@ -1,24 +1,23 @@
 import CSQLite
 import PatinaCore
 
-/// What the open transaction has done to replicated rows so far, event by event, exact under every kind of rollback.
+/// The log of changes that the open transaction has made to replicated rows. It stays exact under every kind of rollback.
 ///
-/// Keys and values are written once, in the form in which they travel, into one byte array; the events point into it.
+/// Keys and values are written once, in their wire encoding, into one byte array. The events point into it.
 struct CaptureBuffer {
     enum Kind: Equatable {
-        /// `payload`: the value of every column, in order; of an event that was taken back, nothing.
+        /// `payload` has the value of every column, in order. It is empty after a rollback.
         case insert
         /// `payload`: for each changed column its number and its new value.
         case update
         case delete
-        /// The row took another primary key. `payload`: for each column `number << 1 | changed` and its new value.
+        /// The primary key changed. `payload` has `number << 1 | changed` and the new value for each column.
         case move
-        /// The next `count` events were taken back. They used up sequence numbers all the same, as many as they would have with their
-        /// rows' clocks: so they stay, without their values.
+        /// The next `count` events were rolled back. They still consume their sequence numbers, so they are kept without their values.
         case undone(count: Int32)
     }
 
-    /// Small, because a large transaction has very many.
+    /// It is kept small, because a large transaction has very many.
     struct Event {
         let kind: Kind
         private let tableIndex: Int32
@@ -59,18 +58,18 @@ struct CaptureBuffer {
     private(set) var violation: StoreError?
     /// The buffer's length when savepoint number n was opened.
     private var marks: [(events: Int, bytes: Int)] = []
-    /// How often SQLite has told of a rollback to a savepoint.
+    /// The number of rollbacks to a savepoint that SQLite has reported.
     private(set) var rollbacks = 0
-    /// Places in the buffer fit 32 bits, with room for the largest row of SQLite.
+    /// Offsets into the buffer must fit 32 bits, even after SQLite's largest possible row is appended.
     static let sizeLimit = 2 << 30
     private let valueLimit: Int
-    /// A key may have this part of a value's limit: a chunk carries at least a key and a value, and must fit a message.
+    /// A key may have 1/16 of a value's size limit, because a chunk carries at least a key and a value and must fit a message.
     static let keyShare = 16
 
     init(valueLimit: Int) { self.valueLimit = valueLimit }
 
     var isEmpty: Bool { events.isEmpty }
-    /// Bytes that the buffer takes; at most `sizeLimit` and a row.
+    /// The buffer's size in bytes, which exceeds `sizeLimit` by at most one row.
     var size: Int { bytes.count + events.count * MemoryLayout<Event>.stride }
 
     mutating func clear() {
@@ -90,7 +89,7 @@ struct CaptureBuffer {
 
     mutating func rolledBack(to number: Int) {
         rollbacks &+= 1
-        // A savepoint from before the buffer was enlisted: it began empty.
+        // A savepoint that was opened before the buffer was enlisted refers to the empty buffer.
         let mark = number < marks.count ? marks[number] : (events: 0, bytes: 0)
         guard mark.events < events.count else { return }
         let undone = Array(events[mark.events...])
@@ -99,12 +98,12 @@ struct CaptureBuffer {
         bytes.removeSubrange(mark.bytes...)
         append(.undone(count: Int32(undone.count)), table: 0, rowid: 0, from: bytes.count)
         for event in undone { appendUndone(event, kept, from: mark.bytes) }
-        // The same savepoint may be rolled back to again, which takes back what comes from here on.
+        // A second rollback to the same savepoint undoes only the events from here on.
         while marks.count <= number { marks.append((0, 0)) }
         marks[number] = (events.count, bytes.count)
     }
 
-    /// Appends an event that was taken back: its keys, and which columns it changed.
+    /// Appends an event that was rolled back, with its keys and the numbers of the columns that it changed.
     private mutating func appendUndone(_ event: Event, _ content: [UInt8], from offset: Int) {
         let start = bytes.count
         bytes.append(contentsOf: content[(event.key.lowerBound - offset)..<(event.newKey.upperBound - offset)])
@@ -131,7 +130,7 @@ struct CaptureBuffer {
         append(.insert, table: index, rowid: rowid, from: key.lowerBound, payload: start)
     }
 
-    /// Appends the value of every column. Small ones are put together beside the buffer, which is asked for room once.
+    /// Appends the value of every column. Small values are gathered on the stack first, so that the array grows only once.
     private mutating func appendAll(_ values: HookValues, _ table: Table) {
         let (columns, limit) = (table.capture, valueLimit)
         withUnsafeTemporaryAllocation(byteCount: Self.gatheredBytes, alignment: 1) { memory in
@@ -164,7 +163,7 @@ struct CaptureBuffer {
         ValueCodec.append(value, to: &bytes)
     }
 
-    /// As much as Swift puts on the stack.
+    /// The largest temporary allocation that Swift puts on the stack.
     private static var gatheredBytes: Int { 1_024 }
 
     private mutating func noteTooLarge(_ column: Int, of table: Table) {
@@ -177,7 +176,7 @@ struct CaptureBuffer {
         append(.delete, table: index, rowid: rowid, from: key.lowerBound)
     }
 
-    /// - Parameter scope: what alone may have changed; nil: anything.
+    /// - Parameter scope: the only columns that may have changed; nil means any.
     mutating func recordUpdate(
         _ values: HookValues, _ table: Table, index: Int, rowid: Int64, newRowid: Int64, scope: UpdatedColumns.Scope?
     ) {
@@ -235,7 +234,7 @@ struct CaptureBuffer {
         violation = violation ?? .statementRefused(message: "a row of \(table.name) was written through a blob handle", sql: "")
     }
 
-    /// An existing row of a table that becomes replicated. The statement's columns are the key columns, then the columns.
+    /// Records an existing row of a newly replicated table. The statement selects the key columns, then the other columns.
     mutating func recordAdopted(_ row: PreparedStatement, from first: Int32, _ table: Table, index: Int, rowid: Int64) {
         let keyStart = bytes.count
         bytes.append(UInt8(table.keyColumns.count))
@@ -245,7 +244,7 @@ struct CaptureBuffer {
         append(.insert, table: index, rowid: rowid, from: keyStart, payload: start)
     }
 
-    /// An event that nobody saw, put together from what is stored.
+    /// Records an event that was reconstructed from stored rows rather than seen by the hook.
     mutating func record(_ kind: Kind, key: [UInt8], _ payload: [UInt8], table: Int, rowid: Int64) {
         let start = bytes.count
         bytes += key
@@ -254,8 +253,8 @@ struct CaptureBuffer {
     }
 
     /// - Parameters:
-    ///   - start: where the key begins; the payload ends where the buffer does.
-    ///   - payload: nil: there is none.
+    ///   - start: the offset of the key. The payload extends to the end of the buffer.
+    ///   - payload: its offset; nil when there is none.
     private mutating func append(
         _ kind: Kind, table: Int, rowid: Int64, newRowid: Int64 = 0, from start: Int, newKey: Int? = nil, payload: Int? = nil
     ) {
@@ -270,7 +269,7 @@ struct CaptureBuffer {
         for (position, column) in table.keyCapture.enumerated() {
             let present = value(column.hook).normalized(column.affinity)
             if case .real(let number) = present, isNew, column.affinity.confuses(key: number) {
-                // SQLite takes it for the same key as the integer, and everybody who compares bytes does not.
+                // SQLite treats it as equal to the integer, but replication compares keys by their bytes.
                 violation =
                     violation
                     ?? .statementRefused(

@@ -2,12 +2,12 @@ import CSQLite
 import Glibc
 import PatinaCore
 
-/// What SQLite's callbacks see of a store: the capture buffer, the tables, and what is allowed at the moment.
+/// The state that SQLite's callbacks on the writing connection work with: the capture buffer, the catalog, and the current permissions.
 final class CaptureContext {
     enum Phase {
-        /// Statements of ours: nothing is captured, everything is allowed.
+        /// The store's own statements are running. Nothing is captured, and everything is allowed.
         case own
-        /// Statements of a user within a transaction: changes are captured, schema and bookkeeping are off limits.
+        /// A client's statements are running. Changes are captured, and the schema and Patina's own tables are protected.
         case user
     }
 
@@ -18,32 +18,32 @@ final class CaptureContext {
     /// Why the authorizer refused the statement that is being compiled.
     @exclusivity(unchecked) var refusal: String?
     @exclusivity(unchecked) var catalog: Catalog?
-    /// The columns that UPDATEs of the statement name that is being compiled.
+    /// The columns that the statement being compiled updates.
     @exclusivity(unchecked) private(set) var compiledUpdates: [(table: String, column: String)] = []
-    /// The table that the statement inserts into that is being compiled; triggers do not count.
+    /// The table that the statement being compiled inserts into, not counting triggers.
     @exclusivity(unchecked) private(set) var compiledInsert: String?
-    /// Of the statement that runs; nil: any column may change.
+    /// The columns that the running statement may change; nil means any.
     @exclusivity(unchecked) var updates: UpdatedColumns?
-    /// Why the transaction was stopped, once it has changed too many rows. SQLite takes everything back then, and the buffer is empty.
+    /// Why the transaction was interrupted for its size. SQLite then rolls it back, and the buffer is empty.
     private(set) var excess: StoreError?
-    /// Pages in the write-ahead log after the last commit that wrote any, once `watchLog` was called.
+    /// The number of pages in the WAL after the last commit that wrote any. It requires `watchLog`.
     private(set) var logPages = 0
 
-    /// Notes what changes in tables that somebody follows; nil when nobody can.
+    /// Records the changes to subscribed tables; nil when the store has no feed.
     @exclusivity(unchecked) var recorder: ChangeRecorder?
     private var isCapturing = false
-    /// Whose transaction runs, and what it may know; nil: everything.
+    /// The token that runs the transaction, and the schema that it may see. Nil means no restrictions.
     @exclusivity(unchecked) var bearer: Bearer?
     @exclusivity(unchecked) var visible: VisibleSchema?
 
     private let connection: OpaquePointer
     private let exactValues = ExactValues()
-    /// The table that the hook was called for last: its name as SQLite has it, its index.
+    /// The name and catalog index of the table of the hook's last call.
     @exclusivity(unchecked) private var lastTable: (name: [CChar], index: Int)?
 
     private let largestTransaction: Int
 
-    /// - Parameter largestTransaction: the rows that one may change.
+    /// - Parameter largestTransaction: the most rows that a transaction may change.
     init(connection: OpaquePointer, limits: Limits, largestTransaction: Int = .max) {
         self.connection = connection
         self.largestTransaction = largestTransaction
@@ -78,8 +78,8 @@ final class CaptureContext {
         guard buffer.size < limit else {
             return stop(
                 .tooLarge(
-                    message: "the changes of the transaction take more than \(limit >> 20) MiB of memory (perf.memory_mb): make several of "
-                        + "it"))
+                    message: "the changes of the transaction take more than \(limit >> 20) MiB of memory (perf.memory_mb): split it "
+                        + "into smaller transactions"))
         }
         if sqlite3_preupdate_blobwrite(connection) >= 0 {
             buffer.recordBlobWrite(table)
@@ -94,16 +94,16 @@ final class CaptureContext {
         }
     }
 
-    /// Ends the transaction before it takes more memory.
+    /// Interrupts the transaction before it uses more memory.
     private func stop(at table: Table) {
         let key = table.keyColumns.map { quoted($0.name) }.joined(separator: ", ")
         let tuple = table.keyColumns.count == 1 ? key : "(\(key))"
         stop(
             .tooLarge(
                 message:
-                    "the transaction changes more than \(largestTransaction) rows (perf.largest_transaction): make several of it, each "
-                    + "for a part of the rows, by ranges of the key or with … WHERE \(tuple) IN (SELECT \(key) "
-                    + "FROM \(quoted(table.name)) WHERE … LIMIT \(max(1, largestTransaction / 10))) until no row is left"))
+                    "the transaction changes more than \(largestTransaction) rows (perf.largest_transaction): split it into "
+                        + "smaller transactions, by key range or by repeating it with … WHERE \(tuple) IN (SELECT \(key) FROM "
+                        + "\(quoted(table.name)) WHERE … LIMIT \(max(1, largestTransaction / 10))) until no row is left"))
     }
 
     private func stop(_ error: StoreError) {
@@ -121,14 +121,14 @@ final class CaptureContext {
     /// True when a commit has to be turned into a rollback, because captured changes would be lost.
     var mustRefuseCommit: Bool { !buffer.isEmpty && !isFlushed }
 
-    /// Called before a user's statement is taken from the cache or compiled.
+    /// Called before a client's statement is compiled or taken from the cache.
     func willCompile() {
         if refusal != nil { refusal = nil }
         if compiledInsert != nil { compiledInsert = nil }
         if !compiledUpdates.isEmpty { compiledUpdates.removeAll(keepingCapacity: true) }
     }
 
-    /// Whether a user's statement may do this. Sets `refusal` when not.
+    /// The authorizer: decides whether a client's statement may do this, and sets `refusal` if not.
     func allows(
         _ action: Int32, _ first: UnsafePointer<CChar>?, _ second: UnsafePointer<CChar>?, trigger: UnsafePointer<CChar>?
     ) -> Bool {
@@ -136,14 +136,14 @@ final class CaptureContext {
         switch action {
         case SQLITE_FUNCTION:
             guard let second, let reason = AllowedSQL.refusal(of: second) else { return true }
-            // Triggers of ours call the first two, and texts that leave keys to the database the last.
+            // Patina's triggers call the first two functions. A rewritten INSERT without a key calls the third.
             if trigger != nil, strcmp(second, ExactValues.function) == 0 || strcmp(second, Connection.guardFunction) == 0 { return true }
             if strcmp(second, KeySource.function) == 0 { return true }
             refusal = reason
         case SQLITE_TRANSACTION: refusal = "BEGIN, COMMIT and ROLLBACK are not allowed: the statements of a request are one transaction"
         case SQLITE_SAVEPOINT:
             guard let second, String(cString: second).lowercased().contains(Table.reservedInfix) else { return true }
-            refusal = "savepoints with \(Table.reservedInfix) in their names are not for users"
+            refusal = "savepoint names that contain \(Table.reservedInfix) are reserved"
         case SQLITE_ATTACH, SQLITE_DETACH: refusal = "ATTACH, DETACH and VACUUM are not allowed"
         case SQLITE_PRAGMA: refusal = "PRAGMA is not allowed in a transaction"
         case SQLITE_CREATE_INDEX, SQLITE_CREATE_TABLE, SQLITE_CREATE_TEMP_INDEX, SQLITE_CREATE_TEMP_TABLE, SQLITE_CREATE_TEMP_TRIGGER,
@@ -158,7 +158,7 @@ final class CaptureContext {
             if action == SQLITE_INSERT, trigger == nil { compiledInsert = table }
             if action == SQLITE_UPDATE, let second { compiledUpdates.append((table, String(cString: second))) }
             guard table.contains(Table.reservedInfix) || table == "sqlite_sequence" || table.hasPrefix("sqlite_stat") else { return true }
-            refusal = "table \(table) is not for users to write"
+            refusal = "table \(table) is internal and read-only"
         default: return true
         }
         return false
@@ -171,7 +171,7 @@ final class CaptureContext {
         _ = try SQLiteHabits.ofLibrary()
         let context = Unmanaged.passUnretained(self).toOpaque()
         for code in [SavepointModule.register(connection, context), exactValues.install(connection)] where code != SQLITE_OK {
-            throw .sqlite(code: code, message: "what capture needs cannot be registered", sql: nil)
+            throw .sqlite(code: code, message: "cannot register the SQL functions for change capture", sql: nil)
         }
         sqlite3_commit_hook(
             connection,
@@ -189,7 +189,7 @@ final class CaptureContext {
         setCapturing(true)
     }
 
-    /// Counts the log's pages from now on, in place of moving them into the database when there are many.
+    /// Replaces SQLite's automatic checkpoints with a hook that only records the size of the WAL.
     func watchLog() {
         sqlite3_wal_hook(
             connection,
@@ -199,16 +199,16 @@ final class CaptureContext {
             }, Unmanaged.passUnretained(self).toOpaque())
     }
 
-    /// What the last commit left in the log was seen to.
+    /// Resets the recorded size once a checkpoint is under way.
     func forgetLog() { logPages = 0 }
 
-    /// Switches the preupdate hook. It is off while clocks are written, where it would only cost time.
+    /// Turns the preupdate hook on or off. It is off while clocks are written, where it would only cost time.
     func setCapturing(_ isOn: Bool) {
         isCapturing = isOn
         setHook(isOn)
     }
 
-    /// Switches capturing off for what writes the rows of tables by itself, as a merge does. Who follows the tables is told all the same.
+    /// Turns capture off for code that writes rows and clocks itself, such as a merge. Subscribers still see the changes.
     func stopCapturing() {
         isCapturing = false
         setHook(recorder?.isFollowing ?? false)

@@ -1,36 +1,36 @@
 import PatinaCore
 
-/// The changes of the last commits as they are kept in the database, written with the commits themselves: so that programs which follow all
-/// changes miss none, whatever stops them or the node.
+/// A durable log of recent changes, written in the commits themselves. Clients of the change stream resume from it after a disconnection or
+/// a restart of the node.
 ///
-/// Begins when somebody first asks for it, and ends when nobody has for a week. Each change has a number. Numbers only grow, and none is
-/// given out twice: their upper half is the database's generation, which moves with every opening.
+/// It starts with the first request, and is dropped after a week without one. Change numbers only grow and are never reused: their upper
+/// half is the database's generation, which increases with every opening.
 struct ChangeHistory {
-    /// The number of the last change that was forgotten, or the place where the history began. Nil while nothing is kept.
+    /// The number before the oldest change that is kept. Nil while there is no history.
     private(set) var floor: UInt64?
     private var next: UInt64
     private var bytes = 0
-    /// When somebody asked last, in seconds since 1970.
+    /// When a client last requested the history, in seconds since 1970.
     private var used: Int64 = 0
 
     fileprivate static let floorKey = "feed_floor"
     private static let usedKey = "feed_used"
     private static let generationKey = "feed_generation"
-    /// How long it is kept for nobody.
+    /// How long the history is kept without a request, in seconds.
     private static let patience: Int64 = 7 * 86_400
 
     static let table = "__patina_feed"
 
     init(generation: UInt64) { next = generation << 32 + 1 }
 
-    /// Reads how far it is.
+    /// Reads the history's bounds from the database.
     mutating func reload(_ connection: Connection) throws(StoreError) {
         floor = try Bookkeeping.readMeta(connection, Self.floorKey).map { UInt64(bitPattern: $0) }
         used = try Bookkeeping.readMeta(connection, Self.usedKey) ?? 0
         bytes = floor == nil ? 0 : Int(try connection.integer("SELECT coalesce(sum(length(changes)), 0) FROM \(Self.table)"))
     }
 
-    /// The database is opened once more. A history that another build did not go on with has a hole, and ends.
+    /// Continues the history in a new generation. If a release that did not maintain it has run in between, it has a gap and is dropped.
     static func go(on connection: Connection, from former: Int64, to generation: UInt64) throws(StoreError) {
         guard try Bookkeeping.readMeta(connection, floorKey) != nil else { return }
         if try Bookkeeping.readMeta(connection, generationKey) == former {
@@ -40,13 +40,13 @@ struct ChangeHistory {
         }
     }
 
-    /// Forgets everything, as a copy must: its numbers are another database's.
+    /// Drops the history. A backup does so too, because the change numbers belong to the original.
     static func end(_ connection: Connection) throws(StoreError) {
         try connection.execute("DROP TABLE IF EXISTS \(table)")
         try connection.execute("DELETE FROM __patina_meta WHERE key IN ('\(floorKey)', '\(usedKey)', '\(generationKey)')")
     }
 
-    /// Begins, or goes on for another week. Returns the number of the last change.
+    /// Starts the history, or extends its life by another week.
     mutating func keep(_ connection: Connection, generation: UInt64, now: Int64) throws(StoreError) {
         if floor == nil {
             try connection.execute(
@@ -59,7 +59,7 @@ struct ChangeHistory {
         used = now
     }
 
-    /// True when `keep` should be called again for those who listen.
+    /// True when `keep` should be called again on behalf of connected clients.
     func isAgeing(_ now: Int64) -> Bool { floor != nil && now - used > 3_600 }
 
     /// Adds the changes of the open transaction.
@@ -103,10 +103,10 @@ extension Connection {
 }
 
 extension CommittedChanges {
-    /// How many numbers the changes take in the history.
+    /// How many change numbers the changes use in the history.
     var historyCount: Int { entries.count + (incomplete.isEmpty ? 0 : 1) }
 
-    /// As the history keeps them: the tables, those that are incomplete, who made how many of the changes, and the changes.
+    /// The stored form: the tables, the incomplete tables, the originating versions and the changes.
     var encoded: [UInt8] {
         var result: [UInt8] = []
         func append(_ text: String) {
@@ -135,7 +135,7 @@ extension CommittedChanges {
         return result + bytes
     }
 
-    /// Reads what `encoded` gave.
+    /// Decodes `encoded`.
     package init(encoded: [UInt8]) throws(MalformedInput) {
         var reader = ByteReader(encoded)
         let limit = encoded.count
@@ -159,7 +159,7 @@ extension CommittedChanges {
             entries.append(Entry(table: word >> 2, hasBefore: word & 1 != 0, hasAfter: word & 2 != 0, start: 0))
         }
         bytes = Array(reader.rest)
-        // The values tell where each begins.
+        // The offset of each entry follows from the lengths of the values.
         var values = ByteReader(bytes)
         for index in entries.indices {
             entries[index].start = bytes.count - values.remaining

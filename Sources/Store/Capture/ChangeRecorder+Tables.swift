@@ -2,14 +2,14 @@ import CSQLite
 import PatinaCore
 
 extension ChangeRecorder {
-    /// Begins to note what the open transaction changes, in the tables that are followed at this moment.
+    /// Starts to record the open transaction's changes to the tables that have subscribers now.
     func begin(_ catalog: Catalog, _ connection: Connection, hasNewSchema: Bool, keepsHistory: Bool) throws(StoreError) {
-        // After a look at what others wrote, the schema may be another one too.
+        // The schema may also have changed when another process's commits were noticed.
         guard begin() || hasNewSchema else { return }
         let revision = feed.beginWriting()
         var followed: [Followed] = []
         self.keepsHistory = keepsHistory
-        // A history has every table, those to come included.
+        // The history covers every table, including future ones.
         let names = Set(feed.tables).union(keepsHistory ? catalog.tables.map(\.name) : [])
         for name in names.sorted() where name != PauseSwitches.table {
             guard let shape = try connection.shape(of: name) else { continue }

@@ -2,36 +2,37 @@ import CSQLite
 import Glibc
 import PatinaCore
 
-/// Notes the rows of followed tables that the open transaction changes, whoever wrote them: a client, a peer, or the store itself.
+/// Records the rows of subscribed tables that the open transaction changes, whether a client, a merge or the store itself wrote them.
 ///
-/// Exact under rollbacks. Of a statement that SQLite gave up half way, rows may stay that did not change; they cost a look and no more.
+/// It is exact under rollbacks. A statement that SQLite aborted may leave entries for unchanged rows, which only cost subscribers a check.
 final class ChangeRecorder {
     let feed: CommitFeed
     @exclusivity(unchecked) private(set) var changes = CommittedChanges()
-    /// The tables whose rows are noted, with what SQLite's hook knows their columns by.
+    /// The recorded tables, with the indexes of their columns in the preupdate hook.
     private var followed: [Followed] = []
-    /// What `feed` was asked to follow when the transaction began.
+    /// The revision of the feed's table list when the transaction began.
     private var revision = 0
-    /// Where SQLite keeps the names of the tables that this transaction changed, and the tables' places in `followed`; -1: not followed.
+    /// Caches the index in `followed` (or -1) by the address of SQLite's table name, for the current transaction.
     private var places: [(name: UnsafePointer<CChar>, index: Int)] = []
     /// Entries and bytes when savepoint number n was opened.
     private var marks: [Mark] = []
     /// Entries of transactions that made no version.
     private var silent: [Range<Int>] = []
     private var isFull = false
-    /// A row's key before and after an update, one behind the other.
+    /// A row's key before an update, followed by its key after it.
     private var key: [UInt8] = []
     /// The tables were not looked up yet, or the schema has changed since.
     private var isStale = true
-    /// Somebody else wrote the database: any row may be another one.
+    /// The database was changed without the hook, so any row may differ.
     var hasForeignChanges = false
-    /// The schema has changed since `follow`. Not so in the commit that tells of an earlier change, as of one that was taken back.
+    /// The schema has changed since `follow`. This is false in a commit that only reports an earlier change, such as one that was rolled
+    /// back.
     var isReshaped = false
 
     struct Followed {
         var table: CommittedChanges.Table
         var columns: [CaptureColumn]
-        /// By column, what the table shows for a record that lacks it.
+        /// By column, the value that the table shows for a record that lacks the column.
         var shortRecordValues: [Value]
     }
 
@@ -40,9 +41,9 @@ final class ChangeRecorder {
         fileprivate var bytes = 0
     }
 
-    /// Bytes of one transaction's rows. Of one that changes more only the tables are told.
+    /// The most bytes of rows that are recorded for one transaction. Beyond that, only the tables are reported.
     static let largestTransaction = 16 << 20
-    /// The same where a history has to have them.
+    /// The same limit when a `ChangeHistory` is kept.
     private let largestKept = QueryMemory.largestHistory
     var keepsHistory = false
 
@@ -50,13 +51,13 @@ final class ChangeRecorder {
 
     var isFollowing: Bool { !followed.isEmpty }
 
-    /// To be called when a transaction begins; true when the tables have to be looked up with `follow`.
+    /// Called when a transaction begins. Returns true when the tables must be looked up again with `follow`.
     func begin() -> Bool {
         clear()
         return feed.beginWriting() != revision || isStale
     }
 
-    /// The transaction was taken back.
+    /// Called after a rollback.
     func end() {
         clear()
         feed.endWriting()
@@ -71,7 +72,7 @@ final class ChangeRecorder {
         clear()
     }
 
-    /// Takes back everything since the transaction began.
+    /// Discards everything that was recorded since the transaction began.
     func clear() {
         marks.removeAll(keepingCapacity: true)
         places.removeAll(keepingCapacity: true)
@@ -84,23 +85,23 @@ final class ChangeRecorder {
         changes.incomplete = []
     }
 
-    /// What a history keeps of the transaction that is about to be committed.
+    /// The part of the committing transaction that the history stores.
     func kept() -> CommittedChanges {
         guard isReshaped || hasForeignChanges else { return silent.isEmpty ? changes : changes.without(silent) }
-        // Rows were noted by the columns that the tables had before, or by nobody.
+        // The rows were recorded with the tables' old columns, or not at all.
         var kept = CommittedChanges()
         let touched = Set(changes.entries.map { changes.tables[$0.table].name } + changes.incomplete)
         kept.incomplete = (hasForeignChanges ? Set(followed.map(\.table.name)) : touched).sorted()
         return kept
     }
 
-    /// What was noted, for the commit that has just been made.
+    /// Returns the recorded changes of the commit that has just been made.
     func take(changesSchema: Bool) -> CommittedChanges {
         var taken = changes
         end()
         taken.changesSchema = changesSchema
         if isReshaped {
-            // Rows were noted by the columns that the tables had before.
+            // The rows were recorded with the tables' old columns.
             taken.entries = []
             taken.bytes = []
             taken.origins = []
@@ -110,7 +111,7 @@ final class ChangeRecorder {
             taken.incomplete = followed.map(\.table.name)
             hasForeignChanges = false
         }
-        // Who asked for a table meanwhile has missed rows of it.
+        // A client that subscribed to a table during the transaction has missed rows of it.
         if feed.revision != revision {
             let known = followed.map(\.table.name)
             taken.incomplete += feed.tables.filter { !known.contains($0) }
@@ -118,15 +119,15 @@ final class ChangeRecorder {
         return taken
     }
 
-    /// The changes since the last call were made by a version.
+    /// Attributes the changes since the last call to a version.
     func endVersion(_ actor: ActorID, _ version: UInt64) {
         let end = changes.entries.count
         guard end > (changes.origins.last?.end ?? 0) else { return }
         changes.origins.append(CommittedChanges.Origin(end: end, actor: actor, version: version))
     }
 
-    /// What a transaction has changed since then is no news to other nodes: its rows are as they were, or in tables that are not
-    /// replicated. A history is to be the same at all nodes.
+    /// Excludes the changes since `mark` from the history, which must be the same on all nodes. They produced no version: the rows are
+    /// unchanged, or their tables are not replicated.
     func endWithoutVersion(since mark: Mark) {
         if mark.entries < changes.entries.count { silent.append(mark.entries..<changes.entries.count) }
     }
@@ -159,7 +160,7 @@ final class ChangeRecorder {
     func rowChanges(_ operation: Int32, _ name: UnsafePointer<CChar>, _ values: HookValues) {
         guard !isFull, let index = index(of: name) else { return }
         if operation == SQLITE_UPDATE, changesKey(values, followed[index]) {
-            // To other nodes it is another row, and so it is to all who follow the table.
+            // Other nodes see a key change as a delete and an insert, so subscribers do too.
             note(index, values, operation, hasBefore: true, hasAfter: false)
             note(index, values, operation, hasBefore: false, hasAfter: true)
         } else {
@@ -194,8 +195,8 @@ final class ChangeRecorder {
                     continue
                 }
                 if column.hook.oldReadsAsReal, case .real(let number) = value, number == number.rounded() {
-                    // It may be an integer that SQLite shows as REAL. A large one is not quite the one that the row had; and without a
-                    // type nothing tells a REAL that stays from an integer that becomes it.
+                    // The value may be an integer that the hook shows as REAL. A large one has lost precision. In a column without
+                    // affinity, an unchanged REAL cannot be told from an integer that becomes that REAL.
                     if number.magnitude >= 0x1p53 || column.affinity == .blob && hasAfter && value.isEqual(values.updated(column.hook)) {
                         noteIncomplete(index)
                     } else if column.affinity != .blob {

@@ -1,19 +1,19 @@
 import PatinaCore
 
-/// The clocks that the next few events of a transaction ask for, read in one statement: starting and ending a statement costs SQLite more
-/// than reading a row of a few bytes. What the overlay has an opinion about is left to `ClockTables.read`.
+/// Prefetches the clocks for the next few events of a transaction with one statement, because starting a statement costs SQLite more than
+/// reading a small row. Clocks that are in the overlay are left to `ClockTables.read`.
 ///
-/// Nothing of a transaction is written before all of its events are applied, so that reading early finds what reading late would.
+/// No clock is written before all events are applied, so an early read returns the same as a late one.
 struct ClocksAhead {
-    /// Events that are looked at together.
+    /// The number of events in one prefetch.
     private static let events = 32
     /// Fewer clocks are read one by one.
     private static let fewest = 3
 
-    /// Events before this one have been looked at.
+    /// The events before this position have been prefetched.
     private var end = 0
     private var table: Table?
-    /// What was read and not asked for yet; the next one is at the end.
+    /// The prefetched clocks that have not been taken yet, in reverse order.
     private var rowids: [Int64] = []
     private var clocks: [PendingRow.Found?] = []
 
@@ -48,8 +48,8 @@ struct ClocksAhead {
         clocks = try stored.readStored(table, rowids: rowids[...]) { PendingRow.Cell($0) }
     }
 
-    /// Takes the clock of a row that one of these events changes, so that whoever changes it need not copy it; nil when it was not read,
-    /// `.some(nil)` when there is none.
+    /// Removes and returns a row's prefetched clock, so that the caller can change it without a copy. Returns nil when it was not
+    /// prefetched, and `.some(nil)` when the row has no clock.
     mutating func take(_ rowid: Int64, of table: Table) -> PendingRow.Found?? {
         guard self.table === table, let index = rowids.lastIndex(of: rowid) else { return nil }
         rowids.remove(at: index)

@@ -1,4 +1,4 @@
-/// A text with insertions, made in the order of the text.
+/// Builds a modified copy of an SQL text. Edits must be made from left to right.
 struct EditedText {
     private let original: [UInt8]
     private var result: [UInt8] = []

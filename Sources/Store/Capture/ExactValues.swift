@@ -1,23 +1,24 @@
 import CSQLite
 import PatinaCore
 
-/// What SQLite's hook shows inexactly, or not at all, as the rows have it: whole numbers over 2^53 that arrive as REAL in a key
-/// (`HookIndexes.oldReadsAsReal`), where nothing tells them from their neighbours, and the column for which it shows the rowid
-/// (`HookIndexes.hidden`). Triggers of the connection's own see them as they are, right before the hook is called for the row.
+/// Supplies the values that SQLite's preupdate hook reports inexactly or not at all. These are integer keys above 2^53 that arrive as REAL
+/// (`HookIndexes.oldReadsAsReal`), and the column for which the hook returns the rowid (`HookIndexes.hidden`).
+///
+/// Temporary triggers pass the exact values to an SQL function right before the hook is called for the row.
 final class ExactValues {
-    /// An update may delete a row that is in its way, so the rows are kept apart.
+    /// The images are kept apart because an update may delete a conflicting row.
     enum Image: Int, CaseIterable { case inserted, before, after, deleted }
 
     static let function = "patina_exact_value"
 
-    /// By image: the values that were told last, with the hook's indexes of their columns.
+    /// By image, the values that a trigger passed last, with the hook's indexes of their columns.
     @exclusivity(unchecked) private var told: [[(index: Int32, value: OpaquePointer)]] = Image.allCases.map { _ in [] }
 
     @exclusivity(unchecked) private var hasTold = false
 
     deinit { forget() }
 
-    /// Registers the function that the triggers call. The values must outlive the connection's use.
+    /// Registers the function that the triggers call. This object must outlive the connection's use.
     func install(_ connection: OpaquePointer) -> Int32 {
         sqlite3_create_function_v2(
             connection, Self.function, -1, SQLITE_UTF8, Unmanaged.passUnretained(self).toOpaque(),
@@ -42,7 +43,7 @@ final class ExactValues {
         return true
     }
 
-    /// Frees what was told.
+    /// Frees the stored values.
     func forget() {
         guard hasTold else { return }
         for image in Image.allCases { forget(image) }
@@ -60,7 +61,7 @@ final class ExactValues {
         return HookValue(found.value)
     }
 
-    /// The whole number behind what the hook shows as REAL; nil when the row has a REAL there.
+    /// The integer that the hook shows as REAL; nil when the row really has a REAL there.
     func number(at index: Int32, isDeletion: Bool) -> Int64? {
         guard case .integer(let number) = value(index, isDeletion ? .deleted : .before) else { return nil }
         return number
@@ -71,15 +72,14 @@ final class ExactValues {
 
     // MARK: Triggers
 
-    /// Makes the triggers that tables need, in place of those that there are. Temporary ones: they belong to the connection, and no other
-    /// program meets them.
+    /// Creates or replaces the triggers that the tables need. They are temporary, so other connections do not see them.
     static func watch(_ tables: [Table], _ connection: Connection, isFresh: Bool) throws(StoreError) {
         if !isFresh { try unwatch(connection) }
         for table in tables {
             let keys = table.keyColumns.indices.filter { table.keyCapture[$0].hook.oldReadsAsReal }
             let hidden = table.columns.first { $0.hook.isHidden }
             if keys.isEmpty, hidden == nil { continue }
-            // Else they would not be called for a row that REPLACE deletes.
+            // Otherwise they would not fire for a row that REPLACE deletes.
             try connection.execute("PRAGMA recursive_triggers = ON")
             var old = keys.map { ", \(table.keyCapture[$0].hook.old), OLD.\(quoted(table.keyColumns[$0].name))" }.joined()
             if let hidden { old += ", \(HookIndexes.hiddenIndex), OLD.\(quoted(hidden.name))" }
@@ -94,9 +94,9 @@ final class ExactValues {
         }
     }
 
-    /// Takes the triggers away: a schema must not change under them.
+    /// Drops the triggers. This must precede a schema change.
     static func unwatch(_ connection: Connection) throws(StoreError) {
-        // Looking opens the temporary database, which every transaction then begins and commits, too.
+        // The query would open the temporary database, which every later transaction would then have to begin and commit.
         guard connection.mayHaveTemporaryTriggers else { return }
         let triggers = try connection.prepareUncached(
             "SELECT name FROM sqlite_temp_schema WHERE type = 'trigger' AND instr(name, '\(Table.reservedInfix)') > 0")
@@ -117,7 +117,7 @@ final class ExactValues {
             """)
     }
 
-    /// What a column will hold. Triggers see NULL where REPLACE puts the default of a NOT NULL column.
+    /// An SQL expression for the value that a column will hold. Triggers see NULL where REPLACE stores the default of a NOT NULL column.
     private static func stored(_ column: Column, of table: Table, _ connection: Connection) throws(StoreError) -> String {
         let new = "NEW.\(quoted(column.name))"
         guard let shape = try connection.shape(of: table.name), let declared = shape.column(named: column.name), declared.isNotNull,
@@ -125,7 +125,8 @@ final class ExactValues {
         else { return new }
         guard try DefaultValues().isRandomDefault(declared, in: shape) else { return "coalesce(\(new), (\(text)\n))" }
         let reason =
-            "NOT NULL constraint failed: \(table.name).\(column.name), whose default is another one each time: leave the column out"
+            "NOT NULL constraint failed: \(table.name).\(column.name), whose default is not constant: omit the column instead "
+                + "of passing NULL"
         return "coalesce(\(new), RAISE(ABORT, \(quotedText(reason))))"
     }
 }

@@ -1,12 +1,12 @@
 import CSQLite
 import PatinaCore
 
-/// The values of the row that the preupdate hook is called for.
+/// Reads the old and new values of the row for which the preupdate hook is running.
 struct HookValues {
     let connection: OpaquePointer
     let exactValues: Unmanaged<ExactValues>
     let isDeletion: Bool
-    /// Before and after the change.
+    /// The rowid before and after the change.
     let rowid: Int64
     let newRowid: Int64
 

@@ -1,4 +1,4 @@
-/// Where the parts of an INSERT are in its text. SQLite has compiled the text before, so that it is known to be correct.
+/// Locates the parts of an INSERT in its SQL text. SQLite has already compiled the text, so it is known to be valid.
 struct InsertText {
     /// The rows that the statement inserts.
     enum Source {
@@ -12,20 +12,20 @@ struct InsertText {
 
     struct Row {
         var values: [ArraySlice<SQLScanner.Token>]
-        /// Of the closing parenthesis.
+        /// The offset of the closing parenthesis.
         var end: Int
     }
 
     let text: [UInt8]
     let tokens: [SQLScanner.Token]
-    /// The names between the parentheses behind the table, in small letters; nil when there are no parentheses.
+    /// The column list after the table name, in lower case; nil when there is none.
     private(set) var columns: [String]?
-    /// Where one more name could be added to `columns`.
+    /// The offset at which a name can be appended to the column list.
     private(set) var columnsEnd = 0
     private(set) var source = Source.defaults(0..<0)
     private var position = 0
 
-    /// Nil for a text that is no INSERT.
+    /// Returns nil when the text is not an INSERT.
     init?(_ sql: String) {
         text = Array(sql.utf8)
         var scanner = SQLScanner(text)
@@ -45,7 +45,7 @@ struct InsertText {
         index < tokens.count && tokens[index].kind == .symbol(UInt8(ascii: symbol))
     }
 
-    /// The position of the first token from `start` on that is outside of parentheses and fits, or the end.
+    /// The position of the first matching token from `start` on that is outside of parentheses, or the end.
     private func find(from start: Int, _ fits: (Int) -> Bool) -> Int {
         var depth = 0
         for index in start..<tokens.count {
@@ -58,7 +58,7 @@ struct InsertText {
 
     /// Reads the text up to the rows.
     private mutating func readTarget() -> Bool {
-        // Behind a WITH clause, the last parenthesis of which ends right before. Its tables may be called `replace`.
+        // The keyword comes first or after a WITH clause's closing parenthesis. A common table expression may be named `replace`.
         position = find(from: 0) { index in
             guard index == 0 || isSymbol(index - 1, ")") else { return false }
             return word(index) == "INSERT" || word(index) == "REPLACE"
@@ -107,7 +107,7 @@ struct InsertText {
         source = readRows(upTo: end).map { .rows($0) } ?? .query(start..<tokens[end - 1].range.upperBound)
     }
 
-    /// The rows of VALUES; nil when the source is anything else, or more than that.
+    /// The rows of a plain VALUES clause; nil for any other source.
     private func readRows(upTo end: Int) -> [Row]? {
         guard word(position) == "VALUES" else { return nil }
         var rows: [Row] = []

@@ -1,20 +1,19 @@
 import CSQLite
 import PatinaCore
 
-/// Makes up keys for rows that were inserted without one, and that no other node makes up.
+/// Generates cluster-wide unique INTEGER PRIMARY KEY values for rows that are inserted without one.
 ///
-/// Each opening of a database counts from a place of its own among 2^53 numbers (all of which are exact in JavaScript). Two openings, of
-/// the same or of different nodes, meet with a probability of about the number of their keys in 2^53. A key that is there already is not
-/// taken, and counting goes on somewhere else.
+/// Each opening of a database counts up from its own pseudo-random start below 2^53, so that keys are exact in JavaScript. Two openings
+/// collide with a probability of about their number of keys divided by 2^53. If a key already exists, the counter jumps to a new start.
 final class KeySource {
-    /// The SQL function that gives the next key of the table with an id.
+    /// The SQL function that returns the next key for a table id.
     static let function = HelperFunctions.newKeyFunction
-    /// Smaller ones are those that people and programs choose.
+    /// Smaller keys are left to applications.
     private static let smallest: Int64 = 1 << 32
     private static let end: Int64 = 1 << 53
 
     private struct Counter {
-        /// Tells it from the others.
+        /// Distinguishes this counter from the others.
         var salt: [UInt64] = []
         var jumps: UInt64 = 0
         var next: Int64 = 0
@@ -28,13 +27,13 @@ final class KeySource {
 
     private let connection: Connection
     private let context: CaptureContext
-    /// Of this opening: its actor, generation and time.
+    /// The actor, generation and time of this opening.
     private let seed: [UInt64]
     private var shared = Counter()
-    /// For tokens that may not read everything, one for each table by its name: from the gaps between the keys of one they could count the
-    /// rows of the others.
+    /// Counters by table name, for tokens with restricted read access. With a shared counter, the gaps between keys would reveal how many
+    /// rows other tables have.
     private var separate: [String: Counter] = [:]
-    /// What looks for a key in a table, by the table's id.
+    /// By table id, the SQL that checks whether a key exists.
     private var lookups: [Int64: String] = [:]
 
     init(_ connection: Connection, _ context: CaptureContext, actor: ActorID, generation: UInt64, wall: Int64) throws(StoreError) {

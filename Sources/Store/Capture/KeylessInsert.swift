@@ -3,25 +3,25 @@ import PatinaCore
 
 /// An INSERT into a table with an INTEGER PRIMARY KEY that may leave the key to the database.
 ///
-/// SQLite would take the greatest key and add 1, as would all other nodes at the same moment: for the same key. So the statement has a twin
-/// that asks `KeySource` wherever the key is NULL or missing, and that runs when it is needed.
+/// SQLite would use the greatest key plus 1, and concurrent inserts on other nodes would get the same key. The statement is therefore
+/// rewritten to call `KeySource` wherever the key is NULL or missing. The rewritten form runs only when it is needed.
 final class KeylessInsert {
-    /// The twin's text.
+    /// The rewritten SQL.
     let sql: String
-    /// The twin, once it was needed.
+    /// The rewritten statement, compiled on first use.
     var compiled: PreparedStatement?
-    /// When none of these is NULL, each row has a key of its own; nil: nobody knows before the statement runs.
+    /// The parameters that supply the keys. If none is NULL, every row has a key. Nil when that cannot be known in advance.
     private let parameters: [ParameterNumbering.Parameter]?
 
     /// - Parameters:
-    ///   - key: the column that is the key, and its table's id.
-    ///   - columns: of the table, in order, without generated ones: those that VALUES without names are for.
-    /// - Returns: nil when each row has a key for certain.
+    ///   - key: the key column and its table's id.
+    ///   - columns: the table's columns in order, without generated ones, as an INSERT without a column list fills them.
+    /// - Returns: nil when every row certainly has a key.
     init?(_ statement: PreparedStatement, _ insert: InsertText, key: (column: String, table: Int64), columns: [String]) {
         let call = "\(KeySource.function)(\(key.table))"
         let names = insert.columns ?? columns.map { $0.lowercased() }
         let own = key.column.lowercased()
-        // Any name of the rowid is the key's, unless a column has it.
+        // Every alias of the rowid names the key, unless a column has that name.
         let aliases = ["rowid", "_rowid_", "oid"].filter { alias in !columns.contains { $0.lowercased() == alias } }
         let place = names.lastIndex { $0 == own || aliases.contains($0) }
         var text = EditedText(insert.text)
@@ -52,7 +52,7 @@ final class KeylessInsert {
             }
             if let parameters, parameters.isEmpty { return nil }
         case .query(let range):
-            // The bound keeps the query apart, so that keys are asked for in the order of its rows.
+            // The LIMIT keeps SQLite from flattening the subquery, so keys are generated in the order of its rows.
             let values = names.indices.map { "c\($0)" }
             text.insert("WITH __patina_rows (\(values.joined(separator: ", "))) AS (SELECT * FROM (", at: range.lowerBound)
             var results = values

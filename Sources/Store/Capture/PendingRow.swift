@@ -1,10 +1,10 @@
 import PatinaCore
 
-/// What the open transaction makes of one primary key: the state that its events add up to.
+/// The net effect of the open transaction on one primary key.
 struct PendingRow {
     /// Where the row's clock was before the transaction.
     enum Origin: Equatable {
-        /// Never heard of.
+        /// The key was unknown.
         case none
         case clock(rowid: Int64)
         case tombstone
@@ -36,8 +36,8 @@ struct PendingRow {
     var rowid: Int64
     var causalLength: UInt64
     var sentinel: SentinelClock?
-    /// Set while the row is a plain insert that nothing followed: column versions are 1, sequence numbers count from here, and
-    /// `freshValues` has the values in order. Saves the cells of the most common row of all.
+    /// Set while the row is a plain insert without later changes. Its column versions are then 1, its sequence numbers start here, and
+    /// `freshValues` has its values in order. This avoids allocating cells for the most common kind of row.
     var freshSequence: UInt64?
     var freshValues: Range<Int> = 0..<0
     /// In ascending order of column; empty while `freshSequence` is set.
@@ -46,11 +46,11 @@ struct PendingRow {
     var exists: Bool { causalLength & 1 == 1 }
 }
 
-/// A local transaction, folded: for each primary key that it touched one row, and the numbers of its version.
+/// The net effect of a local transaction: one `PendingRow` for each primary key that it touched, and its version numbers.
 struct FoldedTransaction {
     var rows: [PendingRow] = []
     var version: UInt64
-    /// Index of our own actor.
+    /// The site number of the local actor.
     var site: Int
     /// Sequence numbers that were used, those of overwritten cells included.
     var nextSequence: UInt64 = 0

@@ -1,7 +1,7 @@
 import CSQLite
 import PatinaCore
 
-/// What the store takes for granted about SQLite and SQLite does not promise: tried out once in each process, before a database is opened.
+/// Undocumented SQLite behaviour that the store relies on. It is probed once per process, before a database is opened.
 struct SQLiteHabits: Hashable {
     var hook: HookHabits
 
@@ -9,10 +9,10 @@ struct SQLiteHabits: Hashable {
         do throws(StoreError) { return .success(try SQLiteHabits(SQLiteTrial.run())) } catch { return .failure(error) }
     }()
 
-    /// Throws `StoreError.sqlite` when this SQLite does something in a way that is not known.
+    /// Throws `StoreError.sqlite` when the linked SQLite behaves in an unknown way.
     static func ofLibrary() throws(StoreError) -> SQLiteHabits { try found.get() }
 
-    /// Judges what a trial has seen.
+    /// Evaluates the observations of a probe.
     init(_ trial: SQLiteTrial) throws(StoreError) {
         func refuse(_ what: String) -> StoreError {
             .sqlite(
@@ -53,7 +53,7 @@ struct SQLiteHabits: Hashable {
 
         let (rowid, next) = (SQLiteTrial.rowid, SQLiteTrial.rowid + 1)
         guard trial.rowids == [rowid, rowid, rowid, rowid, next, next] else {
-            throw refuse("the preupdate hook does not tell the rowids of the rows that change")
+            throw refuse("the preupdate hook does not report the rowids of the rows that change")
         }
         guard trial.runsTriggers else { throw refuse("temporary triggers do not run before the preupdate hook") }
         guard [.integer(3), .real(3)].contains(trial.wholeReal) else {
@@ -64,13 +64,13 @@ struct SQLiteHabits: Hashable {
             throw refuse("the preupdate hook shows columns that were added in an unknown way")
         }
         guard trial.deletedRows == 2 else { throw refuse("the preupdate hook does not show each row that a DELETE removes") }
-        guard trial.tellsOfFailures else { throw refuse("it does not tell virtual tables when a statement that fails is taken back") }
-        guard trial.ignoresChecks else { throw refuse("ignore_check_constraints does not act on the statements compiled under it alone") }
+        guard trial.tellsOfFailures else { throw refuse("it does not notify virtual tables when a failed statement is rolled back") }
+        guard trial.ignoresChecks else { throw refuse("ignore_check_constraints does not apply to exactly the statements compiled under it") }
         guard trial.isThreadSafe else { throw refuse("it was built for a single thread") }
     }
 }
 
 extension HookNumbering {
-    /// Throws when this SQLite numbers columns in a way that is not known.
+    /// Throws when the linked SQLite numbers columns in an unknown way.
     init(_ shape: TableShape) throws(StoreError) { self.init(shape, try SQLiteHabits.ofLibrary().hook) }
 }

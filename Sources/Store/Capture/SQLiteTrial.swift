@@ -1,7 +1,7 @@
 import CSQLite
 import PatinaCore
 
-/// What SQLite did with a few rows in a database in memory; `SQLiteHabits` judges it.
+/// Runs a few statements in an in-memory database and records how SQLite behaves. `SQLiteHabits` evaluates the observations.
 struct SQLiteTrial: Hashable {
     /// The values that the hook had at each index. Column 1 of the tables is virtual, column 2 REAL, and column 3 holds `number`.
     struct Seen: Hashable {
@@ -11,19 +11,19 @@ struct SQLiteTrial: Hashable {
     }
 
     static let number: Int64 = 7
-    /// The places of the column that holds it: in CREATE TABLE, and among those that are stored.
+    /// The position of the column that holds `number`: in CREATE TABLE, and among the stored columns.
     static let (declared, stored) = (3, 2)
     static let defaultText = Array("given".utf8)
 
     var version = String(cString: sqlite3_libversion())
     var withRowid = Seen()
     var withoutRowid = Seen()
-    /// The same of a table whose column 1 is an INTEGER PRIMARY KEY behind a virtual one, and whose column 2 holds `number`: that one is
-    /// stored where the key was declared.
+    /// The same for a table whose column 1 is an INTEGER PRIMARY KEY after a virtual column. Its column 2 holds `number`, and is stored at
+    /// the key's declared position.
     var behindKey = Seen()
     static let (declaredBehindKey, storedBehindKey) = (2, 1)
     static let rowid: Int64 = 11
-    /// What the hook tells of a row that is inserted as `rowid`, gets the next one, and is deleted.
+    /// The rowids that the hook reports for a row that is inserted as `rowid`, moved to the next rowid, and deleted.
     var rowids: [Int64] = []
     /// A temporary trigger sees a row right before the hook does, also while triggers are switched off.
     var runsTriggers = false
@@ -33,11 +33,11 @@ struct SQLiteTrial: Hashable {
     /// deleted. A value that the hook reports as missing counts as `defaultText`.
     var copiedShortRecord: [Value] = []
     var deletedShortRecord: [Value] = []
-    /// Of two, by DELETE without WHERE.
+    /// How many of two rows the hook reports for a DELETE without WHERE.
     var deletedRows = 0
-    /// A virtual table hears when a statement fails in the middle.
+    /// A virtual table is notified when a statement fails midway.
     var tellsOfFailures = false
-    /// `PRAGMA ignore_check_constraints` acts when it is compiled, and on statements that are compiled under it, and leaves others alone.
+    /// `PRAGMA ignore_check_constraints` takes effect when it is compiled, and affects only the statements compiled under it.
     var ignoresChecks = false
     var isThreadSafe = sqlite3_threadsafe() != 0
 
@@ -67,7 +67,7 @@ struct SQLiteTrial: Hashable {
             var seen = Seen()
             seen.inserted = try see("INSERT INTO \(table) VALUES (11, 3, \(Self.number), 't')").new
             if !isWithoutRowid {
-                // REAL columns stand where the numbering says; a 3 occurs nowhere else.
+                // The REAL column's position depends on the numbering, but no other column holds a 3.
                 wholeReal = seen.inserted.first { $0 == .integer(3) || $0 == .real(3) } ?? .null
             }
             let updated = try see("UPDATE \(table) SET t = 'u'")
@@ -110,7 +110,7 @@ struct SQLiteTrial: Hashable {
         try connection.execute("UPDATE e SET id = id + 1")
         try connection.execute("DELETE FROM e")
         rowids = watcher.rows.rowids
-        // The values go before the connection does.
+        // `ExactValues` is freed before the connection is closed.
         try connection.execute("DROP TABLE e")
         sqlite3_create_function_v2(connection.handle, ExactValues.function, -1, SQLITE_UTF8, nil, nil, nil, nil, nil)
     }
@@ -124,7 +124,7 @@ struct SQLiteTrial: Hashable {
         do throws(StoreError) { try connection.execute("INSERT INTO c VALUES (1), (1)") } catch {}
         tellsOfFailures = context.buffer.rollbacks > 0
         connection.rollBack()
-        // The context goes before the connection does.
+        // The context is freed before the connection is closed.
         try connection.execute("DROP TABLE c")
         sqlite3_drop_modules(connection.handle, nil)
     }
@@ -147,21 +147,21 @@ struct SQLiteTrial: Hashable {
     }
 }
 
-/// Writes down what the preupdate hook shows.
+/// Records what the preupdate hook reports during a probe.
 private final class HookWatcher {
     struct Rows {
         var old: [Value] = []
         var new: [Value] = []
         var count = 0
-        /// Of each INSERT the new one, of each DELETE the old one, of each UPDATE both.
+        /// The new rowid of each INSERT, the old one of each DELETE, and both of each UPDATE.
         var rowids: [Int64] = []
         var wasTold = false
     }
 
     var rows = Rows()
-    /// What is noted for a column that the record lacks.
+    /// The value to record for a column that the record lacks.
     var missing = Value.null
-    /// Asked before the first row.
+    /// Called before the first row.
     var willSee: (() -> Bool)?
     private let connection: OpaquePointer
 
@@ -189,7 +189,7 @@ private final class HookWatcher {
         var result: [Value] = []
         for index in 0..<sqlite3_preupdate_count(connection) {
             var value: OpaquePointer?
-            // An index that this SQLite has no column for.
+            // The call fails for an index that has no column in this SQLite version.
             let code = read(connection, index, &value)
             result.append(code != SQLITE_OK ? .null : value == HookValues.missingValue ? missing : HookValue(value).copied)
         }

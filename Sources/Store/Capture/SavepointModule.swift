@@ -1,9 +1,9 @@
 import CSQLite
 
-/// A virtual table without rows, of which only the savepoint callbacks matter.
+/// An empty virtual table that exists only for its savepoint callbacks.
 ///
-/// SQLite tells virtual tables, and nobody else, when a savepoint is opened or rolled back to, the implicit ones of failing
-/// statements included. The table takes part in a transaction once something is deleted from it; see `enlist`.
+/// Virtual tables are SQLite's only way to report that a savepoint is opened or rolled back, including the implicit savepoint of a failing
+/// statement. The table joins a transaction when `enlist` deletes from it.
 enum SavepointModule {
     static let name = "__patina_savepoints"
     static let enlist = FrequentStatement.enlist.sql
@@ -15,7 +15,7 @@ enum SavepointModule {
         let module = UnsafeMutablePointer<sqlite3_module>.allocate(capacity: 1)
         module.initialize(to: sqlite3_module())
         module.pointee.iVersion = 2
-        // No xCreate: the table exists by itself under the module's name.
+        // Without xCreate the table is eponymous: it exists under the module's name.
         module.pointee.xConnect = { connection, context, _, _, table, _ in
             let code = sqlite3_declare_vtab(connection, "CREATE TABLE x (unused)")
             guard code == SQLITE_OK else { return code }

@@ -1,31 +1,31 @@
 import PatinaCore
 import Synchronization
 
-/// What commits have done to each replicated table since the store was opened. Any thread may look, and none waits for a transaction.
+/// Write statistics for each replicated table since the store was opened. Any thread can read them without waiting for a transaction.
 package final class TableActivity: Sendable {
-    /// Sums of what was done to one table.
+    /// The counters of one table.
     package struct Sums: Hashable, Sendable {
-        /// Rows that a version inserted, changed or deleted here, and rows that an audit mended.
+        /// Rows that a version inserted, updated or deleted here, and rows that an audit repaired.
         package var changes: UInt64 = 0
-        /// Cells of those, by where they were written. A deletion counts as one.
+        /// The cells of those rows, by origin. A deletion counts as one cell.
         package var localCells: UInt64 = 0
         package var remoteCells: UInt64 = 0
-        /// Rows more than before; negative for fewer.
+        /// The net change in the number of rows.
         package var growth: Int64 = 0
-        /// Merged rows in which a cell met another value with the same column version: neither writer knew of the other.
+        /// Merged rows with a concurrent write: a cell met a different value with the same column version.
         package var conflicts: UInt64 = 0
     }
 
     package struct Entry: Sendable {
         let description: TableDescription
         package internal(set) var sums = Sums()
-        /// Of the newest version that changed it, by its writer's clock.
+        /// The actor of the newest version that changed the table, by that actor's clock.
         package internal(set) var lastWriter: ActorID?
         /// Nanoseconds since 1970.
         package internal(set) var lastWritten: Int64 = 0
-        /// Another one when the rows are others than `sums` tell: the table was made anew, or a copy was installed.
+        /// Changes when `sums` no longer describes the rows, because the table was recreated or a snapshot was installed.
         package internal(set) var life: Int
-        /// Another one when indexes or columns may be.
+        /// Changes whenever the indexes or columns may have changed.
         package internal(set) var shape: Int
 
         package var name: String { description.name }
@@ -34,8 +34,7 @@ package final class TableActivity: Sendable {
     /// In the order of the catalog.
     let entries = Mutex<[Entry]>([])
 
-    /// - Parameter now: nanoseconds since 1970. What a clock that is ahead has stamped counts as written now, so that it does not hide
-    ///   who writes later.
+    /// - Parameter now: nanoseconds since 1970. Timestamps in the future are clamped to it, so that they do not hide later writers.
     package func tables(now: Int64) -> [Entry] {
         entries.withLock { entries in
             for place in entries.indices where entries[place].lastWritten > now { entries[place].lastWritten = now }
@@ -44,18 +43,18 @@ package final class TableActivity: Sendable {
     }
 }
 
-/// Counts what the open transaction does to each table, and adds it to a `TableActivity` once it is committed: a few additions for each
-/// row, and one lock for each commit. For the store's thread.
+/// Counts the open transaction's changes to each table, and adds them to a `TableActivity` on commit. That costs a few additions per row
+/// and one lock per commit. Only the store's thread may use it.
 final class WriteTally {
     struct Pending {
-        /// `Table.place`; negative: none.
+        /// `Table.place`, or a negative number for none.
         var place = -1
         var sums = TableActivity.Sums()
         var site = -1
         var written: Int64 = 0
     }
 
-    /// What `rollBack` goes back to.
+    /// A state that `rollBack` can restore.
     struct Mark {
         fileprivate let current: Pending
         fileprivate let others: [Pending]
@@ -65,11 +64,11 @@ final class WriteTally {
     /// Most transactions have one table, and need no array.
     @exclusivity(unchecked) private var current = Pending()
     @exclusivity(unchecked) private var others: [Pending] = []
-    /// Of the version at hand.
+    /// The origin of the current version.
     @exclusivity(unchecked) private var writer: (site: Int, written: Int64) = (-1, 0)
     private var catalogs = 0
 
-    /// Forgets what was not committed.
+    /// Discards the uncommitted counts.
     @inline(__always)
     func clear() {
         guard current.place >= 0 else { return }
@@ -77,11 +76,11 @@ final class WriteTally {
         if !others.isEmpty { others.removeAll(keepingCapacity: true) }
     }
 
-    /// What follows is of one version.
+    /// Starts the counts of a new version.
     @inline(__always)
     func enter(site: Int, _ timestamp: HybridTimestamp) { writer = (site, timestamp.unixNanoseconds) }
 
-    /// Rows of the version at hand have changed a table.
+    /// Counts rows that the current version has changed in a table.
     @inline(__always)
     func note(_ place: Int, rows: Int, cells: Int, growth: Int, isLocal: Bool) {
         guard rows > 0, turn(to: place) else { return }
@@ -97,7 +96,7 @@ final class WriteTally {
 
     func noteConflict(_ place: Int) { if turn(to: place) { current.sums.conflicts &+= 1 } }
 
-    /// A row was changed by no version.
+    /// Counts a row that an audit has repaired.
     func noteRepair(_ place: Int) { if turn(to: place) { current.sums.changes &+= 1 } }
 
     @inline(__always)
@@ -120,7 +119,7 @@ final class WriteTally {
 
     func rollBack(to mark: Mark) { (current, others) = (mark.current, mark.others) }
 
-    /// The transaction is committed.
+    /// Publishes the counts after a commit.
     func commit(_ sites: SiteTable) {
         guard current.place >= 0 else { return }
         activity.entries.withLock { entries in
@@ -147,11 +146,11 @@ final class WriteTally {
         (entry.lastWriter, entry.lastWritten) = (sites.actors[pending.site], pending.written)
     }
 
-    /// The tables are these from now on. Those that were there keep their sums.
+    /// Switches to a new catalog. Tables that existed before keep their counters.
     ///
-    /// - Parameter areReplaced: all rows are others.
+    /// - Parameter areReplaced: all rows were replaced.
     func follow(_ catalog: Catalog, areReplaced: Bool = false) {
-        // Places are others now.
+        // The tables' positions have changed.
         clear()
         catalogs += 1
         let (descriptions, number) = (catalog.tables.map(\.description), catalogs)
@@ -171,7 +170,7 @@ final class WriteTally {
 }
 
 extension WriteTally {
-    /// Rows of a local transaction that follow each other in one table.
+    /// Counts consecutive rows of a local transaction that belong to one table.
     struct Run {
         private var (place, rows, cells, growth) = (-1, 0, 0, 0)
 

@@ -1,6 +1,6 @@
 import PatinaCore
 
-/// Replays the events of a transaction in order, cell by cell, as cr-sqlite's triggers would have applied them.
+/// Reduces a transaction's events to their net effect. It replays them in order, cell by cell, as cr-sqlite's triggers would.
 struct TransactionFolder {
     private let buffer: CaptureBuffer
     private let events: Range<Int>
@@ -8,22 +8,22 @@ struct TransactionFolder {
     private let clocks: ClockTables
     private(set) var result: FoldedTransaction
     private var index = RowIndex()
-    /// The events that were taken back and are being applied, the outermost first: the position of the last of them, and the rows that
-    /// they touched as these were before.
+    /// The rolled-back spans that are being replayed, outermost first. Each has the position of its last event and the earlier state of its
+    /// rows.
     private var undone: [(end: Int, rows: [(row: Int, before: PendingRow)])] = []
     /// False while the rows are few enough to be searched one by one.
     private let usesIndex: Bool
     private static let searchedRows = 16
-    /// A row or cell went over `CellRun.versionLimit`, if only for a while.
+    /// A row or cell has exceeded `CellRun.versionLimit`, possibly only in events that were rolled back.
     private var reachedLimit = false
-    /// In some tables every insertion leaves a sentinel, which no change of the row replaces: see `Table.retention`.
+    /// In tables with a `Table.retention`, every insertion leaves a sentinel that updates do not replace.
     private let marksInsertions: Bool
-    /// The clocks that the next events will ask for, read together.
+    /// Prefetched clocks for the next events.
     private var ahead = ClocksAhead()
 
     /// - Parameters:
-    ///   - part: events that have no row in common with the others; nil: all.
-    ///   - sequence: what the parts before it have used.
+    ///   - part: a range of events that shares no row with the others; nil means all events.
+    ///   - sequence: the first sequence number that earlier parts have not used.
     init(
         _ buffer: CaptureBuffer, _ part: Range<Int>? = nil, from sequence: UInt64 = 0, tables: [Table], clocks: ClockTables, site: Int,
         version: UInt64, marksInsertions: Bool
@@ -57,19 +57,20 @@ struct TransactionFolder {
         return result
     }
 
-    /// Refuses what no peer would take.
+    /// Refuses counters that peers would reject.
     private func checkLimit() throws(StoreError) {
         for row in result.rows {
             let table = tables[row.table].name
             if row.causalLength > CellRun.versionLimit {
                 throw .tooLarge(
-                    message: "table \(table): a row's key cannot be used again: a peer says that it was used \(row.causalLength / 2) times")
+                    message: "table \(table): a row's key cannot be used again: a peer reports that it was used \(row.causalLength / 2) times")
             }
             guard let cell = row.cells.first(where: { $0.clock.columnVersion > CellRun.versionLimit }) else { continue }
             throw .tooLarge(
                 message:
-                    "table \(table): column \(tables[row.table].columns[cell.clock.column].name) of a row cannot be changed again: a peer "
-                    + "says that it was changed \(CellRun.versionLimit) times; delete the row and insert it anew")
+                    "table \(table): column \(tables[row.table].columns[cell.clock.column].name) of a row cannot be changed "
+                        + "again: a peer reports that it was changed \(CellRun.versionLimit) times; delete the row and insert it "
+                        + "again")
         }
     }
 
@@ -105,7 +106,7 @@ struct TransactionFolder {
         result.rows[row].freshValues = values
     }
 
-    /// Makes a row exist: an even causal length becomes odd. Its cells are the caller's business.
+    /// Makes a row exist by making its causal length odd. The caller sets the cells.
     private mutating func createRow(_ row: Int, rowid: Int64, alwaysWithSentinel: Bool) {
         let table = tables[result.rows[row].table]
         let isResurrection = result.rows[row].causalLength > 0
@@ -114,7 +115,7 @@ struct TransactionFolder {
         result.rows[row].rowid = rowid
         result.rows[row].cells = []
         result.rows[row].sentinel = nil
-        // A row that is all key has nothing else to say that it exists.
+        // A row with only key columns needs a sentinel to show that it exists.
         guard alwaysWithSentinel || isResurrection || table.columns.isEmpty else { return }
         let sequence = takeSequence()
         result.rows[row].sentinel = SentinelClock(site: result.site, version: result.version, sequence: sequence)
@@ -130,7 +131,7 @@ struct TransactionFolder {
     }
 
     private mutating func delete(_ row: Int) {
-        // A row that slipped in without a clock counts as created once.
+        // A row that was inserted without a clock counts as created once.
         let length = result.rows[row].causalLength
         result.rows[row].causalLength = length == 0 ? 2 : length + 1
         if length >= CellRun.versionLimit { reachedLimit = true }
@@ -140,14 +141,15 @@ struct TransactionFolder {
         result.rows[row].cells = []
     }
 
-    /// The old key is deleted; the new key is created and takes over the cells with their column versions raised by one, so that it
-    /// wins over what other nodes may have under that key; then the changed columns are written. A column without a cell holds its default
-    /// under the new key as well, and gets none; as with cr-sqlite, it uses a sequence number up all the same.
+    /// Handles a change of the primary key. The old key is deleted. The new key is created and takes over the cells with their column
+    /// versions raised by one, so that it wins over what other nodes have under that key. Then the changed columns are written.
+    ///
+    /// A column without a cell keeps its default and gets no cell. As in cr-sqlite, it still consumes a sequence number.
     private mutating func move(_ event: CaptureBuffer.Event) throws(StoreError) {
         let old = try find(event.table, event.key, rowid: event.rowid, isNewRow: false)
         materialize(old)
         let moved = result.rows[old].cells
-        // A row that slipped in without a clock may hold anything.
+        // A row without a clock may hold any values.
         let hasClock = result.rows[old].sentinel != nil || !moved.isEmpty
         var changes: [(column: Int, isChanged: Bool, value: Range<Int>)] = []
         var position = event.payload.lowerBound
@@ -197,7 +199,7 @@ struct TransactionFolder {
         result.rows[row].cells = (0..<count).map { column in
             let clock = CellClock(
                 column: column, columnVersion: 1, site: result.site, version: result.version, sequence: first + UInt64(column))
-            // An insert that was taken back has no values any more, and nobody looks at them.
+            // A rolled-back insert has no values, and they are never read.
             let hasValue = position < result.rows[row].freshValues.upperBound
             return PendingRow.Cell(clock: clock, value: hasValue ? buffer.skipValue(&position) : 0..<0)
         }
@@ -271,7 +273,7 @@ extension CaptureBuffer {
         }
     }
 
-    /// The extent of the encoded value at `position`, which moves behind it.
+    /// Returns the range of the encoded value at `position`, and advances past it.
     func skipValue(_ position: inout Int) -> Range<Int> { Self.skipValue(bytes, &position) }
 
     static func skipValue(_ bytes: [UInt8], _ position: inout Int) -> Range<Int> {

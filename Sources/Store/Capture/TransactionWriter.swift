@@ -1,27 +1,28 @@
 import PatinaCore
 
-/// Stores the clocks of a folded transaction and builds its chunks from the capture buffer, without reading anything back.
+/// Stores the clocks of a `FoldedTransaction` and builds its chunks from the capture buffer, without reading the rows again.
 struct TransactionWriter {
     let buffer: CaptureBuffer
     let folded: FoldedTransaction
     let tables: [Table]
     let clocks: ClockTables
     let chunkBytes: Int
-    /// False: everything goes to the tables at once.
+    /// If false, the clocks go straight to their tables instead of a `ClockLog`.
     let logsClocks: Bool
 
-    /// From so many inserted rows on, their clocks go to the table at once: they are neighbours there, as the rows are.
+    /// From this many inserted rows on, their clocks go straight to the table, where they are adjacent just as the rows are.
     private static let directInserts = 64
     /// Enough for most clock records.
     private static let recordBytes = 64
 
-    /// Writes the clocks and tombstones to their tables or, in the order in which they are to be replayed, into a log. Returns the log,
-    /// unless everything went to the tables, and the last sequence number; nil when the transaction, all in all, wrote nothing.
+    /// Writes the clocks and tombstones to their tables, or to a `ClockLog` in replay order.
+    ///
+    /// - Returns: the log, if any, and the last sequence number; nil when the transaction had no net effect.
     func writeClocks(_ tally: WriteTally?) throws(StoreError) -> (clocks: [UInt8]?, lastSequence: UInt64)? {
         var log = logsClocks ? ClockLog(rows: min(folded.rows.count, Self.directInserts)) : ClockLog()
         let insertsAlone =
             folded.rows.count >= Self.directInserts && folded.rows.allSatisfy { $0.freshSequence != nil && $0.origin == .none }
-        // First what goes, then what comes: a new row may have the rowid of an old one.
+        // Removals come first, because a new row may reuse the rowid of an old one.
         for index in folded.rows.indices where folded.rows[index].origin != .none {
             let row = folded.rows[index]
             guard isTouched(row) else { continue }
@@ -133,7 +134,7 @@ struct TransactionWriter {
 
     // MARK: Keys
 
-    /// The key list of a version of few rows.
+    /// The key list of a small version.
     func listKeys() -> [UInt8] {
         if folded.rows.count == 1 {
             let (row, table) = (folded.rows[0], tables[folded.rows[0].table])
@@ -146,7 +147,7 @@ struct TransactionWriter {
         return keys.finish()
     }
 
-    /// Lists the rows of a version of many, or of a part of it, in the order of their sequence numbers.
+    /// Writes the key pages of a large version, or of a part of it, in the order of sequence numbers.
     func listKeys(in pages: inout KeyPageWriter) throws(StoreError) {
         var keys = KeyListBuilder()
         var (first, count): (UInt64, Int) = (0, 0)
@@ -183,8 +184,8 @@ struct TransactionWriter {
         buffer.bytes.withUnsafeBytes { bytes in forEachPiece { add($0, only: $1, to: &cutter, bytes) } }
     }
 
-    /// Calls `body` with the rows that were written to, in the order of their sequence numbers. Rows that were written alternately come in
-    /// pieces, each with its sequence numbers.
+    /// Calls `body` with the changed rows in the order of their sequence numbers. Rows whose writes are interleaved come in several pieces,
+    /// each with its range of sequence numbers.
     private func forEachPiece<Failure: Error>(
         _ body: (PendingRow, ClosedRange<UInt64>?) throws(Failure) -> Void
     ) throws(Failure) {
@@ -223,7 +224,7 @@ struct TransactionWriter {
         }
     }
 
-    /// True when the sequence numbers of each row lie behind those of the row before: nearly always.
+    /// True when no two rows have interleaved sequence numbers, which is nearly always the case.
     private var rowsFollowEachOther: Bool {
         var next: UInt64 = 0
         for row in folded.rows where isTouched(row) {
@@ -240,7 +241,7 @@ struct TransactionWriter {
         return first
     }
 
-    /// The pieces of rows that were written alternately.
+    /// The pieces of rows whose writes are interleaved.
     private func interleaved() -> [(row: Int, sequences: ClosedRange<UInt64>)] {
         var items: [(sequence: UInt64, row: Int)] = []
         for (index, row) in folded.rows.enumerated() where isTouched(row) {

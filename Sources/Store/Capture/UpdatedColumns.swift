@@ -1,7 +1,7 @@
-/// Which columns the UPDATEs of one statement name, those of its triggers and conflict clauses included: the authorizer hears of each
-/// when the statement is compiled. No other column of a row can change, so capture need not look at the others.
+/// The columns that a statement can update, including through triggers and conflict clauses. The authorizer reports them during
+/// compilation. Capture then compares only these columns.
 final class UpdatedColumns {
-    /// What is to be looked at in rows of one table.
+    /// The columns to compare in one table.
     struct Scope {
         /// Index into the catalog's tables.
         let table: Int

@@ -1,7 +1,7 @@
 import Glibc
 import PatinaCore
 
-/// Reads from bytes that stay where they are. Nil, whatever the bytes, where there is nothing valid to read.
+/// A zero-copy reader for the merge's fast paths. Its methods return nil on invalid input.
 struct ByteCursor {
     let bytes: UnsafeRawBufferPointer
     private(set) var position: Int
@@ -34,7 +34,7 @@ struct ByteCursor {
         return value
     }
 
-    /// Passes over that many bytes.
+    /// Skips `count` bytes and returns their range.
     @inline(__always)
     mutating func take(_ count: UInt64) -> Range<Int>? {
         guard count <= UInt64(remaining) else { return nil }
@@ -56,14 +56,14 @@ struct ByteCursor {
         return size > 0 && bytes[range.lowerBound] == 0 ? nil : value
     }
 
-    /// Passes over exactly these bytes.
+    /// Skips these bytes if they come next.
     mutating func matches(_ expected: [UInt8]) -> Bool {
         guard begins(with: expected) else { return false }
         position += expected.count
         return true
     }
 
-    /// Passes over the first of these that comes next, and returns which it is.
+    /// Skips the first of these byte strings that comes next, and returns its index.
     mutating func match(oneOf expected: [[UInt8]]) -> Int? {
         guard let index = expected.firstIndex(where: begins) else { return nil }
         position += expected[index].count
@@ -76,14 +76,14 @@ struct ByteCursor {
         return memcmp(base + position, expected, expected.count) == 0
     }
 
-    /// Passes over a value, if SQLite stores it in a column of that affinity as it is.
+    /// Skips a value if a column of this affinity would store it unchanged.
     @inline(__always)
     mutating func skipValue(keptBy affinity: Affinity) -> Bool {
         guard let byte = byte(), let tag = ValueCodec.Tag(rawValue: byte) else { return false }
         switch tag {
         case .null: return true
         case .integer:
-            // Ten bytes are ordinary for a number near the limits; the ordinary way reads those.
+            // A number near the limits takes ten bytes, and is left to the general path.
             return affinity.keepsIntegers && varint() != nil
         case .real:
             guard let number = word().map(Double.init(bitPattern:)), !number.isNaN else { return false }
@@ -97,10 +97,10 @@ struct ByteCursor {
 }
 
 extension Catalog {
-    /// Among so few tables a name is found sooner by its bytes than by its hash.
+    /// With so few tables, comparing names is faster than hashing.
     private static let comparedTables = 8
 
-    /// The table of a chunk, if it is the only one, ours, and not paused.
+    /// The table of a chunk, if the chunk has only one and that table exists here and is not paused.
     func onlyTable(of chunk: Chunk) -> Table? {
         let table = chunk.body.withUnsafeBytes { body -> Table? in
             var cursor = ByteCursor(body)
@@ -114,7 +114,7 @@ extension Catalog {
 }
 
 extension Table {
-    /// True when a packed key is in the form that equal keys share, and SQLite stores it as it is.
+    /// True when a packed key is in canonical form and SQLite would store it unchanged.
     func isPlainKey(_ key: UnsafeRawBufferPointer) -> Bool {
         var cursor = ByteCursor(key)
         guard cursor.byte().map(Int.init) == keyCapture.count else { return false }
@@ -135,17 +135,17 @@ extension Table {
 }
 
 extension PreparedStatement {
-    /// Binds the columns of a key that `Table.isPlainKey` has seen, without a copy. Returns the number of the next parameter.
+    /// Binds the columns of a key that `Table.isPlainKey` has accepted, without a copy. Returns the number of the next parameter.
     func bindBorrowed(_ first: Int32, plainKey: UnsafeRawBufferPointer) throws(StoreError) -> Int32 {
         var key = ByteCursor(plainKey, from: 1)
         let end = first + Int32(plainKey[0])
         for index in first..<end {
-            guard let head = key.byte(), let number = key.number(head >> 3) else { preconditionFailure("keys were looked at") }
+            guard let head = key.byte(), let number = key.number(head >> 3) else { preconditionFailure("the key was validated") }
             if head & 7 == PackedKey.KeyType.integer.rawValue {
                 try bind(index, number)
                 continue
             }
-            guard let content = key.take(number) else { preconditionFailure("keys were looked at") }
+            guard let content = key.take(number) else { preconditionFailure("the key was validated") }
             let bytes = UnsafeRawBufferPointer(rebasing: plainKey[content])
             if head & 7 == PackedKey.KeyType.text.rawValue {
                 try bindBorrowed(index, text: bytes)
@@ -156,10 +156,10 @@ extension PreparedStatement {
         return end
     }
 
-    /// Binds a value that `ByteCursor.skipValue` has seen, without a copy, and passes over it.
+    /// Binds a value that `ByteCursor.skipValue` has accepted, without a copy, and advances past it.
     @inline(__always)
     func bindBorrowed(_ index: Int32, valueAt cursor: inout ByteCursor) throws(StoreError) {
-        guard let tag = cursor.byte().flatMap(ValueCodec.Tag.init) else { preconditionFailure("values were looked at") }
+        guard let tag = cursor.byte().flatMap(ValueCodec.Tag.init) else { preconditionFailure("the value was validated") }
         switch tag {
         case .null: try bind(index, .null)
         case .integer:
@@ -167,7 +167,7 @@ extension PreparedStatement {
             try bind(index, Int64(bitPattern: number >> 1) ^ -Int64(bitPattern: number & 1))
         case .real: try bind(index, .real(Double(bitPattern: cursor.word() ?? 0)))
         case .text, .blob:
-            guard let content = cursor.varint().flatMap({ cursor.take($0) }) else { preconditionFailure("values were looked at") }
+            guard let content = cursor.varint().flatMap({ cursor.take($0) }) else { preconditionFailure("the value was validated") }
             let bytes = UnsafeRawBufferPointer(rebasing: cursor.bytes[content])
             if tag == .text { try bindBorrowed(index, text: bytes) } else { try bindBorrowed(index, blob: bytes) }
         }

@@ -1,26 +1,26 @@
 import PatinaCore
 
-/// The replicated tables of a database, as one connection uses them. Made anew whenever the schema changes.
+/// The replicated tables of a database, as one connection uses them. It is reloaded whenever the schema changes.
 final class Catalog {
     /// In ascending order of name.
     let tables: [Table]
     private let indexes: NameIndex
     private let indexesByID: [Int64: Int]
-    /// How the rows of every table that ever was are named in key lists, the dropped ones included.
+    /// How key lists identify the rows of each table, including dropped tables.
     let keyings: [Int64: Keying]
-    /// Tables that another program has renamed, by their ids. Their clocks are still kept, until a schema file gives them their names back.
+    /// By id, the tables that another program has renamed. Their clocks are maintained until a schema file restores their names.
     private(set) var renamed: [Int64: Table] = [:]
-    /// Tables that another program has renamed or dropped, until a schema file brings them back: of versions that list their rows nothing
-    /// can be said.
+    /// The tables that another program has renamed or dropped, until a schema file restores them. Versions that list their rows cannot be
+    /// served.
     private(set) var lost: Set<Int64> = []
-    /// What was dropped: changes of peers for it are left out.
+    /// The dropped tables and columns. Incoming changes to them are discarded.
     var dropped: Set<DroppedName>
-    /// How much no table takes, and whether that includes whole rows.
+    /// The totals of held values and rows.
     var held = HeldTotals()
     var mayHaveHeldRows = false
     /// False as long as there never was a tombstone with a `HashedKey`.
     var mayHaveHashedKeys = false
-    /// A merge has brought one, and upkeep does not know yet.
+    /// A merge has received such a tombstone, and the background search for its row is not scheduled yet.
     var isSearchDue = false
     var heldLimit = HeldTotals.limit
     /// SQLite's own counter of schema changes, at the time of loading.
@@ -28,7 +28,7 @@ final class Catalog {
     /// The database has the table of `PauseSwitches`.
     let hasPauses: Bool
 
-    /// A catalog of a database with a template's schema.
+    /// Builds the catalog from a `StoreTemplate`'s descriptions, without examining the tables.
     convenience init(
         _ descriptions: [TableDescription], keyings: [Int64: Keying], schemaVersion: Int64, _ connection: Connection, isEmpty: Bool
     ) throws(StoreError) {
@@ -55,7 +55,7 @@ final class Catalog {
         hasPauses = tables.contains { $0.name == PauseSwitches.table }
     }
 
-    /// Names are compared as SQLite compares them, whoever spells them.
+    /// Names compare without regard to ASCII case, as in SQLite.
     func index(of name: String) -> Int? { indexes[name] }
     func table(named name: String) -> Table? { indexes[name].map { tables[$0] } }
     func index(ofID id: Int64) -> Int? { indexesByID[id] }
@@ -85,7 +85,7 @@ final class Catalog {
         var lost: Set<Int64> = []
         let (listing, defaults) = (try SchemaListing(connection), DefaultValues())
         for (id, name) in known {
-            // A table that was dropped by hand keeps its records; it is as if the schema were not there yet.
+            // A table that another program dropped keeps its clock records, and counts as not yet created.
             guard let shape = try listing.shape(of: name) else {
                 lost.insert(id)
                 if let present = try connection.presentName(of: name), var shape = try listing.shape(of: present) {
@@ -120,7 +120,7 @@ final class Catalog {
         var recordNumbers: [Int] = []
         let registered = try SchemaBookkeeping.readColumns(connection, table: id).map { $0.map(folded) }
         for column in shape.replicatedColumns {
-            // A column that somebody added by hand is not replicated before a schema file declares it.
+            // A column that another program added is not replicated until a schema file declares it.
             guard let number = registered.firstIndex(of: folded(column.name)) else { continue }
             recordNumbers.append(number)
             let standard = try defaults.value(of: column, in: shape)
@@ -137,7 +137,7 @@ final class Catalog {
 }
 
 extension Catalog {
-    /// Lets go of the compiled statements, so that the connection can close.
+    /// Finalizes the compiled statements, so that the connection can close.
     func dropStatements() {
         for table in tables { table.statements.drop() }
         // unordered: each lets go of its own

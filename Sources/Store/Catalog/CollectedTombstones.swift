@@ -1,8 +1,8 @@
 import PatinaCore
 
-/// What is known of the tombstones of a table that were removed.
+/// A summary of the tombstones of one table that have been garbage-collected. Merges use it to recognise changes that come too late.
 struct CollectedTombstones {
-    /// The greatest causal length among them; 0: none was removed.
+    /// The greatest causal length among them; 0 when none was collected.
     var length: UInt64 = 0
     /// When the newest of the deletions happened, in nanoseconds since 1970.
     var newest: Int64 = 0

@@ -1,6 +1,6 @@
 import PatinaCore
 
-/// What a guard keeps other programs from.
+/// A kind of write that a guard trigger blocks. Guards keep other programs from changing replicated tables without capture.
 enum GuardedEvent: String, CaseIterable {
     case insert, update, delete
 
@@ -8,7 +8,7 @@ enum GuardedEvent: String, CaseIterable {
 }
 
 extension Connection {
-    /// The guards make a program that is not us fail while it compiles a statement that would write: it does not know their function.
+    /// Creates a table's guard triggers. They call a function that only Patina defines, so another program's write fails to compile.
     func makeGuards(_ table: String) throws(StoreError) {
         guard makesGuards else { return }
         guard unguarded == nil else {
@@ -38,10 +38,10 @@ extension Connection {
         """
     }
 
-    /// Makes the guards of all tables of `body` when it is done, within the open transaction.
+    /// Defers the guards that `body` creates, and writes them all at its end, inside the open transaction.
     ///
-    /// Each CREATE looks through the whole schema, where the guards are most of it: one by one, their cost grows with the square of the
-    /// number of tables. So they are written into the schema as SQLite would, as for `redefine`.
+    /// Each CREATE TRIGGER scans the whole schema, so creating them one by one takes time quadratic in the number of tables. They are
+    /// inserted into `sqlite_schema` directly instead.
     func guardingLater(_ body: () throws(StoreError) -> Void) throws(StoreError) {
         unguarded = []
         defer { unguarded = nil }
@@ -63,7 +63,7 @@ extension Connection {
 }
 
 extension Connection {
-    /// What a table is called now that another program has renamed: its guards went along, under their old names. Nil when it is gone.
+    /// The current name of a table that another program has renamed, found through its guard triggers. Nil when the table was dropped.
     func presentName(of table: String) throws(StoreError) -> String? {
         let statement = try prepareUncached("SELECT tbl_name FROM sqlite_schema WHERE type = 'trigger' AND name = ?1")
         try statement.bind(1, text: GuardedEvent.insert.guardName(of: table))

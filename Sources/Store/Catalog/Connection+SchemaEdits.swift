@@ -1,5 +1,5 @@
 extension Connection {
-    /// Runs statements that write `sqlite_schema` itself, within the open transaction, and has every connection read it anew.
+    /// Runs statements that write `sqlite_schema` directly, inside the open transaction, and makes every connection reload the schema.
     func editSchema(_ body: () throws(StoreError) -> Void) throws(StoreError) {
         let version = try integer("PRAGMA schema_version")
         try execute("PRAGMA writable_schema = ON")

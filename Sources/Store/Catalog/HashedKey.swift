@@ -1,12 +1,13 @@
 import PatinaCore
 
-/// What stands for the key of a deleted row of which cr-sqlite 0.18 has kept a hash alone: the packed key (NULL, hash), which no row has.
+/// A placeholder key for a deleted row of which cr-sqlite 0.18 has kept only a hash. It is the packed key (NULL, hash), which no row can
+/// have.
 ///
-/// Its tombstone is stored, served and forgotten as any other. Each key that comes later is hashed and compared
-/// (`ClockTables.readDeletion`), and a node that gets such a tombstone looks through the table for the row (`SchemaCleanup`).
+/// Its tombstone is stored, served and collected like any other. Later keys are hashed and compared with it (`ClockTables.readDeletion`),
+/// and a node that receives such a tombstone scans the table for the row (`SchemaCleanup`).
 enum HashedKey {
     static let hashBytes = 10
-    /// The row of `__patina_meta` that is there once the database has had such a tombstone.
+    /// The key in `__patina_meta` that exists once the database has had such a tombstone.
     static let metaKey = "hashed-keys"
     /// Two columns: NULL, and a blob with one byte for its length.
     private static let prefix: [UInt8] = [2, 5, 1 << 3 | 4, UInt8(hashBytes)]

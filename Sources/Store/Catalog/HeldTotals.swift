@@ -1,14 +1,14 @@
 import PatinaCore
 
-/// How much was written somewhere that no table here takes. In memory, and equal to what is on disk.
+/// The number and size of the held values and rows, which the local tables reject. It is kept in memory, and equals what is on disk.
 struct HeldTotals: Hashable {
-    /// Values that wait; conversions, which are bounded by the rows, do not count.
+    /// Rejected values. Converted values are not counted, because the number of rows bounds them.
     var values = 0
     var rows = 0
-    /// Of both.
+    /// The size of the values and the rows together.
     var bytes = 0
 
-    /// Values and rows that wait, and their bytes, at most. What comes beyond is refused with its version, and sync brings it later.
+    /// The limits on held values and rows. A version that would exceed them is refused, and sync fetches it again later.
     static let limit = 65_536
     static let byteLimit = 64 << 20
 
@@ -41,14 +41,14 @@ extension Catalog {
     /// False when every table shows everything as it was written.
     var mayHaveHeld: Bool { mayHaveHeldRows || tables.contains { $0.mayHaveHeld } }
 
-    /// Looks again at what tables do not take or show otherwise.
+    /// Reloads the totals and flags of held values from the database.
     func readHeld(_ connection: Connection) throws(StoreError) {
         held = try HeldTotals.read(connection)
         mayHaveHashedKeys = try Bookkeeping.readMeta(connection, HashedKey.metaKey) != nil
         try readWhatIsHeld(connection)
     }
 
-    /// The part of it that serving needs.
+    /// Reloads only the flags, which is all that serving versions needs.
     func readWhatIsHeld(_ connection: Connection) throws(StoreError) {
         let any = try connection.statement(
             "SELECT EXISTS (SELECT 1 FROM __patina_held), EXISTS (SELECT 1 FROM __patina_held_rows)")

@@ -1,4 +1,4 @@
-/// Works out the indexes that the preupdate functions know a table's columns by, as this SQLite does.
+/// Computes the indexes by which the linked SQLite's preupdate functions address a table's columns.
 struct HookNumbering {
     private let shape: TableShape
     private let habits: HookHabits
@@ -15,7 +15,7 @@ struct HookNumbering {
         if habits.hidesBehindKey, shape.isRowidAlias, Int64(stored) == shape.keyColumns[0].number { return .hidden }
         func index(_ numbering: HookHabits.Numbering) -> Int32 { numbering == .declared ? declared : stored }
         let uses = shape.isWithoutRowid ? habits.withoutRowid : habits.withRowid
-        // The column whose place this one has in the record.
+        // The column that was declared at the position that this one has in the record.
         let neighbour = shape.columns[shape.isWithoutRowid ? placeInKeyIndex(column) : Int(stored)]
         let misread = uses.misreadsOld && shape.affinity(of: neighbour) == .real && shape.affinity(of: column) != .real
         return HookIndexes(old: index(uses.old), inserted: index(uses.inserted), updated: index(uses.updated), oldReadsAsReal: misread)
@@ -29,12 +29,12 @@ struct HookNumbering {
     }
 }
 
-/// How the preupdate hook of a SQLite shows the columns of a table with virtual generated ones, which versions do differently.
+/// How the preupdate hook numbers the columns of a table with virtual generated columns. SQLite versions differ in this.
 struct HookHabits: Hashable {
     enum Numbering: Hashable {
-        /// By their places in CREATE TABLE.
+        /// By position in CREATE TABLE.
         case declared
-        /// By their places among those that are stored.
+        /// By position among the stored columns.
         case stored
     }
 
@@ -42,13 +42,12 @@ struct HookHabits: Hashable {
         var old: Numbering
         var inserted: Numbering
         var updated: Numbering
-        /// Old values are converted by the type of the column that was declared at the place that they have in the record: whole numbers
-        /// arrive as REAL.
+        /// Old values get the affinity of the column that was declared at their position in the record, so integers may arrive as REAL.
         var misreadsOld: Bool
     }
 
     var withRowid: Uses
     var withoutRowid: Uses
-    /// The column that is stored at the place at which an INTEGER PRIMARY KEY was declared reads as the rowid.
+    /// The column that is stored at the declared position of an INTEGER PRIMARY KEY reads as the rowid.
     var hidesBehindKey: Bool
 }

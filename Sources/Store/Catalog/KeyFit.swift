@@ -1,8 +1,8 @@
 import PatinaCore
 
-/// Whether a table can hold a key of another node as it is, so that SQLite finds the row by it again.
+/// Checks whether a table can store a remote primary key unchanged, so that SQLite finds the row by that key again.
 enum KeyFit {
-    /// The values of a packed key; none when the table cannot hold it. Throws for bytes that are no key.
+    /// The values of a packed key, or none when the table cannot store it. Throws when the bytes are not a key.
     static func values(_ key: [UInt8], in table: Table) throws(MalformedInput) -> [Value] {
         let values = try PackedKey.decode(key)
         return misfit(values, in: table) == nil ? values : []
@@ -26,7 +26,7 @@ enum KeyFit {
         return nil
     }
 
-    /// True for a key that no row has, whatever its table.
+    /// True for a key with a NULL column, which no table can have.
     static func hasNull(_ key: [UInt8]) -> Bool { (try? PackedKey.decode(key))?.contains(.null) ?? false }
 
     /// As above, for packed bytes that were read before.

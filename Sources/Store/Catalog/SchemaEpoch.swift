@@ -1,6 +1,6 @@
 import Synchronization
 
-/// Counts the changes of a store's schema, for its readers: what they compiled before the last one describes tables as they were.
+/// Counts a store's schema changes, so that its readers know when their compiled statements are out of date.
 final class SchemaEpoch: Sendable {
     private let count = Atomic<Int>(0)
 

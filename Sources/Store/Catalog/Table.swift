@@ -10,12 +10,12 @@ enum Keying: Int, Hashable {
     case packedKey
 }
 
-/// The indexes that SQLite's preupdate functions know a column by. Virtual generated columns shift them, differently for each use.
-/// Negative ones are of columns that those functions do not show.
+/// The indexes by which SQLite's preupdate functions address a column. Virtual generated columns shift them, differently for each kind of
+/// value. A negative index marks a column that these functions do not expose.
 struct HookIndexes: Hashable {
-    /// Of an INTEGER PRIMARY KEY: the hook is told it as the rowid.
+    /// For an INTEGER PRIMARY KEY, which the hook receives as the rowid.
     static let rowid = HookIndexes(old: rowidIndex, inserted: rowidIndex, updated: rowidIndex, oldReadsAsReal: false)
-    /// Of the one column of a table that the hook shows the rowid for. Triggers tell its values (`ExactValues`).
+    /// For the one column for which the hook returns the rowid. Triggers supply its values (`ExactValues`).
     static let hidden = HookIndexes(old: hiddenIndex, inserted: hiddenIndex, updated: hiddenIndex, oldReadsAsReal: false)
     static let rowidIndex: Int32 = -1
     static let hiddenIndex: Int32 = -2
@@ -32,7 +32,7 @@ struct HookIndexes: Hashable {
     var isHidden: Bool { old == Self.hiddenIndex }
 }
 
-/// What capture needs of a column: small and flat, because it is looked at for each value of each row.
+/// The properties of a column that capture needs. It is small and flat, because it is read for every value of every row.
 struct CaptureColumn {
     let hook: HookIndexes
     let affinity: Affinity
@@ -47,22 +47,22 @@ struct KeyColumn {
     let affinity: Affinity
 }
 
-/// A replicated column outside the primary key. In memory its number is its place among these, in the order of declaration; on disk it
-/// is one that is never given out again (`Table.recordNumbers`).
+/// A replicated column outside the primary key. In memory, its number is its position among such columns. On disk, it has a number that is
+/// never reused (`Table.recordNumbers`).
 struct Column {
     let name: String
     let hook: HookIndexes
     let affinity: Affinity
-    /// What rows hold in which the column was never written; nil for NULL.
+    /// The value of rows in which the column was never written; nil for NULL.
     let defaultValue: Value?
-    /// SQLite would take another value than `defaultValue` (a time, a random number) for a column that an INSERT leaves out. So
-    /// `TableStatements.insert` writes `defaultValue`, or NULL, where it is not told a value.
+    /// The declared default is not constant, such as a time or a random number. `TableStatements.insert` therefore writes `defaultValue` or
+    /// NULL explicitly when it has no value for the column.
     var writesDefault = false
     /// What the table shows for a record that was stored before the column was added.
     var shortRecordValue = Value.null
 }
 
-/// A replicated table: what capture, merge and sync need to know of it, and its compiled statements.
+/// A replicated table on one connection: its description, its runtime flags and its compiled statements.
 final class Table {
     let description: TableDescription
     /// Its index in `Catalog.tables`; negative for one that is not among them.
@@ -71,15 +71,15 @@ final class Table {
     var mayHaveTombstones: Bool
     /// False as long as the table shows everything as it was written (`HeldCells`).
     var mayHaveHeld = false
-    /// Changes of others wait (`PauseState`). Every way to merge has to ask.
+    /// Remote changes are deferred (`PauseState`). Every merge path has to check this.
     var isPaused = false
-    /// Nil when deletions are remembered for ever, and at readers.
+    /// Nil when tombstones are kept forever, and on reading connections.
     ///
-    /// Where they are forgotten, an insertion leaves a sentinel. Otherwise nothing is left of it once all columns were written anew, and
-    /// who was away meanwhile, be it for seconds, gets changes of a row that is not there, and cannot tell them from those of a row that
-    /// was deleted.
+    /// With a retention, every insertion leaves a sentinel. Otherwise no trace of the insertion would remain once all columns are
+    /// overwritten. A node that missed it would then receive updates of an unknown row, and could not tell them from updates of a deleted
+    /// one.
     var retention: TableRetention?
-    /// What is known of tombstones that were removed; nil until it is read.
+    /// The summary of the collected tombstones; nil until it is read.
     var collected: CollectedTombstones?
     /// The statements of the writing connection; readers make their own.
     let statements: TableStatements
@@ -90,7 +90,7 @@ final class Table {
         statements = TableStatements(connection: connection, sql: description.sql)
     }
 
-    // What the description says; each is one load.
+    // Shortcuts into the description. Each compiles to one load.
     var id: Int64 { description.id }
     var name: String { description.name }
     var keying: Keying { description.keying }
@@ -109,7 +109,7 @@ final class Table {
     var columnsByRecordNumber: [Int] { description.columnsByRecordNumber }
     var rowidName: String { description.rowidName }
 
-    /// The clock as records have it: by numbers that outlive dropped columns.
+    /// Converts a clock to the column numbers of stored records, which stay the same when columns are dropped.
     func recorded(_ clock: RowClock) -> RowClock {
         guard let recordNumbers else { return clock }
         var result = clock
@@ -118,8 +118,8 @@ final class Table {
         return result
     }
 
-    /// The clock of a record, without cells of columns that were dropped. When nothing else said that the row exists, one of those
-    /// cells becomes the sentinel that a row without columns has.
+    /// Converts a stored clock to the current column numbers, without the cells of dropped columns. If nothing else shows that the row
+    /// exists, one of those cells becomes its sentinel.
     func current(_ recorded: RowClock) -> RowClock {
         guard recordNumbers != nil else { return recorded }
         var result = recorded
@@ -142,7 +142,7 @@ final class Table {
     static func tombstoneTable(of name: String) -> String { name + "__patina_tombstone" }
     static let guardInfix = "__patina_guard"
 
-    /// How the names of tables begin that `upkeep` clears away.
+    /// The name prefix of discarded tables, which `SchemaCleanup` removes.
     static let discardedPrefix = reservedInfix + "_discarded_"
 
     /// The same for the staging tables of a snapshot.

@@ -1,8 +1,8 @@
 import PatinaCore
 
-/// What is known of a replicated table without a look at its rows: the same in every database with the same schema.
+/// The static properties of a replicated table. They are the same in every database with the same schema, so they can be shared.
 struct TableDescription: Sendable {
-    /// In key lists. Never reused.
+    /// Identifies the table in key lists. It is never reused.
     let id: Int64
     let name: String
     let keying: Keying
@@ -11,19 +11,19 @@ struct TableDescription: Sendable {
     /// The same columns as capture sees them.
     let keyCapture: [CaptureColumn]
     let capture: [CaptureColumn]
-    /// The names of the table and of its columns as they travel; the latter also one behind the other.
+    /// The wire encoding of the table's name, of each column's name, and of all column names concatenated.
     let wireName: [UInt8]
     let wireColumns: [[UInt8]]
     let allWireColumns: [UInt8]
-    /// The names of the key's columns as they travel, alone and as the field of a body about this table only. Empty for a key of one.
+    /// The wire encoding of the key columns' names, alone and as the field of a single-table body. Both are empty for a single-column key.
     let wireKey: [UInt8]
     let wireKeyField: [UInt8]
     /// 0, 1, 2… for each column.
     let columnOrder: [Int]
     /// Column numbers by name.
     let columnNumbers: NameIndex
-    /// The numbers by which clock records know the columns, in the order of `columns`; nil as long as they are the same, which is
-    /// until a column is dropped.
+    /// The columns' numbers in clock records, in the order of `columns`. Nil while they equal the positions, that is, until a column is
+    /// dropped.
     let recordNumbers: [Int]?
     /// Columns by the numbers of clock records; -1 for those that were dropped.
     let columnsByRecordNumber: [Int]
@@ -34,8 +34,8 @@ struct TableDescription: Sendable {
     let sql: TableSQL
 
     /// - Parameters:
-    ///   - recordNumbers: the numbers that clock records know the columns by.
-    ///   - recordColumns: how many numbers were ever given out.
+    ///   - recordNumbers: the columns' numbers in clock records.
+    ///   - recordColumns: how many such numbers were ever assigned.
     init(
         id: Int64, name: String, keying: Keying, keyColumns: [KeyColumn], columns: [Column], recordNumbers: [Int], recordColumns: Int,
         rowidName: String, isKeyBehindVirtual: Bool

@@ -1,9 +1,9 @@
 import PatinaCore
 
-/// How a table of the writing connection forgets.
+/// The tombstone retention that applies to one table.
 struct TableRetention {
     let duration: Duration
-    /// It comes from a `TombstoneRule`, and not from what holds for all tables.
+    /// It comes from a `TombstoneRule` rather than from the setting for all tables.
     var isByRule = false
     var filter: TombstoneFilter?
 }

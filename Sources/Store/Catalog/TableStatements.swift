@@ -1,4 +1,4 @@
-/// The SQL of one table, compiled on first use.
+/// The prepared statements of one table, compiled on first use.
 final class TableStatements {
     private unowned let connection: Connection
     private let sql: TableSQL
@@ -53,12 +53,11 @@ final class TableStatements {
         return statement
     }
 
-    /// How many of those are kept.
+    /// The number of cached partial statements.
     var partialCount: Int { partialInserts.count + partialUpdates.count }
 }
 
-/// Statements about some of a table's columns, by the numbers of these. A table of 24 columns has 16 million such sets: those are kept that
-/// ran last. Few enough to be searched one by one.
+/// A small LRU cache of statements that write a subset of a table's columns. A table with 24 columns has 16 million such subsets.
 struct PartialStatements {
     static let limit = 32
 
@@ -85,7 +84,7 @@ struct PartialStatements {
     mutating func removeAll() { entries.removeAll() }
 }
 
-/// The text of the statements of one table.
+/// Generates the SQL for reading and writing one table, its clock table and its tombstone table.
 struct TableSQL {
     private let table: String
     private let clock: String
@@ -97,10 +96,10 @@ struct TableSQL {
     /// SQL literals for columns that SQLite must not choose a default for.
     private let writtenDefaults: [Int: String]
 
-    /// Clocks that one statement writes at most, and those that the next smaller one does.
+    /// The batch sizes of the two statements that write several clocks.
     static let clocksTogether = 32
     static let fewClocksTogether = 4
-    /// Clocks that one statement reads at most, and those that the next smaller one does.
+    /// The batch sizes of the two statements that read several clocks.
     static let clocksRead = 32
     static let fewClocksRead = 8
     /// Rows that one statement finds with their clocks.
@@ -132,19 +131,19 @@ struct TableSQL {
             names.append(columns[number])
             values.append(value)
         }
-        // What the schema says about conflicts has no force over rows that merge.
+        // The schema's ON CONFLICT clauses do not apply to merged rows.
         return "INSERT OR ABORT INTO \(table) (\(names.joined(separator: ", "))) VALUES (\(values.joined(separator: ", ")))"
     }
 
-    /// Parameters: for each of so many clocks its key and its record. Those that are there stay.
+    /// Parameters: the key and the record of each clock. Existing clocks are left unchanged.
     private func insertClocks(_ count: Int) -> String { "INSERT OR IGNORE INTO \(clock) VALUES \(Self.rows(count, width: 2))" }
 
-    /// The same, for clocks that may be there.
+    /// The same, but it replaces existing clocks.
     private func putClocks(_ count: Int) -> String {
         "INSERT INTO \(clock) (key, clock) VALUES \(Self.rows(count, width: 2)) ON CONFLICT (key) DO UPDATE SET clock = excluded.clock"
     }
 
-    /// Parameters: so many rowids. One row for each of them, in that order: its clock, or NULL.
+    /// Parameters: `count` rowids. Returns one row for each, in that order, with its clock or NULL.
     private func readClocks(_ count: Int) -> String {
         "SELECT c.clock FROM (VALUES \(Self.rows(count, width: 1))) AS wanted LEFT JOIN \(clock) AS c ON c.key = wanted.column1"
     }

@@ -1,12 +1,13 @@
 import CSQLite
 import PatinaCore
 
-/// The condition of a `TombstoneRule`. It sees what Corrosion's reaper shows it: a row each of `NAME__crsql_pks` and `NAME__crsql_clock`.
+/// Evaluates the SQL condition of a `TombstoneRule`. Like Corrosion's reaper, it exposes one row each of `NAME__crsql_pks` and
+/// `NAME__crsql_clock`.
 ///
-/// One that asks for the key alone says the same at every node and at any time, so that merges can go by it. One that asks for more (the
-/// time, other tables, the clock) chooses the tombstones that go, and every key of its table is merged as one that it may have chosen.
+/// A condition that depends only on the key has the same result on every node at any time, so merges can use it. Any other condition only
+/// selects the tombstones to collect, and merges then assume that it may have selected any key.
 final class TombstoneFilter {
-    /// What is known of a tombstone beside its key.
+    /// The properties of a tombstone other than its key.
     struct Deletion {
         var length: UInt64
         var site: Int
@@ -15,9 +16,9 @@ final class TombstoneFilter {
         var timestamp: HybridTimestamp
     }
 
-    /// Instructions of SQLite that the condition may take for one key: the writer waits meanwhile.
+    /// The most SQLite VM instructions that the condition may use for one key, since it blocks the writer.
     static let instructionLimit: Int32 = 100_000
-    /// Functions that give something else another time.
+    /// Non-deterministic functions.
     private static let changing: Set<String> = [
         "date", "time", "datetime", "julianday", "strftime", "unixepoch", "timediff", "current_date", "current_time", "current_timestamp",
         "random", "randomblob", "changes", "total_changes", "last_insert_rowid", "sqlite_version", "sqlite_source_id",
@@ -27,7 +28,7 @@ final class TombstoneFilter {
     private let table: String
     private let keyColumns: [String]
     private var isTried = false
-    /// The condition in a database without tables; nil when it asks for more than the key.
+    /// The condition, compiled in an empty database; nil when it depends on more than the key.
     private var ofKey: (statement: PreparedStatement, connection: Connection)?
 
     init(_ condition: String, of table: Table) {
@@ -36,21 +37,21 @@ final class TombstoneFilter {
         keyColumns = table.keyColumns.map(\.name)
     }
 
-    /// False when no deletion of this key is ever forgotten.
+    /// False when the tombstone of this key is never collected.
     func mayMatch(_ key: [Value]) throws(StoreError) -> Bool {
         guard let statement = try keyStatement() else { return true }
         do throws(StoreError) {
             return try Self.holds(statement, key)
         } catch {
-            // A key that the condition fails on, as with malformed JSON, fails it everywhere.
+            // An error for this key, such as malformed JSON, occurs on every node alike.
             if error.isPassing { throw error }
             return false
         }
     }
 
-    /// What tells for the tombstones of one step whether they go.
+    /// Returns a predicate that decides whether a tombstone is collected.
     ///
-    /// - Throws: `.statementRefused` when the condition cannot be used, as does what is returned.
+    /// - Throws: `.statementRefused` when the condition is unusable. The predicate may throw that too.
     func chooser(_ connection: Connection) throws(StoreError) -> ([UInt8], Deletion) throws(StoreError) -> Bool {
         let whole = try keyStatement() == nil ? wholeStatement(connection) : nil
         return { [self] (packed, deletion) throws(StoreError) in
@@ -76,13 +77,13 @@ final class TombstoneFilter {
 
     private var boundKey: String { keyColumns.enumerated().map { "?\($0 + 1) AS \(quoted($1))" }.joined(separator: ", ") }
 
-    /// The line ends behind the condition, and a comment in it with the line.
+    /// The newline ends a trailing comment in the condition.
     private func query(from rows: String) -> String { "SELECT 1 FROM \(rows) WHERE (\(condition)\n)" }
 
     private func keyStatement() throws(StoreError) -> PreparedStatement? {
         if isTried { return ofKey?.statement }
         let connection = try Connection.scratch()
-        // Otherwise the name of a clock's column in double quotes would pass for a text here.
+        // Otherwise a clock column's name in double quotes would be taken for a string literal.
         _ = patina_sqlite3_db_config_flag(connection.handle, SQLITE_DBCONFIG_DQS_DML, 0)
         sqlite3_set_authorizer(
             connection.handle,
@@ -115,14 +116,14 @@ final class TombstoneFilter {
     private func refusal(_ error: StoreError) -> StoreError {
         let reason: String
         if case .interrupted = error {
-            reason = "it takes more than \(Self.instructionLimit) steps of SQLite for one key"
+            reason = "it takes more than \(Self.instructionLimit) SQLite instructions for one key"
         } else if case .sqlite(_, let message, _) = error, !error.isFatal, !error.isPassing {
             reason = message
         } else {
             return error
         }
         return .statementRefused(
-            message: "table \(table) forgets no deletions, because its filter cannot be used: \(reason). "
-                + "Write a condition over the primary key (\(keyColumns.joined(separator: ", ")))", sql: "")
+            message: "cannot collect the tombstones of table \(table), because its filter is unusable: \(reason). Write a condition "
+                + "over the primary key (\(keyColumns.joined(separator: ", ")))", sql: "")
     }
 }

@@ -1,6 +1,6 @@
-/// The 128-bit hash of xxHash 0.8 (`XXH3_128bits`: seed 0, the default secret), after its specification, doc/xxhash_spec.md.
+/// The 128-bit hash of xxHash 0.8 (`XXH3_128bits` with seed 0 and the default secret), implemented from doc/xxhash_spec.md.
 ///
-/// cr-sqlite 0.18 names deleted rows by it. Nothing else needs it, which is not worth a library on every host.
+/// cr-sqlite 0.18 identifies deleted rows by it. That one use does not justify a library on every host.
 enum XXH3 {
     typealias Digest = (high: UInt64, low: UInt64)
 

@@ -1,10 +1,9 @@
 import CSQLite
 import PatinaCore
 
-/// Clock records of one table on their way to it, many in one statement: starting and ending a statement costs SQLite several times what
-/// it costs to write a row.
+/// Writes the clock records of one table in batches, because starting a statement costs SQLite several times as much as writing a row.
 ///
-/// Whoever fills it has to call `finish`, and may not look at these clocks before.
+/// The caller must call `finish`, and must not read these clocks before that.
 struct ClockBatch {
     private struct Item {
         let rowid: Int64
@@ -20,10 +19,10 @@ struct ClockBatch {
     private var bytes: [UInt8] = []
     private let isOfOne: Bool
 
-    /// - Parameter isOfOne: one record will come at most, which need not wait.
+    /// - Parameter isOfOne: there will be at most one record, so it is written immediately.
     init(_ clocks: ClockTables, isOfOne: Bool = false) { (self.clocks, self.isOfOne) = (clocks, isOfOne) }
 
-    /// As `ClockTables.write`: what the overlay has an opinion about is folded before.
+    /// Like `ClockTables.write`, it first flushes the overlay if that has an entry for the row.
     mutating func write(
         _ table: Table, rowid: Int64, key: UnsafeRawBufferPointer, record: UnsafeRawBufferPointer, isNew: Bool
     ) throws(StoreError) {
@@ -51,7 +50,7 @@ struct ClockBatch {
         if items.count == TableSQL.clocksTogether { try flush() }
     }
 
-    /// Writes what is left.
+    /// Writes the remaining records.
     mutating func finish() throws(StoreError) {
         if !items.isEmpty { try flush() }
     }
@@ -64,7 +63,7 @@ struct ClockBatch {
                 let isWhole = rest.count >= TableSQL.clocksTogether
                 let part = rest.prefix(isWhole ? TableSQL.clocksTogether : TableSQL.fewClocksTogether)
                 rest = rest.dropFirst(part.count)
-                // The statement that also replaces clocks costs more, even where there is none.
+                // An upsert is slower than an insert, even without a conflict.
                 if part.allSatisfy(\.isNew) {
                     try run(try table.statements(isWhole ? .insertManyClocks : .insertSomeClocks), part, table, all)
                     if Int(sqlite3_changes(clocks.connection.handle)) == part.count { continue }

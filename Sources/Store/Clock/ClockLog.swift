@@ -1,14 +1,14 @@
 import PatinaCore
 
-/// What a local version did to clocks and tombstones, as stored with the version until it is folded into their tables.
+/// A local version's changes to clocks and tombstones. They are stored in the version's row until they are flushed to the clock tables.
 ///
-/// For each clock or tombstone, in the order in which they changed:
+/// For each clock or tombstone, in the order of the changes:
 ///
 /// | field | form |
 /// |---|---|
 /// | table id × 8 + 4 if by packed key + operation (0 clock, 1 clock dropped, 2 tombstone, 3 tombstone dropped) | varint |
-/// | the rowid, as the difference to the one before, ZigZag; or the packed key behind its length | varint; bytes |
-/// | a clock: its record, behind its length | bytes |
+/// | the rowid, as the ZigZag difference from the previous one; or the length-prefixed packed key | varint; bytes |
+/// | a clock: its length-prefixed record | bytes |
 /// | a tombstone: causal length, sequence number (its site and version are those of the log) | varints |
 struct ClockLog {
     private(set) var bytes: [UInt8] = []
@@ -16,10 +16,10 @@ struct ClockLog {
 
     init() {}
 
-    /// - Parameter rows: about how many rows it is for.
+    /// - Parameter rows: the expected number of rows.
     init(rows: Int) { bytes.reserveCapacity(Self.rowBytes * rows) }
 
-    /// What a row takes, about.
+    /// The approximate size of one entry.
     private static let rowBytes = 40
 
     private enum Operation: UInt64 {
@@ -34,7 +34,7 @@ struct ClockLog {
             appendVarint(UInt64(record.count), to: &bytes)
             return bytes.append(contentsOf: record)
         }
-        // The array is asked for room once.
+        // This makes the array grow only once.
         withUnsafeTemporaryAllocation(byteCount: 3 * HookValue.longestVarint + record.count, alignment: 1) { memory in
             var writer = EncodedValues(memory)
             writer.appendVarint(UInt64(table.id) << 3 | Operation.clock.rawValue)
@@ -45,7 +45,7 @@ struct ClockLog {
         }
     }
 
-    /// A rowid as the log has it.
+    /// Delta-encodes a rowid.
     private mutating func step(to rowid: Int64) -> UInt64 {
         let difference = rowid &- lastRowid
         lastRowid = rowid
@@ -75,7 +75,7 @@ struct ClockLog {
         bytes.append(contentsOf: key)
     }
 
-    /// Does to the overlay what the version `id` did. Never traps, whatever the bytes.
+    /// Applies the log of version `id` to the overlay. It never traps on invalid input.
     static func replay(_ bytes: [UInt8], of id: Int64, into overlay: ClockOverlay) throws(MalformedInput) {
         try bytes.withBytes { (bytes) throws(MalformedInput) in
             var reader = RecordReader(bytes)

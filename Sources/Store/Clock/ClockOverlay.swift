@@ -1,11 +1,11 @@
 import Glibc
 import PatinaCore
 
-/// What local versions did to clocks and tombstones since these were last brought into their tables: newer than the tables, and in
-/// the way of every look at them (`ClockTables`).
+/// The clocks and tombstones that local versions have changed since the last flush to the clock tables. Entries here take precedence over
+/// the tables (`ClockTables`). This saves a small transaction its writes to the clock tables.
 ///
-/// Everything here is also in the database, in the rows of the versions (`ClockLog`), so that it can be read again at any time.
-/// Clocks are kept as records, in one byte array; an entry without a record says that the table's is no longer valid.
+/// The same data is stored in the versions' rows (`ClockLog`), so the overlay can be rebuilt at any time. Records are kept in one byte
+/// array. An entry without a record means that the table's record is deleted.
 final class ClockOverlay {
     enum Kind: UInt8 {
         /// A clock record that is found by rowid, one that is found by packed key, a tombstone.
@@ -16,9 +16,9 @@ final class ClockOverlay {
         /// The table's id.
         let table: Int64
         let kind: Kind
-        /// Of a `rowidClock`, otherwise 0.
+        /// Set for a `rowidClock`, otherwise 0.
         let rowid: Int64
-        /// Of the others: where the packed key is in `bytes`.
+        /// For the other kinds, the range of the packed key in `bytes`.
         let key: Range<Int>
         fileprivate let hash: UInt64
         /// Where the record is in `bytes`; empty when it was dropped.
@@ -28,35 +28,35 @@ final class ClockOverlay {
     }
 
     enum Finding {
-        /// The table is to be asked.
+        /// The overlay has no entry, so the table decides.
         case unknown
         case dropped
         /// Where the record is in `bytes`.
         case record(Range<Int>)
     }
 
-    // Looked at for every row by the one thread that owns the store, never from within a change of theirs: checking that costs as much.
+    // These are read for every row, only by the store's thread and never during a mutation. Exclusivity checks would double the cost.
     @exclusivity(unchecked) private(set) var entries: [Entry] = []
     @exclusivity(unchecked) private(set) var bytes: [UInt8] = []
     @exclusivity(unchecked) private var index = RowIndex()
-    /// Row id of the newest version whose clocks are in the tables, and of the newest one that is here.
+    /// The rowid of the newest version whose clocks are in the tables, and of the newest version in the overlay.
     @exclusivity(unchecked) private(set) var folded: Int64 = 0
     @exclusivity(unchecked) private(set) var last: Int64 = 0
-    /// Versions whose log is large enough to be worth deleting once it is folded.
+    /// Versions whose `ClockLog` is large enough to be worth deleting after the flush.
     private(set) var largeLogs: [Int64] = []
     /// Counts the changes, so that a rollback knows whether the content has to be read again.
     @exclusivity(unchecked) private(set) var changes = 0
     /// Versions without a log.
     @exclusivity(unchecked) private var directVersions: [Int64] = []
-    /// A pass of `ClockTables.foldStep` that is under way.
+    /// The incremental flush that is in progress (`ClockTables.foldStep`).
     @exclusivity(unchecked) var pass: FoldPass?
 
-    /// What a version without a log counts: it has to be passed over when the overlay is read again.
+    /// The weight of a version without a `ClockLog`, which still has to be scanned when the overlay is rebuilt.
     private static let directWeight = 16
-    /// Bytes from which on a log lies on pages of its own.
+    /// The size from which a `ClockLog` occupies overflow pages.
     private static let largeLog = 2_048
 
-    /// How much there is: entries, and a share for each version that wrote past the overlay.
+    /// The overlay's size: its entries, plus a weight for each version that bypassed it.
     var weight: Int { entries.count + directVersions.count * Self.directWeight }
 
     // MARK: Reading
@@ -144,7 +144,7 @@ final class ClockOverlay {
         index.insert(entry.hash, entries.count - 1)
     }
 
-    /// A version's log, if it has one, is in.
+    /// Records that a version's `ClockLog`, if any, has been applied.
     func took(_ id: Int64, logBytes: Int?) {
         changes += 1
         last = max(last, id)
@@ -185,7 +185,7 @@ final class ClockOverlay {
         last = newest
     }
 
-    /// Something was written to the tables ahead of `folded`. After a rollback the pass has to begin again.
+    /// Records a write to the tables ahead of `folded`, so that a rollback restarts the pass.
     func noteStep() { changes += 1 }
 
     // MARK: All of it
@@ -204,7 +204,7 @@ final class ClockOverlay {
         }
     }
 
-    /// The kind of an entry, then the first 62 bits of where it belongs: these decide most comparisons.
+    /// A sort prefix that decides most comparisons: the entry's kind, then the first 62 bits of its key.
     private static func start(of entry: Entry, _ all: UnsafeRawBufferPointer) -> UInt64 {
         var bits = UInt64(bitPattern: entry.rowid) ^ 1 << 63
         if entry.kind != .rowidClock {
@@ -219,7 +219,7 @@ final class ClockOverlay {
         return order != 0 ? order < 0 : left.count < right.count
     }
 
-    /// Equal in what it says, whatever the order in which it was said.
+    /// Compares the content, regardless of the order of insertion.
     func isEqual(to other: ClockOverlay) -> Bool {
         guard entries.count == other.entries.count, folded == other.folded else { return false }
         return zip(sortedPositions(), other.sortedPositions()).allSatisfy { mine, theirs in
@@ -231,7 +231,7 @@ final class ClockOverlay {
     }
 }
 
-/// A pass that brings an overlay into the tables step by step: what it held at the beginning, in the order of their pages.
+/// The progress of an incremental flush. It covers the entries that the overlay had at its start, in the order of the tables' pages.
 struct FoldPass {
     /// Positions of the entries.
     let positions: [Int]

@@ -1,6 +1,6 @@
 import PatinaCore
 
-/// The clock of one live row as it is stored, one blob a row:
+/// Encodes and decodes the stored clock of a live row, which is one blob per row:
 ///
 /// | field | form |
 /// |---|---|
@@ -10,7 +10,7 @@ import PatinaCore
 /// | for each (site, version) that wrote cells: site, version | varints |
 /// | … and the cells | a `CellRun` |
 ///
-/// A row that one transaction wrote whole takes about ten bytes, whatever the number of columns.
+/// A row that one transaction wrote completely takes about ten bytes, regardless of the number of columns.
 enum ClockRecord {
     static func encode(_ clock: RowClock, hash: UInt32?, into bytes: inout [UInt8]) {
         encode(causalLength: clock.causalLength, sentinel: clock.sentinel, count: clock.cells.count, hash: hash, into: &bytes) {
@@ -99,9 +99,9 @@ enum ClockRecord {
         appendVarint(sentinel.sequence, to: &bytes)
     }
 
-    /// Reads a record. The hash is nil unless `keying` is by rowid. Never traps, whatever the bytes.
+    /// Decodes a record. The hash is nil unless `keying` is by rowid. It never traps on invalid input.
     ///
-    /// - Parameter make: what is to be had of each cell.
+    /// - Parameter make: converts each cell to the caller's type.
     @inline(__always)
     static func decode<Cell>(
         _ bytes: UnsafeRawBufferPointer, keying: Keying, columns: Int, sites: Int, _ make: (CellClock) -> Cell
@@ -113,7 +113,7 @@ enum ClockRecord {
                 let (head, count) = try decode(
                     bytes, keying: keying, sites: sites, into: UnsafeMutableBufferPointer(rebasing: cells[..<columns]))
                 clock = DecodedClock(causalLength: head.causalLength, sentinel: head.sentinel, hash: head.hash)
-                // An array that is made with its size looks for its type at run time, which costs more than filling it.
+                // Creating an array with a size looks up its type metadata at run time, which costs more than filling it.
                 if count > 0 { clock.cells.reserveCapacity(count) }
                 for index in 0..<count { clock.cells.append(make(cells[index])) }
             } catch {
@@ -124,12 +124,12 @@ enum ClockRecord {
         return clock
     }
 
-    /// What a record says before its cells.
+    /// The fields of a record that precede its cells.
     typealias Head = (hash: UInt32?, causalLength: UInt64, sentinel: SentinelClock?)
 
-    /// As above, without taking memory. Returns the number of the cells.
+    /// Decodes a record without allocating. Returns the number of cells.
     ///
-    /// - Parameter cells: room for a cell of each column, and no more.
+    /// - Parameter cells: a buffer with exactly one slot for each column.
     static func decode(
         _ bytes: UnsafeRawBufferPointer, keying: Keying, sites: Int, into cells: UnsafeMutableBufferPointer<CellClock>
     ) throws(MalformedInput) -> (head: Head, count: Int) {
@@ -150,13 +150,13 @@ enum ClockRecord {
     }
 }
 
-/// What a record says.
+/// A decoded `ClockRecord`, with cells of the caller's type.
 struct DecodedClock<Cell> {
     var causalLength: UInt64
     var sentinel: SentinelClock?
     /// In ascending order of column.
     var cells: [Cell] = []
-    /// The low bits of the hash of the key that it is of; nil where records do not say.
+    /// The low bits of the hash of the row's key; nil for tables whose records have none.
     let hash: UInt32?
 }
 
@@ -170,7 +170,7 @@ extension FoundClock {
     }
 }
 
-/// Reads a record where it lies; what `ByteReader` and `CellRun` do for bytes of an array.
+/// Reads a record in place from unsafe memory, as `ByteReader` and `CellRun` do from an array.
 struct RecordReader {
     private let bytes: UnsafeRawBufferPointer
     private var position = 0
@@ -209,7 +209,7 @@ struct RecordReader {
         }
     }
 
-    /// Bytes behind their length.
+    /// Reads length-prefixed bytes.
     mutating func readBytes() throws(MalformedInput) -> UnsafeRawBufferPointer {
         let count = try readVarint()
         guard count <= UInt64(bytes.count - position) else { throw MalformedInput("truncated: \(count) bytes are missing") }
@@ -225,7 +225,7 @@ struct RecordReader {
         return value
     }
 
-    /// A column version. Earlier builds let peers raise them to the limit of counters, and wrote the next one.
+    /// Reads a column version. Older releases let peers raise one to the counter limit, and then wrote the next number.
     @inline(__always)
     mutating func readVersion() throws(MalformedInput) -> UInt64 { min(try readVarint(), CellRun.counterLimit - 1) }
 
@@ -241,9 +241,9 @@ struct RecordReader {
         return Int(column)
     }
 
-    /// Reads the groups of cells up to the end, and puts the cells in ascending order of column. Returns their number.
+    /// Reads the remaining groups of cells, sorts the cells by column, and returns their number.
     ///
-    /// - Parameter cells: room for a cell of each column, and no more.
+    /// - Parameter cells: a buffer with exactly one slot for each column.
     mutating func readCells(into cells: UnsafeMutableBufferPointer<CellClock>, sites: Int) throws(MalformedInput) -> Int {
         var count = 0
         while !isAtEnd {
@@ -251,7 +251,7 @@ struct RecordReader {
             let version = try readCounter()
             count += try readRun(into: UnsafeMutableBufferPointer(rebasing: cells[count...]), site, version, columnLimit: cells.count)
         }
-        // Few, and in a few ascending groups.
+        // Insertion sort suits a few cells in a few ascending groups.
         if count <= Self.insertionLimit {
             for index in 1..<max(count, 1) {
                 let cell = cells[index]
@@ -272,10 +272,10 @@ struct RecordReader {
         return count
     }
 
-    /// More cells than this are sorted in another way, so that a record with very many cannot take long.
+    /// More cells than this are sorted with the library's sort, to avoid quadratic time.
     private static let insertionLimit = 32
 
-    /// Reads a `CellRun` that is not empty. Returns the number of its cells, for which there has to be room.
+    /// Reads a non-empty `CellRun` into `cells`, and returns its number of cells.
     private mutating func readRun(
         into cells: UnsafeMutableBufferPointer<CellClock>, _ site: Int, _ version: UInt64, columnLimit: Int
     ) throws(MalformedInput) -> Int {
@@ -305,14 +305,14 @@ struct RecordReader {
     }
 }
 
-/// Writes a record into memory that has room for it: an array would be asked for room at each byte.
+/// Writes a record into preallocated memory, which avoids an array's capacity check for each byte.
 struct RecordWriter {
     private let memory: UnsafeMutableRawBufferPointer
     private(set) var count = 0
 
     private static let longestVarint = 10
 
-    /// What a record of so many cells takes at most, each a group of its own.
+    /// The largest possible size of a record with this many cells.
     static func limit(cells: Int) -> Int { 4 + 4 * longestVarint + cells * 6 * longestVarint }
 
     init(_ memory: UnsafeMutableRawBufferPointer) { self.memory = memory }

@@ -2,8 +2,8 @@ import CSQLite
 import PatinaCore
 
 extension ClockTables {
-    /// Brings everything that the overlay holds into the tables, in the order of their pages, within the open transaction. Costs about a
-    /// table write for each row that changed since the last time, however often it changed.
+    /// Flushes the whole overlay to the clock tables, in page order, inside the open transaction. That costs about one table write per
+    /// changed row, however often the row changed.
     func fold() throws(StoreError) {
         guard overlay.last > overlay.folded else { return }
         try fold(overlay.sortedPositions()[...])
@@ -11,9 +11,8 @@ extension ClockTables {
         overlay.restart(at: overlay.last)
     }
 
-    /// A part of `fold`, within the open transaction: brings so many of the clocks into the tables, in the order of their pages. Until a
-    /// pass is through, versions and overlay are as before, and go before the tables, which may be ahead of `folded`. What local versions
-    /// change meanwhile waits for the next pass.
+    /// Flushes up to `limit` clocks, inside the open transaction. Until a pass ends, the versions and the overlay stay unchanged and take
+    /// precedence over the tables, which may be ahead of `folded`. Later local changes wait for the next pass.
     ///
     /// - Returns: false when a pass has ended.
     func foldStep(_ limit: Int) throws(StoreError) -> Bool {
@@ -35,7 +34,7 @@ extension ClockTables {
         var batch = ClockBatch(self)
         for position in positions {
             let entry = overlay.entries[position]
-            // A table that is gone took its clocks along.
+            // The clocks of a dropped table are gone too.
             guard let table = last?.id == entry.table ? last : catalog.table(withID: entry.table) ?? catalog.renamed[entry.table]
             else { continue }
             if table !== last { (last, newest) = (table, try newestClock(table)) }
@@ -92,12 +91,12 @@ extension ClockTables {
         }
     }
 
-    /// Brings the overlay in line with what the connection sees: only what is new since the last time, or everything.
+    /// Updates the overlay from the versions that the connection sees.
     ///
-    /// - Parameter fromStart: forget what is there, because it may be of a transaction that was taken back.
+    /// - Parameter fromStart: rebuilds it completely, because it may contain a transaction that was rolled back.
     func refresh(fromStart: Bool) throws(StoreError) {
         guard let folded = try Bookkeeping.readMeta(connection, "folded") else {
-            throw .corrupt(message: "\(connection.name): the database does not say which clocks are folded")
+            throw .corrupt(message: "\(connection.name): the row 'folded' of __patina_meta is missing")
         }
         if fromStart || folded != overlay.folded { overlay.restart(at: folded) }
         let site = Int(folded >> Int64(Bookkeeping.versionBits))
@@ -121,7 +120,7 @@ extension ClockTables {
         noteTombstones()
     }
 
-    /// Tables do not show deletions that are not folded yet.
+    /// Sets `mayHaveTombstones` for deletions that are only in the overlay.
     func noteTombstones() {
         for entry in overlay.entries where entry.kind == .tombstone { catalog.table(withID: entry.table)?.mayHaveTombstones = true }
     }

@@ -1,12 +1,12 @@
 import CSQLite
 import PatinaCore
 
-/// The clocks and tombstones as they are now: the only way to them. What the overlay says comes first, then the tables.
+/// The only access path to the current row clocks and tombstones. A read consults the `ClockOverlay` first, then the tables.
 ///
-/// Writing goes to the tables; whoever writes what the overlay has an opinion about makes it fold first. Local versions write to their log
+/// A write goes to the tables, and first flushes the overlay if that has an entry for the row. Local versions write to their `ClockLog`
 /// instead (`TransactionWriter`).
 struct ClockTables {
-    /// Knows how many sites there are.
+    /// Used to validate site numbers.
     let sites: SiteTable
     let overlay: ClockOverlay
     let connection: Connection
@@ -14,22 +14,22 @@ struct ClockTables {
 
     // MARK: Live rows
 
-    /// The clock of a live row; nil when it has none. `key` is the row's packed key within `bytes`, of which `hash` is the hash; a clock
-    /// that is found by rowid needs neither, and without the hash nobody checks that it belongs to the row.
+    /// The clock of a live row; nil when it has none. `key` is the range of the row's packed key in `bytes`, and `hash` is its hash. A
+    /// lookup by rowid needs neither, but without the hash the record is not checked against the row.
     func read(_ table: Table, rowid: Int64, _ bytes: [UInt8], _ key: Range<Int>, hash: UInt64?) throws(StoreError) -> RowClock? {
         guard let found = try readUnchecked(table, rowid: rowid, bytes, key, hash: hash) else { return nil }
         if let stored = found.hash, let hash { try check(stored, isOf: hash, table) }
         return found.clock
     }
 
-    /// The same, with the hash of the key that the record is of, where it says so. Whether that is the row's key is the caller's business.
+    /// The same, but it returns the record's key hash, if any, for the caller to check.
     func readUnchecked(
         _ table: Table, rowid: Int64, _ bytes: [UInt8], _ key: Range<Int>, hash: UInt64? = nil
     ) throws(StoreError) -> FoundClock? {
         try readUnchecked(table, rowid: rowid, bytes, key, hash: hash) { $0 }
     }
 
-    /// As above, with cells as the caller wants to have them.
+    /// The same, with the cells converted to the caller's type.
     @inline(__always)
     func readUnchecked<Cell>(
         _ table: Table, rowid: Int64, _ bytes: [UInt8], _ key: Range<Int>, hash: UInt64?, _ make: (CellClock) -> Cell
@@ -49,9 +49,9 @@ struct ClockTables {
         return try decode(statement.bytes(0), table, make)
     }
 
-    /// Reads many clocks from the table of a table whose rows are found by rowid, in few statements. The overlay is not asked.
+    /// Reads many clocks by rowid with few statements, bypassing the overlay.
     ///
-    /// - Returns: for each rowid its clock; nil where there is none.
+    /// - Returns: the clock of each rowid, or nil where there is none.
     @inline(__always)
     func readStored<Cell>(
         _ table: Table, rowids: ArraySlice<Int64>, _ make: (CellClock) -> Cell
@@ -91,12 +91,12 @@ struct ClockTables {
         }
     }
 
-    /// What a record says, whosever it is.
+    /// Decodes a record without checking which row it belongs to.
     func decode(_ record: ArraySlice<UInt8>, _ table: Table) throws(StoreError) -> FoundClock {
         try record.withUnsafeBufferPointer { (bytes) throws(StoreError) in try decode(UnsafeRawBufferPointer(bytes), table) { $0 } }
     }
 
-    /// As above, with cells as the caller wants to have them.
+    /// The same, with the cells converted to the caller's type.
     @inline(__always)
     private func decode<Cell>(
         _ record: UnsafeRawBufferPointer, _ table: Table, _ make: (CellClock) -> Cell
@@ -115,7 +115,7 @@ struct ClockTables {
         }
     }
 
-    /// - Parameter isNew: the row probably has no clock yet. Decides what is tried first, not what comes of it.
+    /// - Parameter isNew: the row probably has no clock yet. This only decides which statement is tried first.
     func write(_ table: Table, rowid: Int64, _ bytes: [UInt8], _ key: Range<Int>, record: [UInt8], isNew: Bool) throws(StoreError) {
         try bytes.withBytes { (all) throws(StoreError) in
             try record.withBytes { (record) throws(StoreError) in
@@ -124,7 +124,7 @@ struct ClockTables {
         }
     }
 
-    /// As above, with the packed key and the record wherever they are.
+    /// The same, with the key and the record in unsafe memory.
     func write(
         _ table: Table, rowid: Int64, key: UnsafeRawBufferPointer, record: UnsafeRawBufferPointer, isNew: Bool
     ) throws(StoreError) {
@@ -132,7 +132,7 @@ struct ClockTables {
         try put(table, rowid: rowid, key, record, isNew: isNew)
     }
 
-    /// Writes a record to the table. An INSERT OR REPLACE would do, and costs more.
+    /// Writes a record to the table, bypassing the overlay. INSERT OR REPLACE would be slower.
     func put(
         _ table: Table, rowid: Int64, _ key: UnsafeRawBufferPointer, _ record: UnsafeRawBufferPointer, isNew: Bool
     ) throws(StoreError) {
@@ -140,7 +140,7 @@ struct ClockTables {
         _ = try put(table, rowid: rowid, key, record, isNew ? .updateClock : .insertClock)
     }
 
-    /// True when the statement had something to do.
+    /// Returns true when the statement changed a row.
     private func put(
         _ table: Table, rowid: Int64, _ key: UnsafeRawBufferPointer, _ record: UnsafeRawBufferPointer, _ kind: TableStatements.Kind
     ) throws(StoreError) -> Bool {
@@ -158,12 +158,12 @@ struct ClockTables {
         try statement.run()
     }
 
-    /// True when the overlay has an opinion about the row's clock.
+    /// True when the overlay has an entry for the row's clock.
     func isOverlaid(_ table: Table, rowid: Int64, _ bytes: [UInt8], _ key: Range<Int>) -> Bool {
         bytes.withUnsafeBytes { isOverlaid(table, rowid: rowid, key: UnsafeRawBufferPointer(rebasing: $0[key])) }
     }
 
-    /// As above, with the packed key wherever it is.
+    /// The same, with the key in unsafe memory.
     func isOverlaid(_ table: Table, rowid: Int64, key: UnsafeRawBufferPointer) -> Bool {
         if case .unknown = overlay.clock(table, rowid: rowid, key, hash: nil) { return false }
         return true

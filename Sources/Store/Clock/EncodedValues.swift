@@ -9,12 +9,12 @@ extension HookValue {
         }
     }
 
-    /// The value is at most so long as `ValueCodec` encodes it.
+    /// An upper bound on the value's size in `ValueCodec`'s encoding.
     var encodedLimit: Int { 1 + Self.longestVarint + contentBytes }
     static let longestVarint = 10
 }
 
-/// Writes values into memory that has room for them, in the form of `ValueCodec`: an array would be asked for room at each byte.
+/// Writes values in `ValueCodec`'s encoding into preallocated memory, which avoids an array's capacity check for each byte.
 struct EncodedValues {
     private let memory: UnsafeMutableRawBufferPointer
     private var count = 0

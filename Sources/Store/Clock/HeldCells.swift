@@ -1,6 +1,6 @@
 import PatinaCore
 
-/// The written value of a cell whose column does not show it as it was written.
+/// The original value of a cell that the local column rejects or converts.
 struct HeldCell {
     /// The column's number in its table.
     let column: Int
@@ -8,10 +8,10 @@ struct HeldCell {
     let version: UInt64
     let sequence: UInt64
     let value: Value
-    /// Why the column does not take the value, and shows its default meanwhile; nil: it shows a conversion.
+    /// Why the column rejects the value and shows its default instead. Nil when the column shows a converted value.
     let reason: String?
 
-    /// False once something else was written to the cell: nobody who writes has to look for held values.
+    /// False once the cell has been overwritten. Writers therefore need not look for held values.
     func isOf(_ cell: CellClock) -> Bool {
         column == cell.column && sequence == cell.sequence && version == cell.version && site == cell.site
     }
@@ -28,15 +28,17 @@ struct HeldCell {
     }
 }
 
-/// What was written is the truth about a cell, and a table shows as much of it as SQLite lets it: where the column has another type here,
-/// a constraint, an index or a generated column that refuses the value, the written one is kept beside the table. It decides ties, is what
-/// peers get, and is tried again when the schema changed. `docs/internals/merging.md`, "What a table does not take".
+/// Stores held values: replicated values that the local table cannot show as they were written, because of a different column type, a
+/// constraint, an index or a generated column.
+///
+/// The original value is kept in `__patina_held`. It breaks ties, is served to peers, and is applied again after a schema change. See
+/// `docs/internals/merging.md`.
 struct HeldCells {
     let clocks: ClockTables
 
     private var connection: Connection { clocks.connection }
 
-    /// The held values of a row, also those that were overwritten since. Those of columns that were dropped are not among them.
+    /// The held values of a row, including overwritten ones, but not those of dropped columns.
     func read(_ table: Table, key: [UInt8]) throws(StoreError) -> [HeldCell] {
         guard table.mayHaveHeld else { return [] }
         let statement = try connection.statement(
@@ -60,11 +62,11 @@ struct HeldCells {
         return held
     }
 
-    /// Keeps the written value of a cell, in place of an earlier one.
-    /// - Parameter reason: why the column does not take it; nil: it shows a conversion.
-    /// - Throws: `StoreError.tooLarge` when too much waits already.
+    /// Stores the original value of a cell, replacing an earlier one.
+    /// - Parameter reason: why the column rejects it; nil when the column shows a converted value.
+    /// - Throws: `StoreError.tooLarge` when the limit on held values is reached.
     func hold(_ value: Value, of cell: CellClock, in table: Table, key: [UInt8], reason: String?) throws(StoreError) {
-        // Conversions replace each other without being counted.
+        // Converted values replace each other without being counted.
         if clocks.catalog.held.values > 0 { try drop(cell.column, of: table, key: key) }
         let statement = try connection.statement("INSERT OR REPLACE INTO __patina_held VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9, ?10)")
         try statement.bind(1, table.id)
@@ -91,19 +93,19 @@ struct HeldCells {
         table.mayHaveHeld = true
     }
 
-    /// Throws when too much waits already.
+    /// Throws when the limit on held values is reached.
     func makeRoom(for what: String) throws(StoreError) {
         let held = clocks.catalog.held
         guard held.values + held.rows >= clocks.catalog.heldLimit || held.bytes >= HeldTotals.byteLimit else { return }
         throw .tooLarge(message: "\(what); \(held.values + held.rows) values and rows wait already")
     }
 
-    /// Forgets the held value of a column.
+    /// Deletes the held value of a column.
     func drop(_ column: Int, of table: Table, key: [UInt8]) throws(StoreError) {
         clocks.catalog.held.subtract(try remove(column, from: table, key: key))
     }
 
-    /// The same, but for the totals: returns what waited.
+    /// The same, but it returns the deleted amount instead of updating the totals.
     func remove(_ column: Int, from table: Table, key: [UInt8]) throws(StoreError) -> HeldTotals {
         let statement = try connection.statement(
             "DELETE FROM __patina_held WHERE table_id = ?1 AND key = ?2 AND number = ?3 RETURNING reason, bytes")
@@ -113,7 +115,7 @@ struct HeldCells {
         return try delete(statement)
     }
 
-    /// Forgets what is held of a row's columns that were dropped. Dropping a column does so by itself; earlier builds left it.
+    /// Deletes a row's held values of dropped columns, which older releases left behind.
     func dropRetired(of table: Table, key: [UInt8]) throws(StoreError) {
         guard table.recordNumbers != nil else { return }
         let statement = try connection.statement(
@@ -126,12 +128,12 @@ struct HeldCells {
         clocks.catalog.held.subtract(try delete(statement))
     }
 
-    /// Forgets all held values of a row: it is deleted, or its table was dropped.
+    /// Deletes all held values of a row, because the row is deleted or its table was dropped.
     func drop(table: Int64, key: [UInt8]) throws(StoreError) {
         clocks.catalog.held.subtract(try remove(from: table, key: key))
     }
 
-    /// The same, but for the totals: returns what waited.
+    /// The same, but it returns the deleted amount instead of updating the totals.
     func remove(from table: Int64, key: [UInt8]) throws(StoreError) -> HeldTotals {
         let statement = try connection.statement(
             "DELETE FROM __patina_held WHERE table_id = ?1 AND key = ?2 RETURNING reason, bytes")
@@ -143,7 +145,7 @@ struct HeldCells {
     private func delete(_ statement: PreparedStatement) throws(StoreError) -> HeldTotals {
         var waited = HeldTotals()
         while try statement.step() {
-            // Behind RETURNING, SQLite 3.40.1 finds `reason IS NOT NULL` true in every row of a WITHOUT ROWID table.
+            // After RETURNING, SQLite 3.40.1 evaluates `reason IS NOT NULL` to true in every row of a WITHOUT ROWID table.
             guard !statement.isNull(0) else { continue }
             waited.values += 1
             waited.bytes += Int(statement.integer(1))
@@ -151,7 +153,7 @@ struct HeldCells {
         return waited
     }
 
-    /// A packed key as people read it: its values, separated by commas.
+    /// A packed key in readable form: its values, separated by commas.
     static func text(ofKey key: [UInt8]) -> String {
         guard let values = try? PackedKey.decode(key) else { return "x'\(hexadecimal(key))'" }
         return values.map(text).joined(separator: ", ")

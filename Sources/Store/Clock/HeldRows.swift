@@ -1,13 +1,15 @@
 import PatinaCore
 
-/// What versions did to rows that cannot exist here: their key is none that the table can hold as it is, or the table refuses the row even
-/// with its defaults. Each change lies here as it came. It is served with its version, and merged once the schema lets it.
+/// Stores held rows: changes to rows that cannot exist here, because the table cannot store the key or rejects the row even with default
+/// values.
+///
+/// Each change is kept unchanged in `__patina_held_rows`. It is served with its version, and merged once the schema allows it.
 struct HeldRows {
     let clocks: ClockTables
 
     private var connection: Connection { clocks.connection }
 
-    /// A change as it is kept: its cells are numbered as `columns`.
+    /// A stored change. Its cells' column numbers index `columns`.
     struct Kept {
         let site: Int
         let version: UInt64
@@ -18,7 +20,7 @@ struct HeldRows {
         var change: RowChange { changeset.rows[0] }
         var table: Changeset.Table { changeset.tables[0] }
 
-        /// True when nothing is left of the change once the other one, of the same row, is known too.
+        /// True when `other`, a change of the same row, completely overwrites this one.
         func isSuperseded(by other: Kept) -> Bool {
             if change.causalLength != other.change.causalLength { return change.causalLength < other.change.causalLength }
             guard change.sentinel == nil, !change.cells.isEmpty else { return false }
@@ -32,9 +34,9 @@ struct HeldRows {
 
     // MARK: Keeping
 
-    /// Keeps what a version did to a row.
-    /// - Parameter existence: the sequence number of a cell that was left out and shows that the row exists.
-    /// - Throws: `StoreError.tooLarge` when too much waits already.
+    /// Stores a version's change to a row.
+    /// - Parameter existence: the sequence number of an omitted cell, which shows that the row exists.
+    /// - Throws: `StoreError.tooLarge` when the limit on held rows is reached.
     func hold(
         _ row: RowChange, of table: Table, site: Int, version: UInt64, existence: UInt64?, reason: String
     ) throws(StoreError) {
@@ -92,7 +94,7 @@ struct HeldRows {
 
     // MARK: Reading
 
-    /// What a version did to rows that cannot exist here, in the order of its sequence numbers.
+    /// The held rows of a version, in the order of their sequence numbers.
     func read(site: Int, version: UInt64) throws(StoreError) -> [Kept] {
         guard clocks.catalog.mayHaveHeldRows else { return [] }
         return try read("site = ?1 AND version = ?2") { (statement) throws(StoreError) in
@@ -101,7 +103,7 @@ struct HeldRows {
         }
     }
 
-    /// The kept changes behind a place, at most so many.
+    /// Up to `count` held rows after the given position.
     func read(behind place: (site: Int, version: UInt64, sequence: Int64), atMost count: Int) throws(StoreError) -> [Kept] {
         try read("(site, version, sequence) > (?1, ?2, ?3)", limit: count) { (statement) throws(StoreError) in
             try statement.bind(1, place.site)
@@ -124,11 +126,11 @@ struct HeldRows {
             let changeset: Changeset
             do { changeset = try ChangesetCodec.decode(statement.blob(3)) } catch {
                 statement.reset()
-                throw .corrupt(message: "\(connection.name): a row that was kept for later is damaged: \(error.reason)")
+                throw .corrupt(message: "\(connection.name): a held row is damaged: \(error.reason)")
             }
             guard changeset.rows.count == 1, changeset.tables.count == 1 else {
                 statement.reset()
-                throw .corrupt(message: "\(connection.name): a row that was kept for later is \(changeset.rows.count) rows")
+                throw .corrupt(message: "\(connection.name): the changeset of a held row contains \(changeset.rows.count) rows")
             }
             rows.append(
                 Kept(site: Int(statement.integer(0)), version: statement.unsigned(1), sequence: statement.unsigned(2), changeset: changeset)

@@ -2,7 +2,7 @@ import CSQLite
 import Glibc
 import PatinaCore
 
-/// A value that the preupdate hook sees. The bytes belong to SQLite and live until the hook returns.
+/// A value borrowed from the preupdate hook. Its bytes belong to SQLite and are valid until the hook returns.
 enum HookValue {
     case null
     case integer(Int64)
@@ -16,7 +16,7 @@ enum HookValue {
         case SQLITE_INTEGER: self = .integer(sqlite3_value_int64(value))
         case SQLITE_FLOAT: self = .real(sqlite3_value_double(value))
         case SQLITE_TEXT:
-            // As text, SQLite would make a copy that ends with a zero.
+            // Reading it as text would make SQLite create a zero-terminated copy.
             let base =
                 sqlite3_value_encoding(value) == SQLITE_UTF8
                 ? sqlite3_value_blob(value) : sqlite3_value_text(value).map { UnsafeRawPointer($0) }
@@ -34,8 +34,8 @@ enum HookValue {
         return self
     }
 
-    /// Equal in type and in bits. For SQLite 0.0 and -0.0 are equal, but then a node that replaces one by the other would hold another row
-    /// than its peers, for ever.
+    /// Compares type and bits. SQLite treats 0.0 and -0.0 as equal, but ignoring that change would leave this node's row different from its
+    /// peers' forever.
     func isEqual(_ other: HookValue) -> Bool {
         switch (self, other) {
         case (.null, .null): true
@@ -47,16 +47,16 @@ enum HookValue {
         }
     }
 
-    /// Whether it is `other` that SQLite shows like this (`HookIndexes.oldReadsAsReal`). False in doubt.
+    /// Whether the hook would show `other` as this value (`HookIndexes.oldReadsAsReal`). False when that is uncertain.
     func isSurelyEqual(_ other: HookValue, _ affinity: Affinity) -> Bool {
         guard case .real(let number) = self else { return isEqual(other) }
-        // Without a type a column may hold a REAL that is a whole number.
+        // A column without affinity may hold a REAL that is a whole number.
         if case .integer(let whole) = other { return affinity != .blob && whole.magnitude < 1 << 53 && Double(whole) == number }
-        // No integer is shown as a fraction, or beyond 2^63. That number itself is no integer, but the greatest ones are rounded to it.
+        // No integer is shown as a fraction or above 2^63. The greatest integers are rounded to 2^63 itself.
         return (number != number.rounded() || abs(number) > 0x1p63) && isEqual(other)
     }
 
-    /// The value with bytes of its own.
+    /// An owned copy of the value.
     var copied: Value {
         switch self {
         case .null: .null
@@ -99,7 +99,7 @@ enum HookValue {
 }
 
 extension UnsafeRawBufferPointer {
-    /// True when the bytes are equal, given that their number is.
+    /// Compares two buffers of equal length.
     fileprivate func elementsMatch(_ other: UnsafeRawBufferPointer) -> Bool {
         guard let left = baseAddress, let right = other.baseAddress else { return true }
         return memcmp(left, right, count) == 0

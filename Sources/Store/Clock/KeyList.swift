@@ -1,12 +1,12 @@
 import PatinaCore
 
-/// The rows that a version touched, as stored with the version, so that the version can be served again:
+/// Builds a key list: the rows that a version touched. It is stored with the version, so that the version can be served to peers.
 ///
-/// for each table: its id (varint), the number of live rows (varint), for each of them its rowid (the difference to the one before,
-/// ZigZag) or, for `Keying.packedKey`, its packed key; then the number of deleted rows (varint) and their packed keys.
-/// Keys have a varint length.
+/// For each table, the list has its id and the number of live rows (varints). Each live row is a rowid (the ZigZag difference from the
+/// previous one) or, for `Keying.packedKey`, a packed key. The number of deleted rows and their packed keys follow. Keys are
+/// length-prefixed.
 ///
-/// An entry is a hint: what the row still holds of the version is in its clock. Rows that were written since simply have nothing left.
+/// An entry is only a hint. The row's clock shows which of its cells still belong to the version.
 struct KeyListBuilder {
     private struct Group {
         let table: Int64
@@ -18,7 +18,7 @@ struct KeyListBuilder {
     }
 
     private var groups: [Group] = []
-    /// What precedes the rows of a table, about.
+    /// The approximate size of a table's header.
     private static let headBytes = 16
 
     var isEmpty: Bool { groups.isEmpty }
@@ -47,7 +47,7 @@ struct KeyListBuilder {
         groups[group].deleted.append(contentsOf: key)
     }
 
-    /// Lists the table without a row of it: the version may lack something that is dropped of the table all the same.
+    /// Lists the table without any row, because the version may lack dropped cells of it.
     mutating func mention(_ table: Table) { _ = groupIndex(table) }
 
     /// Adds a row of another list.
@@ -192,7 +192,7 @@ enum KeyList {
 }
 
 extension Catalog {
-    /// Whether the rows that a version lists, or the tables where it has pages, include a lost one.
+    /// Whether a key list, or the head of a paged one, names a table in `lost`.
     func listsLost(_ keys: [UInt8]) -> Bool {
         guard !lost.isEmpty, let tables = try? KeyList.tables(keys, in: self) else { return false }
         return tables.contains { lost.contains($0) }

@@ -1,11 +1,10 @@
 import PatinaCore
 
-/// Writes the key list of a version while its rows are merged in the order of their sequence numbers, in pages as soon as it is too long
-/// for a list (`KeyPages`).
+/// Writes a version's key list while its rows are processed in sequence order. It switches to `KeyPages` once the list is too long.
 struct KeyPageWriter {
     private let connection: Connection
     private let id: Int64
-    /// Those that are not written yet.
+    /// The pages that are not written yet.
     private var pages: [(first: UInt64, keys: [UInt8])] = []
     private var rows = 0
     private var tables: [Int64] = []
@@ -23,7 +22,7 @@ struct KeyPageWriter {
     mutating func add(_ keys: KeyListBuilder, first: UInt64) throws(StoreError) {
         guard !keys.isEmpty else { return }
         for table in keys.tables where !tables.contains(table) { tables.append(table) }
-        // The first page is about everything in front of it as well.
+        // The first page also covers all earlier sequence numbers.
         pages.append((isEmpty ? 0 : first, keys.finish()))
         rows += keys.rowCount
         guard rows > KeyPages.rowLimit else { return }
@@ -32,6 +31,6 @@ struct KeyPageWriter {
         pages.removeAll(keepingCapacity: true)
     }
 
-    /// What the version's row has to say.
+    /// The value for the `keys` column of the version's row.
     func finish() -> [UInt8] { isPaged ? KeyPages.head(tables) : pages.flatMap(\.keys) }
 }

@@ -1,10 +1,9 @@
 import PatinaCore
 
-/// The key list of a version with very many rows, cut into pages that can be entered at a sequence number.
+/// Stores the key list of a large version in pages, so that serving a part of the version costs only as much as that part.
 ///
-/// A page lists the rows that hold the version's sequence numbers from its `first` up to the next page's; a row that the version wrote
-/// alternately with others is listed in each page that it has a part in. In the place of the list the version's row has a *head*: a zero,
-/// then the ids of the tables that the pages list. So a part of a version is served at a cost that depends on the part alone.
+/// A page lists the rows with sequence numbers from its `first` up to the next page's. A row whose writes are interleaved with others
+/// appears in several pages. Instead of a list, the version's row then has a *head*: a zero byte, followed by the ids of the listed tables.
 enum KeyPages {
     /// Rows of a page, at most.
     static let pageRows = 256
@@ -34,18 +33,18 @@ enum KeyPages {
         try insert.run()
     }
 
-    /// What the row of a version has in the place of its list.
+    /// The head that a paged version stores instead of its list.
     static func head(_ tables: [Int64]) -> [UInt8] {
         var head: [UInt8] = [marker]
         for table in tables { appendVarint(UInt64(bitPattern: table), to: &head) }
         return head
     }
 
-    /// Lists a row that a version wrote, and that could not exist here until now: in the version's list, or in the pages of the sequence
-    /// numbers that the row has.
+    /// Adds a row that could not exist here until now to its version's key list, or to the pages of its sequence numbers.
     ///
-    /// The version then ends where the row does, if that is later: copies of a machine give one number to two versions.
-    /// - Parameter keys: the list of the row alone.
+    /// The version is extended if the row's sequence numbers lie beyond its end. That happens when cloned nodes give two versions one
+    /// number.
+    /// - Parameter keys: a list of only that row.
     static func add(_ keys: [UInt8], to stored: StoredVersion, _ change: RowChange, _ connection: Connection) throws(StoreError) {
         let id = Bookkeeping.versionID(stored.site, stored.version)
         var sequences = change.cells.map(\.sequence) + (change.sentinel.map { [$0.sequence] } ?? [])
@@ -86,7 +85,7 @@ enum KeyPages {
     // MARK: Reading
 
     struct Page {
-        /// The sequence numbers that the page is about.
+        /// The sequence numbers that the page covers.
         var sequences: ClosedRange<UInt64>
         var keys: [UInt8]
     }

@@ -1,17 +1,17 @@
 import PatinaCore
 
-/// The clocks as a reading connection sees them. The writing one may have changed the schema or met new actors since the last look.
+/// Gives a reading connection its own catalog, site table and clock overlay, and reloads them when the writer has changed them.
 final class ReaderClocks {
     let connection: Connection
     private let sites = SiteTable()
-    /// What the writer has not folded yet, as of the last read.
+    /// The writer's unflushed clocks, as of the last read.
     private let overlay = ClockOverlay()
     /// Loaded when it is first needed, and again after a change of the schema.
     private var catalog: Catalog?
 
     init(_ connection: Connection) { self.connection = connection }
 
-    /// The actors of now.
+    /// The current site table.
     func currentSites() throws(StoreError) -> SiteTable {
         let count = try connection.statement("SELECT coalesce(max(ordinal) + 1, 0) FROM __patina_sites")
         let isNewer = try count.step() && count.integer(0) != Int64(sites.count)
@@ -20,7 +20,7 @@ final class ReaderClocks {
         return sites
     }
 
-    /// Tables and actors of now. What the writer has not folded is as of the last `refresh`.
+    /// The current tables and sites. The overlay is as of the last `refresh`.
     func current() throws(StoreError) -> ClockTables {
         ClockTables(sites: try currentSites(), overlay: overlay, connection: connection, catalog: try currentCatalog())
     }
@@ -38,6 +38,6 @@ final class ReaderClocks {
         return loaded
     }
 
-    /// Lets go of the compiled statements, so that the connection can close.
+    /// Finalizes the compiled statements, so that the connection can close.
     func close() { catalog?.dropStatements() }
 }

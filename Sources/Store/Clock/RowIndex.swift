@@ -1,4 +1,4 @@
-/// Finds rows by hash: open addressing with linear probing, because a dictionary costs more than the rest of a small row.
+/// A minimal hash index with open addressing and linear probing. A `Dictionary` would cost more than all other work on a small row.
 struct RowIndex {
     private var slots: [Int32] = []
     private var hashes: [UInt64] = []

@@ -1,6 +1,7 @@
 import PatinaCore
 
-/// What a version that is here may lack, because it was dropped here, or at the node that it came from.
+/// The dropped tables and columns whose cells a stored version may lack. Such a version is called *thin*. The name was dropped either here
+/// or on the node that sent the version.
 struct ThinVersions {
     private let names: [(name: DroppedName, table: Int64)]
 
@@ -9,7 +10,7 @@ struct ThinVersions {
 
     private init(names: [(name: DroppedName, table: Int64)]) { self.names = names }
 
-    /// False when no version at all may lack anything.
+    /// False when the database has no thin version at all.
     static func areThere(_ connection: Connection) throws(StoreError) -> Bool {
         let statement = try connection.statement(.anyThinVersion)
         defer { statement.reset() }
@@ -37,7 +38,7 @@ struct ThinVersions {
         self.names = names
     }
 
-    /// The names as a chunk carries them: for each table the columns that are dropped; none for a table that is dropped as a whole.
+    /// The names in the form that a chunk carries: each table with its dropped columns, or with none if the whole table is dropped.
     func omitted(_ version: StoredVersion, in catalog: Catalog) throws(MalformedInput) -> [Changeset.Table] {
         guard !names.isEmpty else { return [] }
         let listed = try KeyList.tables(version.keys, in: catalog)
@@ -54,7 +55,7 @@ struct ThinVersions {
 }
 
 extension Changeset {
-    /// What the chunk may lack.
+    /// The tables and columns whose cells the chunk may lack.
     var omittedNames: [DroppedName] {
         omitted.flatMap { table in
             table.columns.isEmpty ? [DroppedName(table: table.name)] : table.columns.map { DroppedName(table: table.name, column: $0) }

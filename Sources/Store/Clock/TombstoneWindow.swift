@@ -1,9 +1,9 @@
 import PatinaCore
 
-/// What holds for changes and deletions that are far apart in time, once tombstones are removed after `retention`.
+/// The merge rules for changes and deletions that are far apart in time, when tombstones are collected after `retention`.
 ///
-/// Half of the retention is the *reach*: how late a change may arrive, and how long a node may not hear of a deletion. All nodes have to be
-/// configured alike. `docs/internals/tombstones.md` has the argument.
+/// Half of the retention is the *reach*: the longest allowed delay of a change or a deletion. All nodes need the same retention.
+/// `docs/internals/tombstones.md` explains why the rules converge.
 struct TombstoneWindow {
     /// Nanoseconds.
     let retention: Int64
@@ -27,20 +27,20 @@ struct TombstoneWindow {
         (wall, written) = (times.wall, times.written)
     }
 
-    /// What becomes of an incoming row.
+    /// What to do with an incoming row.
     enum Verdict: Equatable {
         case merge
-        /// As if the tombstone that is here were not.
+        /// Merge it as if the local tombstone did not exist.
         case mergeWithoutTombstone
         /// The deletion is older than the row by more than the reach.
         case ignore
         case refuse(String)
     }
 
-    /// Decides about a row whose causal length alone would make it lose against a tombstone, or that might have lost against one that is
-    /// not here any more, or that deletes a row. Everything else merges as always.
+    /// Decides about an incoming deletion, or a row that would lose against a tombstone by its causal length, or one that might have lost
+    /// against a collected tombstone. All other rows merge as usual.
     ///
-    /// - Parameter local: the clock of the row here; `exists` when it is live, `causalLength` 0 when nothing is known of it.
+    /// - Parameter local: the row's local clock. Its causal length is 0 when the row is unknown.
     func verdict(_ row: RowChange, of table: Table, local: RowClock, _ connection: Connection) throws(StoreError) -> Verdict {
         if row.causalLength & 1 == 0 {
             guard local.exists else { return try verdict(ofDeletion: row, beside: local, connection) }
@@ -51,7 +51,7 @@ struct TombstoneWindow {
         if local.exists { return .merge }
         var collected = try readCollected(connection, table)
         var verdict = Verdict.merge
-        // A life that the tombstone says nothing of: its end may have been forgotten before the row was inserted anew.
+        // The tombstone does not cover this incarnation of the row, whose own tombstone may have been collected before a later insertion.
         let isAnotherLife = row.causalLength > local.causalLength
         if !isAnotherLife {
             guard let sentinel = local.sentinel, let deleted = try time(sentinel.site, sentinel.version, connection),
@@ -61,9 +61,9 @@ struct TombstoneWindow {
             verdict = .mergeWithoutTombstone
         }
         guard row.causalLength < collected.length else { return verdict }
-        // Corrosion's rules are for keys that are used once: an insertion after all that was forgotten is of a new row, however late.
+        // Corrosion's rules assume that keys are used once, so an insertion newer than all collected tombstones is a new row, however late.
         if table.retention?.isByRule == true, row.sentinel != nil, written > collected.newest { return verdict }
-        // What was forgotten under a shorter retention is younger than this one allows, and must not make all that is new seem late.
+        // Tombstones collected under a shorter retention are newer than this one allows, and must not make all new changes look late.
         if isAnotherLife, written <= collected.newest + reach, written < wall - reach || written <= collected.newest {
             return .refuse(
                 "table \(table.name): a change that is more than half of the tombstone retention late, of a row that is not here and "
@@ -77,8 +77,8 @@ struct TombstoneWindow {
         return verdict
     }
 
-    /// Of two deletions the tombstone has to be that of the later one: an insertion between them is older than it, and would otherwise
-    /// bring the row back. Lengths say which one that is only where no deletion was forgotten between the two.
+    /// Of two deletions, the tombstone must be the later one, or an insertion between them would bring the row back. Causal lengths give
+    /// that order only if no tombstone was collected in between.
     private func verdict(ofDeletion row: RowChange, beside local: RowClock, _ connection: Connection) throws(StoreError) -> Verdict {
         guard local.causalLength > 0, let sentinel = local.sentinel,
             let deleted = try time(sentinel.site, sentinel.version, connection)
@@ -88,7 +88,7 @@ struct TombstoneWindow {
         return written < deleted - distance ? .ignore : .merge
     }
 
-    /// An insertion, rather than a change of a row that somebody else inserted.
+    /// True for an insertion, as opposed to an update.
     private func isWhole(_ row: RowChange) -> Bool {
         if row.causalLength > 1 { return row.sentinel != nil }
         return row.sentinel != nil || row.cells.allSatisfy { $0.columnVersion == 1 }
@@ -134,7 +134,7 @@ struct TombstoneWindow {
 }
 
 extension TableRetention {
-    /// Nil for a key whose deletions are never forgotten: it merges as always.
+    /// Nil for a key whose tombstone is never collected, and which therefore merges as usual.
     func window(of key: [Value], at times: TombstoneWindow.Times) throws(StoreError) -> TombstoneWindow? {
         if let filter, try !filter.mayMatch(key) { return nil }
         return TombstoneWindow(retention: duration, at: times)

@@ -2,28 +2,27 @@ import CSQLite
 import Glibc
 import PatinaCore
 
-/// Names in `__patina_meta`.
+/// The stored state of clone resolution: its keys in `__patina_meta`, and how a database recognises that it is a copy.
 enum Twin {
-    /// While it is there, the next opening takes a new identity.
+    /// While this key exists, the next opening assigns a new identity.
     static let floorKey = "twin_floor"
-    /// What that opening has left to do.
+    /// The previous identity, until that opening has reissued its versions.
     static let formerSiteKey = "former_site"
     static let formerFloorKey = "former_floor"
-    /// What stays of it, for whoever kept the identity.
+    /// The permanent record of the previous identity, for the node that kept it.
     static let leftSiteKey = "left_site"
     static let leftFloorKey = "left_floor"
     static let leftAtKey = "left_at"
-    /// Stands before the time when a copy's process was started that this database has parted from.
+    /// Followed by a process start time, it marks a clone that has been resolved.
     static let copyKeyPrefix = "copy_"
-    /// Which file on which host the database is, and where its versions went on when it came there; with a number behind it, where it was
-    /// before.
+    /// Identifies the database's file and host, and the version floor when it arrived there. Numbered variants record earlier locations.
     static let homeKey = "home"
     static let homeFloorKey = "home_floor"
 
     static func key(_ name: String, _ place: Int) -> String { place == 0 ? name : "\(name)_\(place)" }
 
-    /// An identity like `drawn` that is greater than the former one. Of two that wrote the same the greater actor is remembered: where that
-    /// were the former one, a write would stay under a number that the twin has given to something else, and be offered to nobody.
+    /// Adjusts `drawn` to be greater than the former identity. The greater actor wins a tie between equal writes. If that were the former
+    /// one, the write would keep a number that the clone has used for something else, and would never be replicated.
     static func identity(_ drawn: ActorID, above former: ActorID) -> ActorID {
         let taken = former.bytes
         guard drawn < former, let index = taken.firstIndex(where: { $0 < .max }) else { return drawn }
@@ -33,7 +32,7 @@ enum Twin {
         return ActorID(bytes: bytes) ?? drawn
     }
 
-    /// The identity that the database has given up; nil when it always had its own.
+    /// The identity that the database has given up; nil when it has always had the same one.
     static func former(_ connection: Connection, _ sites: SiteTable) throws(StoreError) -> FormerIdentity? {
         guard let site = try Bookkeeping.readMeta(connection, leftSiteKey), let floor = try Bookkeeping.readMeta(connection, leftFloorKey),
             let startedAt = try Bookkeeping.readMeta(connection, leftAtKey), (0..<Int64(sites.count)).contains(site)
@@ -41,7 +40,7 @@ enum Twin {
         return FormerIdentity(actor: sites.actors[Int(site)], floor: UInt64(clamping: floor), startedAt: UInt64(clamping: startedAt))
     }
 
-    /// Tells a file from its copies: a hash of its inode and the host's name; nil where there is no file.
+    /// Distinguishes a file from its copies by a hash of its device, inode and host name. Nil when there is no file.
     static func home(_ connection: Connection) -> Int64? {
         guard let path = sqlite3_db_filename(connection.handle, "main") else { return nil }
         var status = stat()

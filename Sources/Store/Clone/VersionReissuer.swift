@@ -66,8 +66,8 @@ struct VersionReissuer {
     }
 }
 
-/// Writes clocks anew under another version. Their column versions stay, so that whatever was written after them wins as before; the new
-/// version wins where the old one is, because its actor, or its number, is greater.
+/// Rewrites row clocks under a new version. Column versions are unchanged, so later writes win as before. The new version beats the old one
+/// on peers, because its actor or its number is greater.
 private struct Reissue {
     let replica: ReplicaState
     let site: Int
@@ -86,7 +86,7 @@ private struct Reissue {
         return sequence
     }
 
-    /// Under a new identity the new number says nothing about the former ones.
+    /// Whether the clone may have used this version number too. Under a new identity, the new number is unrelated to the old ones.
     private func isAmbiguous(_ site: Int, _ version: UInt64) -> Bool {
         site == self.site && version > floor && (site != replica.ownSite || version < self.version)
     }
@@ -110,7 +110,7 @@ private struct Reissue {
         var clock = found.clock
         let before = sequence
         if let sentinel = clock.sentinel, !sentinel.isDerived, isAmbiguous(sentinel.site, sentinel.version) {
-            // The row was made, or brought back, here. To do that once more would undo what others write into it at this moment.
+            // The row was inserted here. The causal length stays, since raising it would undo concurrent updates from other nodes.
             clock.sentinel = SentinelClock(site: replica.ownSite, version: version, sequence: next())
         }
         for index in clock.cells.indices where isAmbiguous(clock.cells[index].site, clock.cells[index].version) {

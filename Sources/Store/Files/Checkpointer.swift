@@ -2,36 +2,35 @@ import CSQLite
 import Glibc
 import PatinaCore
 
-/// Moves what the write-ahead log holds into the database, on a connection of its own: while it works, the writer and readers go on.
+/// Checkpoints the WAL on a connection of its own, so that the writer and the readers are not blocked.
 ///
-/// Not sendable: one thread owns it.
+/// It is not `Sendable`: one thread owns it.
 public final class Checkpointer {
     private let connection: Connection
-    /// Holds a snapshot while a pass runs, so that the pass moves nothing that was written after it began: what it may move has to be
-    /// noted before (`LogMark`).
+    /// Holds a read transaction during a pass, so that the pass copies no frame written after its start. The frames that it may copy have
+    /// to be recorded beforehand (`LogMark`).
     ///
-    /// It also keeps a defect of SQLite out, which is in every version from 3.7.0 to 3.51.2, those of Debian 12 and 13 included: a second
-    /// checkpoint that begins right after a complete one, while another connection begins the log anew, can damage the database
-    /// (https://www.sqlite.org/wal.html#walresetbug). Passes here follow each other beside the writer. This reader either keeps the log
-    /// from beginning anew, or has read lock 0, without which a checkpoint moves nothing. So it must be open before a pass begins, and stay
-    /// so until the pass has ended.
+    /// This also avoids a bug in SQLite 3.7.0 to 3.51.2, which includes the versions in Debian 12 and 13. A checkpoint that starts right
+    /// after a complete one, while another connection resets the WAL, can corrupt the database
+    /// (https://www.sqlite.org/wal.html#walresetbug). This reader either prevents the reset or holds read lock 0, without which a
+    /// checkpoint copies nothing. It must therefore stay open for the whole pass.
     private let pin: Connection
     private let marks: ReservationFile?
     private let synchronous: Synchronous
     private let watch: PageWatch?
     private var isClosed = false
 
-    /// What a checkpoint left.
+    /// The state of the WAL after a checkpoint.
     public struct Outcome: Hashable, Sendable {
-        /// Pages in the log.
+        /// The number of pages in the WAL.
         public var logPages: Int
-        /// Pages that are not in the database yet: written since, or held back because a reader still needs what they replace.
+        /// The pages that are not in the database yet, because they are newer than the checkpoint or a reader still needs the old content.
         public var waitingPages: Int
 
-        /// Nothing was found in the log.
+        /// The WAL was empty.
         public static let empty = Outcome(logPages: 0, waitingPages: 0)
 
-        /// What is left is little enough for the writer, see `Store.ownCheckpointPages(logPages:)`.
+        /// Few enough pages remain for the writer to finish; see `Store.ownCheckpointPages(logPages:)`.
         public var isLeftToWriter: Bool { waitingPages <= Checkpointer.writerPages(logPages: logPages) }
     }
 
@@ -41,7 +40,7 @@ public final class Checkpointer {
     /// See `Store.ownCheckpointPages(logPages:)`.
     static func writerPages(logPages: Int) -> Int { min(512, max(128, logPages / 32)) }
 
-    /// Passes of one `run`, at most.
+    /// The most passes in one `run`.
     public static var passLimit: Int { 8 }
 
     init(_ location: StoreLocation, options: StoreOptions, watch: PageWatch?) throws(StoreError) {
@@ -59,7 +58,7 @@ public final class Checkpointer {
             try connection.execute("PRAGMA synchronous = \(options.synchronous.rawValue)")
             for each in [connection, pin] {
                 try each.execute("PRAGMA cache_size = -256")
-                // The log is seen once something was read.
+                // A connection opens the WAL with its first read.
                 _ = try each.integer("SELECT count(*) FROM sqlite_schema")
             }
         } catch {
@@ -70,14 +69,13 @@ public final class Checkpointer {
 
     deinit { close() }
 
-    /// Moves all pages that no reader holds back, and what was written meanwhile, again and again until little is left or it does not get
-    /// less. Waits for nobody; takes as long as the disk needs. What was moved is durable afterwards, so that the writer, who does the
-    /// rest, does not have to wait until the disk has all of it.
+    /// Runs checkpoint passes until few pages remain or their number stops falling. It waits for no lock, only for the disk. The copied
+    /// pages are durable afterwards, so the writer's final checkpoint has little to sync.
     public func run() throws(StoreError) -> Outcome {
         guard !isClosed else { throw .closed }
         var outcome = try pass()
         for _ in 1..<Self.passLimit {
-            // Some pages are always written meanwhile; another pass costs as much as they do.
+            // The writer always adds some pages meanwhile, and another pass would not be worth them.
             guard outcome.waitingPages > Self.fewPages else { break }
             let next = try pass()
             let isLess = next.waitingPages < outcome.waitingPages
@@ -87,14 +85,14 @@ public final class Checkpointer {
         return outcome
     }
 
-    /// Another number whenever the log has begun anew.
+    /// A number that changes whenever the WAL is reset.
     package var log: UInt64 { isClosed ? 0 : WALIndex(pin)?.salts ?? 0 }
 
     /// So few pages are not worth a pass beside the writer.
     private static let fewPages = 16
 
     private func pass() throws(StoreError) -> Outcome {
-        // Whoever reads a file that was overwritten finds it damaged. The store has more to say of it.
+        // An overwritten file would only cause a corruption error here. The store reports it in more detail.
         if watch?.isOverwritten(connection) == true { return .empty }
         do throws(StoreError) {
             return try move()
@@ -115,10 +113,10 @@ public final class Checkpointer {
             pin.rollBack()
             throw error
         }
-        // SQLite does so only when nothing waits.
+        // SQLite syncs the database only after a complete checkpoint.
         if moved.waitingPages > 0 { try connection.sync(connection.databaseFile) }
         guard let index = WALIndex(pin) else { return moved }
-        // The writer has gone on.
+        // The writer may have appended frames meanwhile.
         let now = index.position
         return Outcome(logPages: Int(now.frames), waitingPages: max(0, Int(now.frames) - Int(index.backfilled)))
     }
@@ -135,12 +133,12 @@ public final class Checkpointer {
 }
 
 extension Connection {
-    /// A passive checkpoint. When another one runs already, nothing is known and everything is said to wait.
+    /// Runs a passive checkpoint. If another one is running, all pages are reported as remaining.
     ///
-    /// Where `index` says that the log is at present, nobody may be able to move more: either nobody else writes, or a reader holds that
+    /// The checkpoint must be unable to go beyond the position in `index`: either no other connection writes, or a reader holds that
     /// snapshot.
     ///
-    /// Moves nothing into a file that somebody has overwritten: the store finds out by itself (`Store.lookAfterFile`).
+    /// It copies nothing into a file that has been overwritten, which the store detects by itself (`Store.lookAfterFile`).
     func checkpoint(
         noting marks: ReservationFile?, index: WALIndex?, _ synchronous: Synchronous, _ watch: PageWatch?
     ) throws(StoreError) -> Checkpointer.Outcome {
@@ -159,19 +157,19 @@ extension Connection {
         let wasWhole = mark.flatMap { $0.salts == position.salts && $0.isWhole ? $0.frames : nil }
         if let wasWhole, wasWhole >= position.frames { return try checkpoint() }
         guard hasRoomForLog else {
-            throw .sqlite(code: SQLITE_FULL, message: "the disk is full: the database has no room to grow by what is in its log", sql: nil)
+            throw .sqlite(code: SQLITE_FULL, message: "the disk is full: there is no space to checkpoint the write-ahead log into the database", sql: nil)
         }
-        // The mark vouches for frames that are durable. With `full` each commit has seen to that.
+        // The mark may only cover durable frames. With `full`, each commit has already synced them.
         if synchronous == .normal {
             try sync(logFile)
             noteDurableWAL((index, position))
         }
         defer { noteDurableWAL(nil) }
-        // That the database can do without the log, or is as the last one left it, must not be believed any more, whatever happens.
+        // The previous mark may say that the database is complete without the WAL. That must be revoked durably before any page changes.
         try marks.write(LogMark(salts: position.salts, frames: position.frames, isWhole: false), durably: mark?.isWhole ?? false)
         let outcome = try checkpoint()
         if outcome.logPages > 0, outcome.waitingPages == 0 {
-            // A simulated disk has no watch, and is read all the same: its faults are drawn read by read.
+            // A simulated disk has no watch, but it is read anyway, because its injected faults depend on the sequence of reads.
             let witness = PageWitness(self, salts: position.salts, frames: position.frames, index: watch == nil ? nil : index)
             watch?.note(witness)
             try marks.write(LogMark(salts: position.salts, frames: position.frames, isWhole: true), durably: false)
@@ -179,8 +177,8 @@ extension Connection {
         return outcome
     }
 
-    /// False when the disk cannot take what the log would add to the database. To begin with it would use up the last room, which the log
-    /// and the next start need, and the log would be as long as before.
+    /// False when the disk has no space for the pages that a checkpoint would add to the database. Trying anyway would use up the space
+    /// that the WAL and the next start need, without shortening the WAL.
     var hasRoomForLog: Bool {
         var bytes: sqlite3_int64 = 0
         var room = statvfs()

@@ -1,9 +1,9 @@
 import CSQLite
 import Glibc
 
-/// The few things about files that SQLite does not do.
+/// The file operations for backups and rescue copies that SQLite does not provide.
 enum CopyFile {
-    /// Bytes of a file; nil when there is none.
+    /// The size of a file; nil when it does not exist.
     static func size(_ path: String) -> Int64? {
         var status = stat()
         guard stat(path, &status) == 0 else { return nil }
@@ -16,8 +16,8 @@ enum CopyFile {
         return one.st_dev == two.st_dev && one.st_ino == two.st_ino
     }
 
-    /// Copies a file that is no database: closing one drops the locks that SQLite has on it. The copy is durable, whole, and for nobody who
-    /// may not read the original.
+    /// Copies a file durably, with the original's permissions. The file must not be an open database, because closing it would drop
+    /// SQLite's POSIX locks.
     static func copy(_ path: String, to name: String) throws(BackupError) {
         let source = open(path, O_RDONLY | O_CLOEXEC)
         guard source >= 0 else { throw failure(path) }
@@ -43,15 +43,15 @@ enum CopyFile {
         try sync(directory(of: name))
     }
 
-    /// Removes a database that nobody has open, with what SQLite keeps beside it.
+    /// Removes a closed database together with its auxiliary files.
     static func remove(_ path: String) {
         for suffix in ["", "-wal", "-shm", "-journal"] { unlink(path + suffix) }
     }
 
-    /// Removes the log of a database that has all of it, with its index.
+    /// Removes a fully checkpointed WAL and its index.
     static func removeLog(of database: String) { for suffix in ["-wal", "-shm"] { unlink(database + suffix) } }
 
-    /// Makes what was written to a file durable, whoever wrote it.
+    /// Syncs a file, regardless of which descriptor wrote it.
     static func sync(_ path: String) throws(BackupError) {
         let descriptor = open(path, O_RDONLY | O_CLOEXEC)
         guard descriptor >= 0 else { throw failure(path) }
@@ -59,13 +59,13 @@ enum CopyFile {
         guard fsync(descriptor) == 0 else { throw failure(path) }
     }
 
-    /// Gives a file its final name, durably. With `replacing` a file of that name goes; without, it is an error.
+    /// Renames a file durably. An existing file of that name is an error unless `replacing` is set.
     static func rename(_ path: String, to name: String, replacing: Bool) throws(BackupError) {
         try sync(path)
         if replacing {
             guard Glibc.rename(path, name) == 0 else { throw failure(name) }
         } else {
-            // Renaming takes no notice of a file that has the name already. So an empty one takes it first, and gives way.
+            // `rename` overwrites silently, so the name is first claimed with an empty file.
             let place = open(name, O_CREAT | O_EXCL | O_WRONLY | O_CLOEXEC, 0o600)
             guard place >= 0 else { throw errno == EEXIST ? .exists(path: name) : failure(name) }
             close(place)

@@ -1,19 +1,19 @@
-/// Answers two questions for a store: are these still our files, and has anybody else written them?
+/// Detects whether the store's files have been replaced or overwritten, and whether another connection has committed.
 struct FileGuard {
-    /// What somebody has done to the files, past SQLite.
+    /// What another process has done to the files without going through SQLite.
     enum Harm {
-        /// The database's name leads to another file, or to none.
+        /// The database's path refers to another file, or to none.
         case replaced(log: LogWatch.Loss?)
         case overwritten(log: LogWatch.Loss?)
-        /// The database's file is as it should be.
+        /// The database file is intact, but the WAL is not.
         case log(LogWatch.Loss)
     }
 
     /// How many commits a connection has seen.
     struct Commits {
-        /// SQLite's count of changes, ours included.
+        /// SQLite's change counter, which includes this connection's commits.
         fileprivate var all: UInt32 = 0
-        /// `PRAGMA data_version`: moves with those of others alone, and costs a statement.
+        /// `PRAGMA data_version`, which changes only with other connections' commits but costs a statement.
         fileprivate var others: Int64
     }
 
@@ -21,9 +21,9 @@ struct FileGuard {
     private let fileLock: FileLock?
     private var file: FileWatch?
     private var log: LogWatch?
-    /// Nil where no other program can get at the database.
+    /// Nil when no other program can reach the database.
     let pages: PageWatch?
-    /// The log that the transaction at hand may begin anew, or that the last one might have: that one was taken back then.
+    /// The WAL that the current transaction may reset, or that the last one may have reset before it was rolled back.
     private var formerLog: (salts: UInt64, frames: UInt32)?
     private var commits: Commits
 
@@ -34,7 +34,7 @@ struct FileGuard {
         commits = Commits(others: try connection.dataVersion())
     }
 
-    /// Closes the connection, and lets another store have the files.
+    /// Closes the connection and releases the file locks.
     mutating func close(_ connection: Connection) {
         fileLock?.release()
         connection.close()
@@ -43,20 +43,20 @@ struct FileGuard {
 
     // MARK: Past SQLite
 
-    /// The files have been looked at.
+    /// True after the first call of `watch`.
     var isWatching: Bool { file != nil }
 
-    /// The name leads to the log that is open; nil without one.
+    /// Whether the WAL's path still refers to the open file; nil without a WAL.
     var isLogInPlace: Bool? { log?.isLogInPlace }
 
-    /// Remembers the files. Not before they were written to: some file systems give a file its number only then.
+    /// Records the files' identities. It must follow the first write, because some file systems assign the inode number only then.
     mutating func watch(_ path: String, _ connection: Connection) {
         file = FileWatch(path)
         log = LogWatch(path)
         _ = pages?.isOverwritten(connection)
     }
 
-    /// Nil when all is well.
+    /// Returns nil when the files are intact.
     mutating func harm(_ connection: Connection) -> Harm? {
         let isReplaced = file?.isInPlace == false
         let loss = log?.loss(connection)
@@ -66,7 +66,7 @@ struct FileGuard {
 
     // MARK: Our transactions
 
-    /// One holds the write lock.
+    /// Called once a transaction holds the write lock.
     mutating func willWrite(_ connection: Connection, _ reservation: ReservationFile?) {
         if formerLog != nil, connection.takeWALReset() { witnessNewLog(connection, reservation) }
         formerLog = pages?.willWrite(connection)
@@ -78,7 +78,7 @@ struct FileGuard {
         witnessNewLog(connection, reservation)
     }
 
-    /// Notes what a log has found that our transaction has begun anew.
+    /// Stores a `PageWitness` if the transaction has reset the WAL.
     private mutating func witnessNewLog(_ connection: Connection, _ reservation: ReservationFile?) {
         guard let former = formerLog else { return }
         formerLog = nil
@@ -87,7 +87,8 @@ struct FileGuard {
 
     // MARK: Those of others
 
-    /// Within a transaction: nil when nobody else has committed. The answer stays the same until it is given to `accept`.
+    /// Returns nil unless another connection has committed. It must be called inside a transaction, and gives the same result until that is
+    /// passed to `accept`.
     mutating func commitsOfOthers(_ connection: Connection) throws(StoreError) -> Commits? {
         let all = connection.pagerVersion
         guard all != commits.all else { return nil }
@@ -97,12 +98,12 @@ struct FileGuard {
         return nil
     }
 
-    /// Between transactions.
+    /// The same check, for use between transactions.
     func haveOthersCommitted(_ connection: Connection) -> Bool { (try? connection.dataVersion()).map { $0 != commits.others } ?? false }
 
-    /// What they wrote has been read.
+    /// Called once the other connections' changes have been loaded.
     mutating func accept(_ seen: Commits) { commits = seen }
 
-    /// All that is in the database will be read.
+    /// Called before everything is reloaded from the database.
     mutating func acceptAll(_ connection: Connection) throws(StoreError) { commits.others = try connection.dataVersion() }
 }

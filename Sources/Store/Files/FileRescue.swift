@@ -10,24 +10,24 @@ struct FileRescue {
     let synchronous: Synchronous
     let generation: UInt64
 
-    /// Saves what can be read beside the database, and fails.
+    /// Saves what can still be read to a new file beside the database.
     func rescueDatabase(_ path: String, isReplaced: Bool, _ loss: LogWatch.Loss?) -> StoreError {
         if loss == .content { connection.failWALReads() }
         let copy = KeptFiles.freeName(path, from: generation)
         let isWhole = isReplaced || loss != .content && logHasAllPages
         let fate: String
         do throws(StoreError) {
-            // Reading behind the end of a file that was cut off would end the process.
+            // Reading mapped memory beyond the end of a truncated file would crash the process.
             if !isReplaced { try connection.execute("PRAGMA mmap_size = 0") }
             try save(to: copy)
             fate =
                 isWhole
-                ? "all that it had is in \(copy): put that in its place, without files \(path)-wal and \(path)-shm, and start the agent "
-                    + "again"
-                : "what could still be read of it is in \(copy), whole if \"patina db check\" says so; the next start opens \(path) as "
-                    + "it is now, and what that lacks comes back from the other nodes"
+                ? "all of its data is saved in \(copy): move that file to \(path), remove \(path)-wal and \(path)-shm, and start "
+                    + "the agent again"
+                : "the data that could still be read is saved in \(copy) (check it with \"patina db check\"); the next start "
+                    + "opens \(path) as it is now, and fetches missing data from the other nodes"
         } catch {
-            fate = "and could not be saved to \(copy): \(error)"
+            fate = "its data could not be saved to \(copy): \(error)"
         }
         if !isReplaced { forsakeLog(path) }
         if !isReplaced { connection.disableCheckpointOnClose() }
@@ -35,7 +35,7 @@ struct FileRescue {
         return .corrupt(message: "\(path) was \(what) while the agent had it open; \(fate)")
     }
 
-    /// The whole database with its identity, from the file that is open.
+    /// Copies the whole open database, including its identity.
     private func save(to path: String) throws(StoreError) {
         DatabaseFiles.make(path, mode: connection.fileMode ?? 0o600)
         let copy = try Connection.beside(.file(path))
@@ -45,13 +45,13 @@ struct FileRescue {
             copy.dropStatements()
             try copy.execute("PRAGMA journal_mode = DELETE")
         } catch {
-            // A part of it is worth less than what it looks like.
+            // A partial copy could be mistaken for a complete one.
             CopyFile.remove(path)
             throw error
         }
     }
 
-    /// True when nothing is read from the database's file.
+    /// True when the WAL has every page, so that nothing is read from the database file.
     private var logHasAllPages: Bool {
         guard let index = WALIndex(connection), let log = connection.logFile, index.frames >= index.pages else { return false }
         var isThere = [Bool](repeating: false, count: Int(index.pages) + 1)
@@ -62,7 +62,7 @@ struct FileRescue {
         return isThere.dropFirst().allSatisfy(\.self)
     }
 
-    /// Keeps the log from what is in the file now: read together, the two would be neither.
+    /// Discards the WAL, which would corrupt the file's new content if the two were read together.
     private func forsakeLog(_ path: String) {
         guard let index = WALIndex(connection) else { return }
         let mark = LogMark(salts: index.salts, frames: index.frames, isWhole: true)
@@ -72,32 +72,32 @@ struct FileRescue {
 
     // MARK: The log
 
-    /// Brings everything into the database's file, which needs no log then, and fails: opening the database again finds all of it.
+    /// Writes all data into the database file, so that the next start finds it without the WAL.
     func rescueLog(_ loss: LogWatch.Loss, _ path: String) -> StoreError {
-        let what = loss == .name ? "was deleted or replaced" : "was cut short or overwritten"
+        let what = loss == .name ? "was deleted or replaced" : "was truncated or overwritten"
         let fate: String
         do throws(StoreError) {
-            // The newest pages may be in this connection's memory, and nowhere else.
+            // The newest pages may exist only in this connection's cache.
             if loss == .content { connection.failWALReads() }
             if loss == .name, try moveWholeLog() {
                 if files.isLogInPlace == false { try KeptFiles.moveLog(of: path) }
             } else {
                 try replaceFile(path)
             }
-            fate = "all that was written is in \(path): start the agent again"
+            fate = "all data is saved in \(path): start the agent again"
         } catch {
-            fate = "what was written last cannot be saved (\(error)), and comes back from the other nodes as far as they have it"
+            fate = "the latest writes cannot be saved (\(error)); the next start fetches those that other nodes have"
         }
         files.pages?.stopMoving()
         connection.disableCheckpointOnClose()
         return .corrupt(message: "the write-ahead log of \(path) (\(path)-wal or -shm) \(what) while the agent had it open; \(fate)")
     }
 
-    /// False when a reader needs pages as they were.
+    /// Returns false when a reader blocks a complete checkpoint.
     private func moveWholeLog() throws(StoreError) -> Bool {
         _ = try connection.checkpoint(noting: reservation, index: WALIndex(connection), synchronous, files.pages)
         if let index = WALIndex(connection), index.backfilled < index.frames {
-            // Waits for readers as long as a transaction waits for a lock.
+            // This waits for readers, up to the busy timeout.
             sqlite3_wal_checkpoint_v2(connection.handle, nil, SQLITE_CHECKPOINT_FULL, nil, nil)
         }
         guard let index = WALIndex(connection), index.backfilled == index.frames else { return false }
@@ -105,15 +105,15 @@ struct FileRescue {
         return true
     }
 
-    /// Puts a whole copy in the place of the database's file. Whoever has that open goes on reading the old one.
+    /// Replaces the database file with a complete copy. Processes that have it open keep reading the old file.
     private func replaceFile(_ path: String) throws(StoreError) {
         files.pages?.stopMoving()
         let copy = KeptFiles.freeName(path, from: generation)
         try save(to: copy)
-        // The copy must never be read with a log that is not its own.
+        // The copy must never be opened with the old WAL.
         if files.isLogInPlace == true { CopyFile.removeLog(of: path) } else { try KeptFiles.moveLog(of: path) }
         do { try CopyFile.rename(copy, to: path, replacing: true) } catch {
-            throw .sqlite(code: SQLITE_CANTOPEN, message: "all of it is in \(copy), but \(error)", sql: nil)
+            throw .sqlite(code: SQLITE_CANTOPEN, message: "all data is in \(copy), but \(error)", sql: nil)
         }
     }
 }

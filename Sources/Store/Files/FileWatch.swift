@@ -1,7 +1,7 @@
 import Glibc
 
-/// Tells whether a database's name still leads to the file that is open. Somebody may delete it, or put another one there, and SQLite
-/// goes on writing to a file that nobody will ever open again.
+/// Checks whether a path still refers to the file that is open. If that file is deleted or replaced, SQLite keeps writing to it, and the
+/// writes are lost.
 struct FileWatch {
     private let path: String
     private let device: dev_t
@@ -17,7 +17,7 @@ struct FileWatch {
 
     var isInPlace: Bool {
         var facts = stat()
-        // Whatever else keeps the file from being looked at says nothing of it.
+        // Other errors do not show that the file is gone.
         guard stat(path, &facts) == 0 else { return errno != ENOENT }
         return facts.st_dev == device && facts.st_ino == number
     }

@@ -1,29 +1,29 @@
 import CSQLite
 import Glibc
 
-/// A file beside a database that may hold what the database lacks.
+/// A file that was saved beside a database, and that may contain data that the database lacks.
 public struct KeptFile: Hashable, Sendable {
     public let path: String
-    /// What it is, and what to do about it: a sentence that names it.
+    /// A sentence for the operator that names the file and says what to do with it.
     public let description: String
 
-    /// False once somebody has looked after it.
+    /// False once the file has been removed or renamed.
     public var isThere: Bool { access(path, F_OK) == 0 }
 }
 
-/// Copies of databases that somebody deleted or wrote over, and logs that were left out: `PATH.saved-N` and `PATH-wal.saved-N`. Nothing of
-/// ours removes them.
+/// Manages rescue copies of deleted or overwritten databases (`PATH.saved-N`) and discarded WALs (`PATH-wal.saved-N`). Patina never removes
+/// them.
 enum KeptFiles {
-    /// A name that no file has yet.
+    /// Returns an unused name.
     static func freeName(_ path: String, from number: UInt64 = 1) -> String {
         var number = number
         while access("\(path).saved-\(number)", F_OK) == 0 { number += 1 }
         return "\(path).saved-\(number)"
     }
 
-    /// Keeps what is in the log under a name of its own, which it returns; nil when there is nothing in it.
+    /// Copies the WAL to an unused name and returns that name; nil when the WAL is empty.
     ///
-    /// - Returns: `isMoved` when there was no room for a copy, so that the log itself has the name now.
+    /// - Returns: `isMoved` is true when there was no space for a copy, so the WAL itself was renamed.
     static func keepLog(of database: String) throws(StoreError) -> (path: String, isMoved: Bool)? {
         let log = database + "-wal"
         guard CopyFile.size(log) ?? 0 > 0 else { return nil }
@@ -38,7 +38,7 @@ enum KeptFiles {
         }
     }
 
-    /// Gives the log another name, which it returns; nil when there is nothing in it. Its index goes, which is made anew when it is needed.
+    /// Renames the WAL and returns the new name; nil when it is empty. The WAL index is removed, since SQLite rebuilds it.
     @discardableResult
     static func moveLog(of database: String) throws(StoreError) -> String? {
         let log = database + "-wal"
@@ -61,34 +61,35 @@ enum KeptFiles {
         )
     }
 
-    /// To be called before a database is opened. One that is missing or empty would begin anew, and SQLite would delete its log.
+    /// Called before a database is opened, because SQLite would delete the WAL of a missing or empty database.
     ///
-    /// - Throws: when a copy of the database that was lost is beside it: whoever wants to go on without has to say so.
+    /// - Throws: when a rescue copy of the lost database exists. The operator has to decide whether to use it.
     static func prepareBeginning(of database: String) throws(StoreError) {
         guard CopyFile.size(database) ?? 0 == 0 else { return }
         if let saved = numbered(database).last {
             throw .corrupt(
                 message:
-                    "\(database) is missing or empty, and \(saved) has what was in it when somebody deleted or emptied it. To go on with "
-                    + "that: mv '\(saved)' '\(database)'. To begin with an empty database: move \(saved) away")
+                    "\(database) is missing or empty, and \(saved) has the data that it contained when it was deleted or "
+                        + "emptied. To continue with that data: mv '\(saved)' '\(database)'. To start with an empty database: move "
+                        + "\(saved) away")
         }
         try moveLog(of: database)
     }
 
-    /// What there is beside a database.
+    /// Lists the saved files beside a database.
     static func all(of database: String) -> [KeptFile] {
         numbered(database).map { path in
             KeptFile(
                 path: path,
-                description: "\(path) has what was in the database when somebody deleted or overwrote its file: put it in the place of the "
-                    + "database if rows are missing, else remove it")
+                description: "\(path) has the data that the database contained when its file was deleted or overwritten: use it to replace "
+                    + "the database if rows are missing, otherwise remove it")
         }
             + numbered(database + "-wal").map { path in
                 KeptFile(
                     path: path,
                     description:
-                        "\(path) is a write-ahead log that the database was opened without, because it is damaged or was written for "
-                        + "another file: what was written last may be there alone. Remove it when no rows are missing")
+                        "\(path) is a write-ahead log that was discarded because it is damaged or belongs to another database "
+                            + "file. It may hold the only copy of the latest writes. Remove it if no rows are missing")
             }
     }
 

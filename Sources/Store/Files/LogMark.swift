@@ -1,15 +1,15 @@
 import PatinaCore
 
-/// How far a write-ahead log has been moved into its database, kept beside the database (`ReservationFile`).
+/// Records how far the WAL has been checkpointed. It is stored in the `ReservationFile`.
 ///
-/// The log's checksums tell where it is damaged, and SQLite takes it for ended there. That is sound as long as nothing from behind that
-/// place is in the database. Only this mark knows. `docs/guides/disk-failures.md` has the argument.
+/// SQLite treats a WAL as ending at the first bad checksum. That is safe only if no later frame has been checkpointed, which SQLite does
+/// not record durably. See `docs/guides/disk-failures.md`.
 struct LogMark: Hashable {
-    /// Which log: the two salts of its header, byte for byte.
+    /// Identifies the WAL by the two salts of its header.
     var salts: UInt64
-    /// Frames up to this one may be in the database. They were durable before this was written.
+    /// Frames up to this one may be in the database. They were synced before the mark was written.
     var frames: UInt32
-    /// Durable in the database is everything up to that frame, and nothing from behind it: the log is not needed.
+    /// Exactly the frames up to `frames` are durable in the database, so it is consistent without the WAL.
     var isWhole: Bool
 
     static let recordBytes = 40
@@ -21,7 +21,7 @@ struct LogMark: Hashable {
         self.isWhole = isWhole
     }
 
-    /// Nil when the bytes are no whole record.
+    /// Returns nil unless the bytes are an intact record.
     init?(_ bytes: [UInt8]) {
         let words = bytes.withUnsafeBytes { buffer in
             (0..<5).map { UInt64(littleEndian: buffer.loadUnaligned(fromByteOffset: 8 * $0, as: UInt64.self)) }

@@ -1,16 +1,16 @@
-/// Tells whether the files of the write-ahead log are still those that SQLite has open, and hold what was written to them. Somebody may
-/// delete them, put others there or cut them short, and SQLite goes on: what is written from then on is gone with the process.
+/// Checks that the WAL and its index are still the files that SQLite has open, and still contain what was written. If they are deleted,
+/// replaced or truncated, SQLite does not notice, and later commits are lost when the process exits.
 struct LogWatch {
     enum Loss {
-        /// A name leads to another file, or to none. What was written can still be read by whoever has the files open.
+        /// A path refers to another file, or to none. The data can still be read through the open descriptors.
         case name
-        /// The log itself lacks what it should have.
+        /// The WAL has lost frames.
         case content
     }
 
     private let log: FileWatch
     private let index: FileWatch
-    /// The newest frame at the last look, and its log.
+    /// The newest frame at the last check, and the salts of its WAL.
     private var known: (salts: UInt64, frame: UInt32)?
 
     /// Nil when there are no such files.
@@ -19,13 +19,13 @@ struct LogWatch {
         (self.log, self.index) = (log, index)
     }
 
-    /// The name leads to the log that is open.
+    /// The WAL's path still refers to the open file.
     var isLogInPlace: Bool { log.isInPlace }
 
-    /// Nil when all is well.
+    /// Returns nil when the files are intact.
     mutating func loss(_ connection: Connection) -> Loss? {
         guard let position = WALIndex(connection)?.position else { return nil }
-        // What has been written since may hide that the file was cut before it.
+        // Later writes may have extended the file again after a truncation, so the last known frame is checked too.
         let frame = known.flatMap { $0.salts == position.salts && $0.frame < position.frames ? $0.frame : nil }
         guard WALHeader.holds(connection, frame: frame) else { return .content }
         known = position.frames > 0 ? (position.salts, position.frames - 1) : nil

@@ -1,24 +1,26 @@
 import PatinaCore
 
-/// A write-ahead log that was deleted or left behind after its process had been killed: what was written last was in it alone.
+/// Detects that the WAL was deleted, or not moved with its database, after the process was killed. The latest writes were only in that WAL.
 enum LostLog {
-    /// What speaks for one: each opening raises the generation in the reservation first, and then in the database.
+    /// Returns a warning if the database's generation is behind the reservation's. Each opening raises it in the reservation first, and
+    /// then in the database.
     ///
     /// - Parameters:
-    ///   - generation: of the database; nil when it is new.
-    ///   - found: what was reserved before this opening.
+    ///   - generation: the database's generation; nil when the database is new.
+    ///   - found: the reservation from before this opening.
     static func find(
         _ connection: Connection, _ actor: ActorID, generation: Int64?, isRestored: Bool, _ found: VersionReservation?
     ) -> String? {
         guard let found, !isRestored else { return nil }
         guard let generation else {
             return
-                "\(connection.name) is new, although numbers of the actor \(found.actor) were given out beside it: if nobody removed the "
-                + "database to begin anew, its write-ahead log was deleted, or left behind, with all that was in it"
+                "\(connection.name) is new, but the reservation file beside it belongs to actor \(found.actor): unless the "
+                    + "database was removed on purpose, its write-ahead log was deleted or not moved with it, and the data in that "
+                    + "log is lost"
         }
         guard found.actor == actor, found.generation > UInt64(generation) else { return nil }
         return
-            "\(connection.name) is of an earlier time than the last start: that was broken off, or the write-ahead log was deleted or left "
-            + "behind, or an old copy was put there. What is missing comes back from other nodes, as far as they have it"
+            "\(connection.name) is older than the last start: that start was interrupted, the write-ahead log was deleted or "
+                + "not moved with the database, or an old copy was restored. Missing data is fetched from other nodes if they have it"
     }
 }

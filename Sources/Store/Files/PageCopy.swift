@@ -1,10 +1,10 @@
 import CSQLite
 import PatinaCore
 
-/// Copies a database page by page, in steps, in one read transaction of the source and one write transaction of the destination: whoever
-/// reads the destination sees what was there until the last step commits, and then the copy.
+/// Copies a database with SQLite's backup API, in one read transaction on the source and one write transaction on the destination. Readers
+/// of the destination see the old content until the last step commits.
 ///
-/// Pages, because `VACUUM INTO` would evaluate the guards of replicated tables, and may give rows new rowids, by which clocks find them.
+/// `VACUUM INTO` is unsuitable: it would evaluate the guard triggers, and may change the rowids that clock records refer to.
 final class PageCopy {
     /// Pages that one step copies: about a megabyte.
     static let stepPages: Int32 = 256
@@ -13,7 +13,7 @@ final class PageCopy {
     private let destination: Connection
     private var handle: OpaquePointer?
 
-    /// Begins the read transaction. Other writers of the source may go on; the log of what they write is kept until the copy is done.
+    /// Begins the read transaction. Writers of the source are not blocked, but its WAL cannot be reset until the copy is done.
     init(from source: Connection, to destination: Connection) throws(StoreError) {
         self.source = source
         self.destination = destination
@@ -50,7 +50,7 @@ final class PageCopy {
         }
     }
 
-    /// How far it is, in pages. Zero of zero before the first step.
+    /// The progress in pages. Both numbers are 0 before the first step.
     var progress: CopyProgress {
         guard let handle else { return CopyProgress(done: 0, total: 0) }
         let (total, left) = (Int(sqlite3_backup_pagecount(handle)), Int(sqlite3_backup_remaining(handle)))
@@ -67,9 +67,9 @@ final class PageCopy {
         case SQLITE_READONLY:
             .sqlite(
                 code: code,
-                message: "\(destination.name): the pages of this database have another size; move it away, so that a new one can be made",
+                message: "\(destination.name): this database has a different page size; move it away, so that a new one can be created",
                 sql: nil)
-        case SQLITE_BUSY, SQLITE_LOCKED: .busy(message: "\(destination.name): another program writes to this database")
+        case SQLITE_BUSY, SQLITE_LOCKED: .busy(message: "\(destination.name): another program is writing to this database")
         case SQLITE_CORRUPT, SQLITE_NOTADB: .corrupt(message: "\(source.name): the database is damaged")
         default:
             .sqlite(
@@ -86,7 +86,7 @@ final class PageCopy {
     }
 }
 
-/// How much of a database is copied, in pages.
+/// The progress of a database copy, in pages.
 public struct CopyProgress: Hashable, Sendable {
     public var done: Int
     public var total: Int

@@ -3,12 +3,12 @@ import Glibc
 import PatinaCore
 import Synchronization
 
-/// Notices when somebody writes into the open database's file past SQLite, as `cp` and `truncate` do. Its name still leads to it, and
-/// SQLite goes on with whatever pages it finds.
+/// Detects writes to the open database file that bypass SQLite, such as those of `cp` or `truncate`. The inode stays the same, and SQLite
+/// would continue with whatever pages it finds.
 ///
-/// Only checkpoints write that file, of whatever program, and they write what frames of the log say. So some pages are remembered: each
-/// must be as it was, or as a frame has it that may have been moved since. Of a log that somebody else has begun anew nothing can be told;
-/// then the pages are remembered as they are.
+/// Only checkpoints may write that file, and they only copy WAL frames. The watch remembers a sample of pages. Each must be unchanged, or
+/// equal to a frame that may have been checkpointed since. If another process has reset the WAL, that cannot be verified, and the sample is
+/// taken again.
 final class PageWatch: Sendable {
     private struct Page {
         /// Counts from 1.
@@ -17,12 +17,12 @@ final class PageWatch: Sendable {
     }
 
     private struct Note {
-        /// Of the log, and how much of it had been moved.
+        /// The WAL's salts, and how much of it had been checkpointed.
         var salts: UInt64
         var moved: UInt32
-        /// No checkpoint had failed half-way.
+        /// No checkpoint had failed midway.
         var isSettled: Bool
-        /// Of the file.
+        /// The size of the database file.
         var bytes: Int64
         var pages: [Page]
     }
@@ -32,21 +32,21 @@ final class PageWatch: Sendable {
         var isOverwritten = false
         /// A checkpoint of this process is under way.
         var isMoving = false
-        /// The pages to look at first.
+        /// The pages to sample first.
         var numbers: [UInt32]
-        /// Of the last complete checkpoint.
+        /// The witness of the last complete checkpoint.
         var witness: PageWitness?
     }
 
     private let state: Mutex<State>
 
-    /// Pages that are remembered of the newest checkpoint, and of those before it.
+    /// The number of pages that are sampled from the newest checkpoint, and from earlier ones.
     private static let pageLimit = 24
 
-    /// - Parameter witness: what the last run of the database wrote down: pages that changed last.
+    /// - Parameter witness: the recently changed pages that the previous run recorded.
     init(_ witness: PageWitness?) { state = Mutex(State(numbers: witness?.pages.map(\.number) ?? [])) }
 
-    /// True once the file was overwritten. Says so without a look when somebody else looks, or moves pages.
+    /// True once the file was overwritten. While another thread is checking or checkpointing, it returns the last result.
     func isOverwritten(_ connection: Connection) -> Bool {
         state.withLockIfAvailable { state in
             Self.look(connection, &state)
@@ -54,7 +54,7 @@ final class PageWatch: Sendable {
         } ?? false
     }
 
-    /// To be called before a checkpoint. False when there must be none: it would mix what is left of both.
+    /// Called before a checkpoint. Returns false when the file was overwritten, since a checkpoint would mix old and new pages.
     func willMove(_ connection: Connection) -> Bool {
         state.withLock { state in
             Self.look(connection, &state)
@@ -63,7 +63,7 @@ final class PageWatch: Sendable {
         }
     }
 
-    /// To be called after each checkpoint, well or not.
+    /// Called after each checkpoint, whether or not it succeeded.
     func hasMoved(_ connection: Connection) {
         state.withLock { state in
             state.isMoving = false
@@ -73,23 +73,23 @@ final class PageWatch: Sendable {
 
     // MARK: A log that begins anew
 
-    /// To be called when a transaction holds the write lock. Looks at the pages if its commit may begin the log anew: what they may be
-    /// changed to is known until then.
+    /// Called when a transaction holds the write lock. If its commit may reset the WAL, the pages are checked now, while the frames still
+    /// exist.
     ///
-    /// - Returns: that log and its length; nil when the log goes on.
+    /// - Returns: that WAL's salts and length; nil when it will not be reset.
     func willWrite(_ connection: Connection) -> (salts: UInt64, frames: UInt32)? {
         guard let index = WALIndex(connection), index.frames > 0, index.backfilled == index.frames else { return nil }
         state.withLockIfAvailable { state in
-            // Mostly the checkpoint has seen to it. What has changed since is no frame's doing, and the next look finds it as well.
+            // Usually the checkpoint has done this check. A later change cannot come from a frame, so the next check will still find it.
             if let note = state.note, note.isSettled, (note.salts, note.moved) == index.position { return }
             Self.look(connection, &state)
         }
         return index.position
     }
 
-    /// To be called after that commit, or when that transaction was taken back but has begun the log anew.
+    /// Called after that commit, or after a rollback if the transaction has reset the WAL.
     ///
-    /// - Returns: what the log has found, if it has begun anew and that is known for certain.
+    /// - Returns: the witness for the new WAL, if the WAL was reset and the pages are known for certain.
     func hasWritten(_ connection: Connection, former: (salts: UInt64, frames: UInt32)) -> PageWitness? {
         guard let salts = WALIndex(connection)?.salts, WALIndex.isNext(salts, to: former.salts) else { return nil }
         return state.withLock { state in
@@ -101,10 +101,10 @@ final class PageWatch: Sendable {
         }
     }
 
-    /// To be called when a checkpoint has moved all of the log.
+    /// Called after a complete checkpoint.
     func note(_ witness: PageWitness?) { state.withLock { $0.witness = witness } }
 
-    /// To be called when the log's file does not hold what was written to it: nothing is moved any more.
+    /// Stops all checkpoints, because the WAL file has lost frames.
     func stopMoving() { state.withLock { $0.isOverwritten = true } }
 
     // MARK: Looking
@@ -113,7 +113,7 @@ final class PageWatch: Sendable {
         guard !state.isOverwritten, !state.isMoving, let index = WALIndex(connection), let log = connection.logFile,
             let descriptor = connection.databaseDescriptor
         else { return }
-        // Nobody moves pages meanwhile, in other processes either, so that none is seen half-written.
+        // The checkpoint lock excludes other processes too, so no page is seen half-written.
         connection.withoutCheckpoints {
             let (salts, frames) = index.position
             guard frames > 0 else { return }
@@ -129,7 +129,7 @@ final class PageWatch: Sendable {
                     isUntouched
                     ? now.bytes < note.bytes || !changed.isEmpty
                     : hasForeignPage(changed, file, log, index, frames: (note.moved <= now.moved ? min(note.moved, frames) : 0)..<frames)
-                // The writer of another process may have begun the log anew meanwhile.
+                // Another process's writer may have reset the WAL meanwhile.
                 if isForeign, index.position.salts == salts { state.isOverwritten = true }
                 if isUntouched || isForeign { return }
             }
@@ -142,7 +142,7 @@ final class PageWatch: Sendable {
         }
     }
 
-    /// True when one of the pages, which are not as they were, is not as one of the frames has it either.
+    /// True when one of the changed pages matches none of the frames.
     private static func hasForeignPage(
         _ pages: [(number: UInt32, content: Fingerprint?)], _ file: DatabaseFile, _ log: UnsafeMutablePointer<sqlite3_file>,
         _ index: WALIndex, frames: Range<UInt32>
@@ -150,7 +150,7 @@ final class PageWatch: Sendable {
         var changed: [Page] = []
         let hole = file.hole
         for page in pages {
-            // What the database no longer needed may have been cut off, and may be there again as a hole. The first page is always there.
+            // Free pages may have been truncated, and may have reappeared as a hole. The first page always exists.
             guard let present = page.content, present != hole else {
                 if page.number == 1 { return true }
                 continue
@@ -161,8 +161,8 @@ final class PageWatch: Sendable {
             guard let place = changed.firstIndex(where: { $0.number == number }) else { return }
             if file.content(ofFrame: frame, in: log) == changed[place].content { changed.remove(at: place) }
         }
-        // The newest frame of a page is the one that was moved, mostly. Each look at the log is a system call, so its index is asked
-        // where to look; only what that does not explain has all frames read.
+        // Usually the newest frame of a page is the checkpointed one. Each read is a system call, so the WAL index is consulted first. All
+        // frames are read only for pages that remain unexplained.
         for hint in index.frames(in: frames, holding: changed.map(\.number)).reversed() { explain(hint.page, by: hint.frame) }
         for frame in frames.reversed() {
             if changed.isEmpty { break }
@@ -171,7 +171,7 @@ final class PageWatch: Sendable {
         return !changed.isEmpty
     }
 
-    /// The first page and the last, some that were moved last, and some of those that were looked at before.
+    /// Chooses the sample: the first and last page, some recently checkpointed pages, and some of the previous sample.
     private static func numbers(_ known: [UInt32], _ file: DatabaseFile, _ index: WALIndex, moved: UInt32, bytes: Int64) -> [UInt32] {
         let distance = max(1, Int(moved) / pageLimit)
         let newest = stride(from: Int(moved) - 1, through: 0, by: -distance).prefix(pageLimit).compactMap { index.page(ofFrame: $0) }
@@ -182,7 +182,8 @@ final class PageWatch: Sendable {
     }
 }
 
-/// A database's file, read past SQLite and past its memory mapping: that would end the process behind the end of a file that was cut off.
+/// Reads the database file without SQLite's cache and memory mapping. A mapped read beyond the end of a truncated file would crash the
+/// process.
 private struct DatabaseFile {
     let descriptor: CInt
     let pageBytes: Int64
@@ -192,7 +193,7 @@ private struct DatabaseFile {
         return fstat(descriptor, &facts) == 0 ? Int64(facts.st_size) : 0
     }
 
-    /// What a page of zeros has.
+    /// The checksum of a page of zeros.
     var hole: Fingerprint? {
         content { page in
             page.initializeMemory(as: UInt8.self, repeating: 0)
@@ -200,18 +201,18 @@ private struct DatabaseFile {
         }
     }
 
-    /// Nil when the file does not have all of the page.
+    /// The checksum of a page; nil when the file does not contain all of it.
     func content(of page: UInt32) -> Fingerprint? {
         content { pread(descriptor, $0.baseAddress, $0.count, off_t(Int64(page) - 1) * off_t(pageBytes)) == $0.count }
     }
 
-    /// Of the page in a frame of the database's log.
+    /// The checksum of the page in a WAL frame.
     func content(ofFrame frame: UInt32, in log: UnsafeMutablePointer<sqlite3_file>) -> Fingerprint? {
         let offset = WALHeader.offset(ofPageIn: Int64(frame), pageBytes: pageBytes)
         return content { log.pointee.pMethods.pointee.xRead(log, $0.baseAddress, Int32($0.count), offset) == SQLITE_OK }
     }
 
-    /// In four lanes that do not wait for each other. No step loses what its lane had. The result is never stored.
+    /// A checksum in four independent lanes, for speed. No step loses information of its lane. The result is never stored.
     private func content(_ fill: (UnsafeMutableRawBufferPointer) -> Bool) -> Fingerprint? {
         func mix(_ lane: inout UInt64, _ word: UInt64) {
             let product = (lane ^ word) &* 0x9E37_79B9_7F4A_7C15
@@ -236,7 +237,7 @@ private struct DatabaseFile {
 }
 
 extension Connection {
-    /// Runs `body` while nobody can move pages of the log, in no process; not at all when somebody does.
+    /// Runs `body` under the WAL's checkpoint lock. If a checkpoint is running, `body` is skipped.
     fileprivate func withoutCheckpoints(_ body: () -> Void) {
         guard let file = databaseFile, let lock = file.pointee.pMethods.pointee.xShmLock else { return }
         // WAL_CKPT_LOCK of https://www.sqlite.org/walformat.html.

@@ -1,24 +1,24 @@
 import CSQLite
 import PatinaCore
 
-/// Some pages of the database as a write-ahead log found them when it began, kept beside the `LogMark`. They can prove that the log belongs
-/// to another database: SQLite puts any log over any file.
+/// Checksums of some database pages from the time when a WAL started, stored beside the `LogMark`. They can prove that the WAL belongs to
+/// another database file, which SQLite does not check.
 ///
-/// While a log is in use, of whatever program, only its own frames reach the database, and a power loss may leave any sectors of a page as
-/// they were. So each sector is as the log found it, or as one of its frames has it, or somebody has put it there past SQLite. Of any other
-/// log the witness says nothing, and nothing less than this proof costs anybody a log.
+/// While a WAL is in use, only its own frames reach the database, and a power loss may leave any sector of a page unwritten. So each sector
+/// must match either the witness or one of the frames. The witness says nothing about other WALs, and a WAL is discarded only on this
+/// proof.
 struct PageWitness: Hashable {
-    /// A page as it was.
+    /// The recorded state of one page.
     struct Witnessed: Hashable {
         /// Counts from 1.
         var number: UInt32
-        /// Of each eighth of the page, which is a sector of the disk in a page of 4,096 bytes.
+        /// A checksum of each eighth of the page, which is one disk sector in a page of 4,096 bytes.
         var sectors: [UInt64]
     }
 
-    /// The log that they are about.
+    /// The WAL that the witness applies to.
     private(set) var salts: UInt64
-    /// How much of it was in the database at that time: all of it, or nothing once the log has begun anew.
+    /// How many of its frames were checkpointed at that time: all of them, or none after a reset.
     private(set) var frames: UInt32
     /// At least one.
     private(set) var pages: [Witnessed]
@@ -29,10 +29,9 @@ struct PageWitness: Hashable {
     static let recordBytes = 8 * (3 + pageWords * pageLimit + 2)
     private static let magic: UInt64 = 0x7061_7469_6E61_5032
 
-    /// What a complete checkpoint of so many frames has left: the pages of the newest frame and of some before it. Nil when they cannot be
-    /// read.
+    /// Samples the pages of the newest few frames after a complete checkpoint. Returns nil when they cannot be read.
     ///
-    /// - Parameter index: tells which pages the frames have, without a system call; any page is a witness. Nil: the log is asked.
+    /// - Parameter index: gives the frames' page numbers without a system call; any page will do. If nil, the WAL is read.
     init?(_ connection: Connection, salts: UInt64, frames: UInt32, index: WALIndex? = nil) {
         guard frames > 0, let log = connection.logFile, let database = connection.databaseFile,
             let pageBytes = WALHeader.readPageBytes(log, database)
@@ -50,8 +49,8 @@ struct PageWitness: Hashable {
         }
     }
 
-    /// The same pages as the next log found them. Nil unless the former one had ended with that checkpoint: what came later, another
-    /// program has moved.
+    /// Carries the witness over to the next WAL. Returns nil unless the previous WAL ended with this checkpoint, since another program has
+    /// then checkpointed the later frames.
     func found(by next: UInt64, after former: (salts: UInt64, frames: UInt32)) -> PageWitness? {
         guard former == (salts, frames), WALIndex.isNext(next, to: salts) else { return nil }
         var found = self
@@ -59,7 +58,7 @@ struct PageWitness: Hashable {
         return found
     }
 
-    /// Nil when the bytes are no whole record.
+    /// Returns nil unless the bytes are an intact record.
     init?(_ bytes: [UInt8]) {
         let words = bytes.withUnsafeBytes { buffer in
             (0..<buffer.count / 8).map { UInt64(littleEndian: buffer.loadUnaligned(fromByteOffset: 8 * $0, as: UInt64.self)) }
@@ -83,12 +82,12 @@ struct PageWitness: Hashable {
         return (words + [sum.high, sum.low]).map { $0.littleEndian }.withUnsafeBytes { Array($0) }
     }
 
-    /// True when the database is proven to be another one than the log was begun for.
+    /// True when the database file is provably not the one that the WAL was started for.
     func isContradicted(by connection: Connection) -> Bool {
         guard let index = WALIndex(connection), index.frames > 0, index.salts == salts, let log = connection.logFile,
             let database = connection.databaseFile, let pageBytes = WALHeader.readPageBytes(log, database)
         else { return false }
-        // What the database no longer needed may have been cut off, and may be there again as a hole.
+        // Free pages may have been truncated, and may have reappeared as a hole.
         let hole = Self.sectors([UInt8](repeating: 0, count: Int(pageBytes)))[0]
         var foreign: [UInt32: [UInt64?]] = [:]
         for page in pages where page.number <= index.pages {
@@ -96,7 +95,7 @@ struct PageWitness: Hashable {
             let changed = zip(present, page.sectors).map { $0 == $1 || $0 == hole ? nil : $0 }
             if changed.contains(where: { $0 != nil }) { foreign[page.number] = changed }
         }
-        // Frames behind the end that SQLite sees count as well: they may have been moved before the log was damaged.
+        // Frames beyond SQLite's end count too, because they may have been checkpointed before the WAL was damaged.
         var frame: Int64 = 0
         while !foreign.isEmpty, WALHeader.hasFrame(log, of: salts, in: frame..<frame + 1, pageBytes: pageBytes) || frame < index.frames {
             defer { frame += 1 }
@@ -105,7 +104,7 @@ struct PageWitness: Hashable {
             }
             let moved = WALHeader.readContent(log, ofFrame: frame, pageBytes: pageBytes).map(Self.sectors)
             let left = zip(changed, moved ?? []).map { $0 == $1 ? nil : $0 }
-            // An eighth of a larger page may be torn itself.
+            // An eighth of a larger page spans several sectors, and may itself be torn.
             let isExplained = pageBytes > 4_096 || left.allSatisfy { $0 == nil }
             foreign[number] = isExplained ? nil : left
         }
@@ -116,7 +115,7 @@ struct PageWitness: Hashable {
         WALHeader.read(database, Int(pageBytes), at: (Int64(page) - 1) * pageBytes).map(sectors)
     }
 
-    /// Two sectors at a time: a hasher waits for its own multiplications.
+    /// Hashes two sectors at a time, which hides the latency of the multiplications.
     private static func sectors(_ page: [UInt8]) -> [UInt64] {
         let count = page.count / sectorsOfPage
         var sectors: [UInt64] = []

@@ -1,16 +1,16 @@
 import CSQLite
 import PatinaCore
 
-/// The file that holds the reservation, `PATH.reservation` beside the database.
+/// The file `PATH.reservation`, which stores the `VersionReservation` beside the database.
 ///
-/// Two places of one record each, written in turn and synced: a write that power loss cuts short leaves the other place, which held
-/// until then. A third place has the `LogMark`. All access goes through the VFS of the database, so that a simulated disk has it too.
+/// It has two slots that are written alternately and synced, so a write torn by power loss leaves the previous record intact. A third slot
+/// holds the `LogMark`. All access goes through the database's VFS, so that it also works on a simulated disk.
 final class ReservationFile {
-    /// What the file says.
+    /// The decoded content of the file.
     struct Content: Hashable {
-        /// The newest whole record; nil when there is none.
+        /// The newest intact record; nil when there is none.
         var record: VersionReservation?
-        /// A place holds something that is no whole record.
+        /// A slot holds something other than an intact record.
         var isDamaged: Bool
     }
 
@@ -18,14 +18,14 @@ final class ReservationFile {
     private let path: UnsafeMutablePointer<CChar>
     private let name: String
     private var isOpen = true
-    /// Counts the writes; the place of a record is its last bit.
+    /// Counts the writes. Its lowest bit selects the slot.
     private var serial: UInt64 = 0
     /// What was there when the file was opened; nil when it was new or empty.
     private(set) var found: Content?
     /// The file is long enough for a mark.
     private var hasMarkPlace = false
 
-    /// A place is a page of its own, so that no write touches both.
+    /// Each slot has a page of its own, so that no write touches both.
     private static let placeDistance: Int64 = 4_096
     private static let recordBytes = 72
     private static let markPlace = 2 * placeDistance
@@ -36,7 +36,7 @@ final class ReservationFile {
 
     static func path(of database: String) -> String { database + ".reservation" }
 
-    /// Opens the file, made when missing, and reads it. With `readOnly` nothing is made, and nothing can be written.
+    /// Opens and reads the file. It is created if missing, unless `readOnly` is set.
     init(database: String, vfs vfsName: String?, readOnly: Bool = false) throws(StoreError) {
         name = Self.path(of: database)
         SQLiteLibrary.prepare()
@@ -52,12 +52,12 @@ final class ReservationFile {
         let size = Int(vfs.pointee.szOsFile)
         file = .allocate(byteCount: size, alignment: 16)
         file.initializeMemory(as: UInt8.self, repeating: 0, count: size)
-        // The kind of a super-journal: no locks, and the first sync also makes the name in the directory durable.
+        // It is opened as a super-journal, which needs no locks and whose first sync also syncs the directory.
         let access = readOnly ? SQLITE_OPEN_READONLY : SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE
         let flags = access | SQLITE_OPEN_SUPER_JOURNAL
         let code = vfs.pointee.xOpen(vfs, path, handle, flags, nil)
         guard code == SQLITE_OK else {
-            // A method table says that the file must be closed although opening failed.
+            // If the method table is set, the file must be closed although opening failed.
             if handle.pointee.pMethods != nil { _ = handle.pointee.pMethods.pointee.xClose(handle) }
             isOpen = false
             throw failed(code, "opened")
@@ -85,7 +85,7 @@ final class ReservationFile {
     private var handle: UnsafeMutablePointer<sqlite3_file> { file.assumingMemoryBound(to: sqlite3_file.self) }
 
     private func failed(_ code: Int32, _ what: String) -> StoreError {
-        // SQLite calls all of it an error of the disk, but one of the reasons.
+        // SQLite reports nearly all of these as I/O errors, so errno is needed to recognise a full disk.
         var system: Int32 = 0
         if isOpen, code & 0xFF == SQLITE_IOERR || code & 0xFF == SQLITE_FULL {
             _ = handle.pointee.pMethods.pointee.xFileControl(handle, SQLITE_FCNTL_LAST_ERRNO, &system)
@@ -127,9 +127,9 @@ final class ReservationFile {
 
     // MARK: Writing
 
-    /// Makes the record durable, whatever `synchronous` says.
+    /// Writes the record durably, regardless of `synchronous`.
     ///
-    /// Room for the mark is made with the first one, so that a full disk cannot refuse it later.
+    /// The first write also allocates the mark's slot, so that a full disk cannot prevent writing the mark later.
     func write(_ record: VersionReservation) throws(StoreError) {
         let bytes = Self.encode(record, serial: serial + 1)
         let place = Int64((serial + 1) % 2) * Self.placeDistance
@@ -152,7 +152,7 @@ final class ReservationFile {
 
     // MARK: How far the log is moved
 
-    /// The mark as it is in the file, whoever wrote it; nil when there is none, or none that is whole.
+    /// Reads the mark from the file; nil when it is missing or damaged.
     func readMark() throws(StoreError) -> LogMark? {
         var bytes = [UInt8](repeating: 0, count: LogMark.recordBytes)
         let code = bytes.withUnsafeMutableBytes { buffer in
@@ -162,7 +162,7 @@ final class ReservationFile {
         return LogMark(bytes)
     }
 
-    /// What goes with a mark that says that the database is whole. Best effort: without it, or behind its mark, it says nothing.
+    /// Writes the witness for a mark whose `isWhole` is set. Errors are ignored, because a missing or outdated witness proves nothing.
     func write(_ witness: PageWitness) { try? put(witness.bytes, at: Self.witnessPlace) }
 
     func readWitness() -> PageWitness? {
@@ -173,14 +173,14 @@ final class ReservationFile {
         return code == SQLITE_OK ? PageWitness(bytes) : nil
     }
 
-    /// Mark and witness speak of other files than those that are there, and say nothing from now on.
+    /// Invalidates the mark and the witness, because they describe files that have been replaced.
     func forgetLog() throws(StoreError) {
         try? put([UInt8](repeating: 0, count: PageWitness.recordBytes), at: Self.witnessPlace)
         try put([UInt8](repeating: 0, count: LogMark.recordBytes), at: Self.markPlace)
         try sync()
     }
 
-    /// - Parameter durably: with a sync; else a power loss may leave the mark that was there before.
+    /// - Parameter durably: syncs the file. Otherwise a power loss may leave the previous mark.
     func write(_ mark: LogMark, durably: Bool) throws(StoreError) {
         try put(mark.bytes, at: Self.markPlace)
         hasMarkPlace = true

@@ -1,16 +1,16 @@
 import PatinaCore
 
-/// The numbers of our own versions, none of which is ever given out twice (`docs/internals/version-numbers.md`).
+/// Allocates the numbers of local versions, and never uses one twice (`docs/internals/version-numbers.md`).
 ///
-/// `heard` is the highest version of ours that the ledger has; `wall` the time in nanoseconds since 1970.
+/// In all methods, `heard` is the highest local version in the ledger, and `wall` is the time in nanoseconds since 1970.
 struct VersionNumbers {
     private let actor: ActorID
     private let generation: UInt64
-    /// Numbers up to this one are used up, or may be.
+    /// Numbers up to this one may have been used.
     private var floor: UInt64
-    /// Numbers up to this one may be given out.
+    /// Numbers up to this one may be allocated.
     private(set) var reserved: UInt64
-    /// The number that the transaction at hand, or the last one, was given.
+    /// The number of the current or last transaction.
     private var lastTaken: UInt64 = 0
     /// Nil for a database in memory.
     let reservation: ReservationFile?
@@ -23,11 +23,10 @@ struct VersionNumbers {
         self.reservation = reservation
     }
 
-    /// The number of the next own version. Above every one that we know of ourselves, far above one that others told us, and within what is
-    /// reserved.
+    /// Allocates the next version number. It is above every known local version, far above one that only peers knew, and reserved.
     ///
-    /// Called in a write transaction, right before its COMMIT. Costs a comparison; once in `VersionReservation.block` versions a small
-    /// synced write. Throws when that fails.
+    /// It is called right before COMMIT. It usually costs one comparison, and a small synced write once in `VersionReservation.block`
+    /// versions.
     mutating func next(heard: UInt64, wall: @autoclosure () -> Int64) throws(StoreError) -> UInt64 {
         let version = try upcoming(heard: heard, wall: wall())
         try reserve(version)
@@ -35,12 +34,12 @@ struct VersionNumbers {
         return version
     }
 
-    /// What `next` gives within the same transaction. The number is not used up.
+    /// The number that `next` will return in this transaction, without allocating it.
     @inline(__always)
     mutating func upcoming(heard: UInt64, wall: @autoclosure () -> Int64) throws(StoreError) -> UInt64 {
         if heard > max(floor, lastTaken) {
-            // Peers have a version of ours that is new to us. Whoever made it may be a copy of this database that still runs, and goes on
-            // from there, too.
+            // Peers have a version of this actor that this database did not write. A running clone may have written it, and would continue
+            // from there.
             floor = VersionPlan.leap(from: heard, actor: actor, generation: generation, wall: wall())
         }
         let version = max(floor, heard) + 1
@@ -48,7 +47,7 @@ struct VersionNumbers {
         return version
     }
 
-    /// Sees to it that no later process gives out `version` or one below it.
+    /// Ensures that no later process allocates `version` or a lower number.
     private mutating func reserve(_ version: UInt64) throws(StoreError) {
         guard version > reserved, let reservation else { return }
         let raised = version + VersionReservation.block - 1
@@ -56,24 +55,23 @@ struct VersionNumbers {
         reserved = raised
     }
 
-    /// Goes on far above every number that this database or a copy of it can have used. Holds for later processes, too, whether or not this
-    /// one writes anything.
+    /// Jumps far above every number that this database or a clone can have used. The jump is durable, even if no version follows.
     mutating func leap(heard: UInt64, wall: Int64) throws(StoreError) {
         floor = VersionPlan.leap(from: max(floor, heard), actor: actor, generation: generation, wall: wall)
         try reserve(floor)
     }
 
-    /// The highest version of `actor` that is taken from peers. Half of our own numbers are left to us, whatever a peer says that we wrote.
+    /// The highest version of `actor` that is accepted from peers. Half of the local actor's numbers stay available, whatever peers claim.
     func accepted(of actor: ActorID) -> UInt64 {
         actor == self.actor ? max(reserved, Bookkeeping.lastVersion / 2) : Bookkeeping.lastVersion
     }
 
-    /// A COMMIT has failed. Its frames may be in the log all the same, and come back after a power loss: the number is used up.
+    /// Called after a failed COMMIT. Its frames may be in the WAL and reappear after a power loss, so its number must not be reused.
     mutating func burn() { floor = max(floor, lastTaken) }
 
-    /// At a clean end nothing is reserved any more that was not given out.
+    /// Releases the unused part of the reservation at a clean shutdown.
     func release(heard: UInt64) {
-        // Best effort: what stays reserved is a gap in the numbers, nothing else.
+        // Errors are ignored, because an unused reservation only leaves a gap in the numbers.
         try? reservation?.write(VersionReservation(actor: actor, generation: generation, versions: max(floor, heard)))
     }
 }

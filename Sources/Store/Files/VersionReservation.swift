@@ -1,54 +1,54 @@
 import PatinaCore
 
-/// The promise that no version number of an actor above `versions` was ever given out, kept beside the database.
+/// The high-water mark of an actor's version numbers, stored beside the database. No number above `versions` was ever used.
 ///
-/// A power loss under `synchronous = normal` takes back commits that peers have seen, and a backup knows nothing of what was written
-/// after it. The database alone would then give out the same numbers again. The reservation is raised, durably, before any number beyond
-/// it is used; whatever happens to the database, the next number is above it. `docs/internals/version-numbers.md` has the whole argument.
+/// With `synchronous = normal`, a power loss can undo commits that peers have seen, and a restored backup lacks later versions. The
+/// database alone would then reuse their numbers. The mark is therefore raised durably before any higher number is used. See
+/// `docs/internals/version-numbers.md`.
 struct VersionReservation: Hashable, Sendable {
     var actor: ActorID
-    /// The generation of the database that wrote it. Never smaller than the generation in the database it belongs to.
+    /// The generation that wrote it. It is never lower than the generation in its database.
     var generation: UInt64
-    /// No higher version of the actor was given out.
+    /// No higher version of the actor was used.
     var versions: UInt64
 
-    /// How many versions are reserved at once: one small synced write for so many transactions.
+    /// How many versions are reserved by one synced write.
     static let block: UInt64 = 4_096
 }
 
-/// Where the version numbers of an opened database go on, and its generation.
+/// The starting point for version numbers and the generation, determined when a database is opened.
 struct VersionPlan: Hashable, Sendable {
-    /// The highest own version that the database knows of.
+    /// The highest local version in the database.
     var head: UInt64
-    /// Numbers up to this one are not given out.
+    /// Numbers up to this one are not used.
     var floor: UInt64
-    /// How often the database was opened, this time included; never smaller than what peers may have seen of the actor.
+    /// How often the database was opened, including this time. It is never lower than a generation that peers may have seen.
     var generation: UInt64
-    /// The reservation did not vouch for the database, so that the floor comes from the wall clock.
+    /// The reservation could not be trusted, so the floor is derived from the wall clock.
     var isFromClock: Bool
 
-    /// What is known when a database is opened.
+    /// The inputs of the plan.
     struct Facts {
         var actor: ActorID
-        /// As in the database; 0 in a new one.
+        /// The stored generation; 0 in a new database.
         var generation: UInt64
-        /// The highest own version that the database knows of.
+        /// The highest local version in the database.
         var head: UInt64
-        /// When the newest of our own versions in the database was written, in nanoseconds since 1970; nil when there is none.
+        /// The timestamp of the newest local version, in nanoseconds since 1970; nil when there is none.
         var newest: Int64?
-        /// The database was brought back from a backup, and says so.
+        /// The database is marked as restored from a backup.
         var isRestored: Bool
         /// The system's clock, in nanoseconds since 1970.
         var wall: Int64
     }
 
-    /// Works out the plan.
+    /// Computes the plan.
     ///
-    /// The reservation vouches for every number when it is whole, of the same actor, and not older than the database: it is written
-    /// before the database counts an opening. Otherwise somebody has moved files, and only the time that has passed bounds how many
-    /// numbers were used meanwhile.
+    /// The reservation is trusted when it is intact, belongs to the same actor, and is not older than the database. Otherwise files have
+    /// been moved, and only the elapsed time bounds how many numbers were used.
     ///
-    /// - Parameter found: nil when there is no file. A damaged copy may have been the newer one, so a file with one vouches for nothing.
+    /// - Parameter found: nil when there is no file. A file with a damaged slot is not trusted, since that slot may have been the newer
+    ///   one.
     init(_ facts: Facts, found: ReservationFile.Content?) {
         let known = found?.record.flatMap { $0.actor == facts.actor ? $0 : nil }
         head = facts.head
@@ -63,7 +63,7 @@ struct VersionPlan: Hashable, Sendable {
         generation = max(generation, UInt64(seconds))
     }
 
-    /// Without a reservation, as in memory, the database alone says where to go on.
+    /// The plan without a reservation, as for an in-memory database: it continues from the database's head.
     init(unreserved facts: Facts) {
         head = facts.head
         floor = facts.head
@@ -73,15 +73,14 @@ struct VersionPlan: Hashable, Sendable {
 
     /// 2025-01-01T00:00:00Z: version numbers from the clock are milliseconds since then.
     static let dateNanoseconds: Int64 = 1_735_689_600_000_000_000
-    /// Versions a millisecond that an actor may have made since the backup.
+    /// The assumed maximum rate of versions since a backup.
     static let versionsPerMillisecond: UInt64 = 16
 
-    /// A clock that is behind the newest version by more than this has been set back, or is another host's.
+    /// A clock that is this far behind the newest version has been set back, or belongs to another host.
     private static let clockTolerance: Int64 = 10_000_000_000
 
-    /// A number that no version has that was made by now, if one of two assumptions holds: the actor has made at most 1,000 versions a
-    /// second on average since the date above, or at most 16,000 a second since the newest version that is in the
-    /// database. A clock that is behind the data tells nothing; then the numbers leap.
+    /// A floor above every number used so far, under either of two assumptions: the actor has averaged at most 1,000 versions a second
+    /// since 2025, or at most 16,000 a second since the newest stored version. If the clock is behind the data, it uses `leap` instead.
     private static func clockFloor(_ facts: Facts) -> UInt64 {
         let byAge = UInt64(max(0, facts.wall - dateNanoseconds) / 1_000_000)
         guard let newest = facts.newest else { return min(byAge, Bookkeeping.lastVersion / 2) }
@@ -89,12 +88,12 @@ struct VersionPlan: Hashable, Sendable {
             return leap(from: facts.head, actor: facts.actor, generation: facts.generation, wall: facts.wall)
         }
         let elapsed = UInt64(max(0, facts.wall - newest) / 1_000_000)
-        // Bounded, so that a clock that has gone mad leaves numbers to go on with.
+        // The cap keeps a wildly wrong clock from using up all numbers.
         return min(max(byAge, facts.head + elapsed * versionsPerMillisecond), max(facts.head, Bookkeeping.lastVersion / 2))
     }
 
-    /// A number so far above `head` that nobody has got there in weeks, and that is another one each time: whoever leaps twice from one
-    /// place, as from one backup, lands in two.
+    /// A number so far above `head` that no actor reaches it in weeks. It differs on each call, so two restores of one backup do not
+    /// collide.
     static func leap(from head: UInt64, actor: ActorID, generation: UInt64, wall: Int64) -> UInt64 {
         var hasher = Fingerprint.Hasher(seed: 0x6C65_6170)
         for word in [actor.high, actor.low, generation, UInt64(bitPattern: wall)] { hasher.combine(word) }

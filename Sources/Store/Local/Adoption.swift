@@ -1,12 +1,12 @@
 import CSQLite
 import PatinaCore
 
-/// Makes rows that were there already local versions, as if they had been inserted now: one table after another, in versions of bounded
-/// size, all within the open transaction.
+/// Turns the existing rows of newly replicated tables into local versions, as if they had just been inserted. It creates versions of
+/// bounded size, all inside the open transaction.
 struct Adoption {
-    /// Bytes of keys and values after which another version begins.
+    /// The size of keys and values at which a new version starts.
     static let versionBytes = 1 << 20
-    /// Bytes of chunks that are kept in memory.
+    /// The most bytes of chunks that are kept for broadcast.
     static let broadcastBytes = 4 << 20
 
     private let writer: LocalVersionWriter
@@ -35,7 +35,7 @@ struct Adoption {
 
     private mutating func finishVersion() throws(StoreError) {
         let outcome = try writer.flush([])
-        // In memory before the commit, so that the next version gets the next number; `Store.write` knows how to take it back.
+        // Memory is updated before the commit, so that the next version gets the next number. `Store.write` undoes that on failure.
         writer.committed(outcome)
         replica.context.beginTransaction()
         guard let version = outcome.version else { return }
@@ -47,7 +47,7 @@ struct Adoption {
     }
 }
 
-/// What a row must be like to travel. What a client may not write cannot be adopted either: a peer would never get it.
+/// Checks that an existing row can be replicated. It applies the limits of a client's write, since peers would never receive other rows.
 struct AdoptableRow {
     private let declaration: SchemaScript.Declaration
     private let keyColumns: [(name: String, affinity: Affinity)]
@@ -55,7 +55,7 @@ struct AdoptableRow {
     private let valueBytes: Int
     private let remedy: String
 
-    /// - Parameter remedy: how and when rows are changed that cannot travel.
+    /// - Parameter remedy: tells the operator how and when to change the offending rows.
     init(_ declaration: SchemaScript.Declaration, valueBytes: Int, remedy: String) {
         (self.declaration, self.valueBytes, self.remedy) = (declaration, valueBytes, remedy)
         keyColumns = declaration.shape.keyColumns.map { ($0.name, declaration.shape.affinity(of: $0)) }
@@ -72,13 +72,14 @@ struct AdoptableRow {
                 throw refusal("has a row without a key: its column '\(column.name)' is NULL", finding: "\(quoted(column.name)) IS NULL")
             case SQLITE_FLOAT where column.affinity.confuses(key: sqlite3_column_double(row.handle, index)):
                 throw refusal(
-                    "has the key \(key(of: row, from: first)), which SQLite takes for the integer and nobody else does; write the integer",
+                    "has the key \(key(of: row, from: first)), a REAL that SQLite treats as equal to the integer but "
+                        + "replication does not; write the integer",
                     finding: "typeof(\(quoted(column.name))) = 'real'")
             case SQLITE_TEXT, SQLITE_BLOB: keyBytes += Int(sqlite3_column_bytes(row.handle, index))
             default: break
             }
         }
-        // In the form in which it travels a key is a little longer.
+        // The packed form of a key is slightly longer.
         let limit = valueBytes / CaptureBuffer.keyShare
         if keyBytes + 16 * keyColumns.count > limit {
             var packed: [UInt8] = [UInt8(keyColumns.count)]
@@ -86,7 +87,7 @@ struct AdoptableRow {
             if packed.count > limit {
                 let size = keyColumns.map { "length(CAST(\(quoted($0.name)) AS BLOB))" }.joined(separator: " + ")
                 let longest = limit - (packed.count - keyBytes)
-                throw refusal("has a key of \(keyBytes) bytes; at most \(longest) can travel", finding: "\(size) > \(longest)")
+                throw refusal("has a key of \(keyBytes) bytes; at most \(longest) can be replicated", finding: "\(size) > \(longest)")
             }
         }
         for (offset, column) in columns.enumerated() {
@@ -96,7 +97,8 @@ struct AdoptableRow {
             let bytes = Int(sqlite3_column_bytes(row.handle, index))
             guard bytes > valueBytes else { continue }
             throw refusal(
-                "has \(bytes) bytes in column '\(column.name)' of the row \(key(of: row, from: first)); at most \(valueBytes) can travel",
+                "has \(bytes) bytes in column '\(column.name)' of the row \(key(of: row, from: first)); at most \(valueBytes) "
+                    + "can be replicated",
                 finding: "length(CAST(\(quoted(column.name)) AS BLOB)) > \(valueBytes)")
         }
     }
@@ -107,7 +109,7 @@ struct AdoptableRow {
                 + "SELECT * FROM \(quoted(declaration.shape.name)) WHERE \(condition)")
     }
 
-    /// The key as SQL, cut where it is long.
+    /// The key as SQL, with long values truncated.
     func key(of row: PreparedStatement, from first: Int32) -> String {
         let values = keyColumns.indices.map { offset in
             switch row.cell(first + Int32(offset)) {

@@ -1,11 +1,11 @@
 import CSQLite
 
-/// A client's ANALYZE.
+/// An ANALYZE statement from a client, which the store runs on the client's behalf.
 struct Analysis {
-    /// The one statement of its text.
+    /// The normalised statement.
     let sql: String
 
-    /// Nil for other texts. SQLite has found what it names.
+    /// Returns nil for any other text. SQLite has already resolved the names in it.
     init?(_ text: String) {
         var scanner = SQLScanner(Array(text.utf8))
         var words: [String] = []
@@ -21,28 +21,28 @@ struct Analysis {
             words.append(
                 words.isEmpty || token.kind == .symbol(UInt8(ascii: ".")) ? scanner.text(of: token) : quoted(scanner.name(of: token)))
         }
-        // The temporary database is the store's, and statistics there would hide those of the file.
+        // The temporary database belongs to the store, and statistics there would hide those of the main database.
         let name = words.dropFirst().first.map(folded) ?? ""
         guard !words.isEmpty, name != "\"temp\"", !name.hasPrefix("\"sqlite_temp_") else { return nil }
         sql = words.joined(separator: " ")
     }
 }
 
-/// Statistics for SQLite's planner. They are this node's: nothing of them is replicated.
+/// Statistics for SQLite's query planner. They are local to this node.
 ///
-/// They grow old, and the store's own statements are planned by them, too: of a table that was empty once SQLite would read all rows to
-/// find one. So none are kept of the store's tables, and no table counts as small.
+/// Statistics become outdated, and they also affect the store's own statements: SQLite would scan a table that was once empty. So none are
+/// kept for Patina's tables, and no table is recorded as small.
 extension Connection {
-    /// Rows that statistics give a table at least: so many that a search by key always looks cheaper than a scan.
+    /// The minimum row count in the statistics. It makes a key lookup always look cheaper than a scan.
     static let fewestAnalyzedRows = 1_000
-    /// Entries of an index that are looked at, about. The rest is estimated, so that others do not wait long for the writer.
+    /// The approximate number of entries that are sampled per index, so that ANALYZE does not block the writer for long.
     private static let analysisLimit = 10_000
 
     private static let isOwn = "instr(tbl, '\(Table.reservedInfix)') > 0"
-    /// `stat` is the number of rows, and behind it how many share a value.
+    /// `stat` starts with the number of rows.
     private static let isSmall = "CAST(stat AS INTEGER) < \(fewestAnalyzedRows)"
 
-    /// Runs it within the open transaction, and is taken back with that.
+    /// Runs the statement inside the open transaction.
     ///
     /// - Returns: true when the database has statistics, which other connections have to reload.
     func analyze(_ analysis: Analysis) throws(StoreError) -> Bool {
@@ -55,7 +55,7 @@ extension Connection {
                 UPDATE main.sqlite_stat1 SET stat = '\(Self.fewestAnalyzedRows)' || substr(stat, instr(stat || ' ', ' '))
                 WHERE \(Self.isSmall)
                 """)
-            // Connections read statistics with the schema, and this makes them do so: this one at once, the others after the commit.
+            // Connections load statistics with the schema. This makes them reload it: this one now, and the others after the commit.
             try execute("PRAGMA schema_version = \(try integer("PRAGMA schema_version") + 1)")
             try execute("ANALYZE main.sqlite_schema")
             return true
@@ -67,7 +67,7 @@ extension Connection {
         try integer("SELECT EXISTS (SELECT 1 FROM sqlite_schema WHERE name = 'sqlite_stat1')") != 0
     }
 
-    /// True when another program's ANALYZE has left what ours does not.
+    /// True when another program's ANALYZE has left statistics that `analyze` would have corrected.
     func hasStatisticsOfOthers() throws(StoreError) -> Bool {
         guard try hasStatistics() else { return false }
         return try integer("SELECT EXISTS (SELECT 1 FROM main.sqlite_stat1 WHERE \(Self.isOwn) OR \(Self.isSmall))") != 0

@@ -17,7 +17,7 @@ final class LocalVersionWriter {
         context = replica.context
     }
 
-    /// Turns what was captured into a version: clocks, key list and chunks. The caller commits.
+    /// Turns the captured changes into a version with clocks, a key list and chunks. The caller commits.
     func flush(_ results: [StatementResult]) throws(StoreError) -> TransactionOutcome {
         let timestamp = replica.clock.tick(wall: replica.options.wallClock())
         var outcome = TransactionOutcome(results: results, version: nil, timestamp: timestamp, chunks: [])
@@ -27,7 +27,7 @@ final class LocalVersionWriter {
             replica.tally?.enter(site: replica.ownSite, timestamp)
             context.setCapturing(false)
             let chunkBytes = replica.options.limits.chunkBytes / (chaos.point(.chunksSmall) ? 16 : 1)
-            // So large a transaction would fill the overlay by itself: its clocks go to their tables.
+            // A transaction this large would fill the overlay by itself, so its clocks go straight to their tables.
             if context.buffer.events.count > unfoldedLimit / 4 {
                 try flushInParts(next, chunkBytes: chunkBytes, &outcome)
             } else {
@@ -62,7 +62,7 @@ final class LocalVersionWriter {
         }
         try insertVersion(next, lastSequence: written.lastSequence, keys: keys, clocks: written.clocks, &outcome)
         outcome.chunks = writer.makeChunks(actor: replica.actor, timestamp: outcome.timestamp, lastSequence: written.lastSequence)
-        // Last, because nothing can fail any more but the commit.
+        // The overlay is updated last, when only the commit can still fail.
         try take(written.clocks, of: Bookkeeping.versionID(replica.ownSite, next))
     }
 
@@ -76,13 +76,13 @@ final class LocalVersionWriter {
         outcome.version = next
     }
 
-    /// Bytes of the overlay from which on it is folded, whatever the number of clocks.
+    /// The overlay's size in bytes at which it is flushed, regardless of the number of clocks.
     private static var unfoldedBytes: Int { 8 << 20 }
 
     private func take(_ log: [UInt8]?, of id: Int64) throws(StoreError) {
         guard let log else { return replica.overlay.took(id, logBytes: nil) }
         do { try ClockLog.replay(log, of: id, into: replica.overlay) } catch {
-            throw .corrupt(message: "a log of clocks that was written just now cannot be read: \(error.reason)")
+            throw .corrupt(message: "a clock log that was just written cannot be read: \(error.reason)")
         }
     }
 
@@ -130,14 +130,14 @@ final class LocalVersionWriter {
 
     /// Deletes the held values that the transaction has overwritten, or whose rows it has deleted. `committed` updates the totals.
     private func forgetHeld(overwrittenBy folded: FoldedTransaction) throws(StoreError) {
-        // Conversions may stay until maintenance comes by: they are not counted, and count for nothing.
+        // Converted values are not counted and have no effect once overwritten, so maintenance can remove them.
         guard replica.catalog.held.values > 0 else { return }
         let cells = HeldCells(clocks: replica.clocks)
         for row in folded.rows {
             let table = replica.catalog.tables[row.table]
             guard table.mayHaveHeld else { continue }
             let key = Array(context.buffer.bytes[row.key])
-            // Whoever deletes a row or makes it, under a key that was used before or not, leaves nothing of what was there.
+            // A deletion or an insertion overwrites all cells of the row.
             if row.freshSequence != nil || row.sentinel.map(folded.wrote) ?? false {
                 forgottenHeld.add(try cells.remove(from: table.id, key: key))
                 continue
@@ -148,13 +148,13 @@ final class LocalVersionWriter {
         }
     }
 
-    /// How many clocks may wait in memory.
+    /// The most clocks that the overlay may hold.
     private var unfoldedLimit: Int { replica.options.scale.unfoldedClocks }
 
-    /// Rows that a local transaction brings into the tables by the way, while a pass is under way: more than a small one adds.
+    /// The rows that a local transaction flushes while a pass is in progress. This is more than a small transaction adds.
     static var foldedByTheWay: Int { 64 }
 
-    /// What a local transaction does about clocks that wait, before it adds its own: nothing, a step, or, if they would be too many, all.
+    /// Flushes the overlay before a transaction adds its clocks: not at all, by one step, or completely if it would overflow.
     private func makeRoom(rows: Int) throws(StoreError) {
         if replica.overlay.weight + rows > unfoldedLimit || replica.overlay.bytes.count > Self.unfoldedBytes {
             try replica.clocks.fold()

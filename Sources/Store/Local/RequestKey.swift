@@ -1,10 +1,11 @@
-/// The name that a client gives a transaction, so that it may send it again when it does not know whether it was committed.
+/// An idempotency key. A client attaches it to a transaction, so that it can retry safely when it does not know whether the commit
+/// happened.
 public struct RequestKey: Hashable, Sendable {
-    /// Bytes of a key, at most.
+    /// The maximum length of a key, in bytes.
     public static let byteLimit = 255
 
     public let text: String
-    /// The name of the token whose key it is: each has keys of its own.
+    /// The name of the token that used the key. Each token has its own namespace.
     var owner: String?
 
     /// Nil for an empty text, and for one over `byteLimit`.
@@ -13,7 +14,7 @@ public struct RequestKey: Hashable, Sendable {
         self.text = text
     }
 
-    /// Those of tokens are blobs, which equal no text.
+    /// Keys with an owner are stored as blobs, which never equal a text.
     func bind(_ index: Int32, of statement: PreparedStatement) throws(StoreError) {
         guard let owner else { return try statement.bind(index, text: text) }
         try statement.bind(index, blob: Array("\(owner.utf8.count):\(owner)\(text)".utf8))

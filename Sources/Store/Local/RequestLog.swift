@@ -1,19 +1,19 @@
 import PatinaCore
 
-/// What transactions with a `RequestKey` did, written with them in one commit: who sends one again gets the same answer, also after a
-/// crash. It belongs to this node alone.
+/// Stores the results of transactions that have a `RequestKey`, in the same commit. A retry gets the same response, even after a crash. The
+/// table is not replicated.
 ///
-/// The table is made with the first key. Entries go after a day, or when a million later ones have come.
+/// The table is created with the first key. An entry expires after a day, or after a million newer ones.
 struct RequestLog {
     static let table = "__patina_requests"
     static let entryLimit: Int64 = 1_000_000
     static let lifetime: Duration = .seconds(86_400)
-    /// Bytes of an entry. The rows that a transaction returned are kept if they fit.
+    /// The maximum size of an entry. Returned rows are stored only if they fit.
     static let answerLimit = 64 << 10
 
     let connection: Connection
 
-    /// Throws when the key belongs to other statements; nil when nobody has used it.
+    /// Returns the stored outcome, or nil for an unused key. Throws when the key was used for other statements.
     func find(_ key: RequestKey, _ digest: Fingerprint) throws(StoreError) -> TransactionOutcome? {
         guard try exists else { return nil }
         let query = try connection.statement("SELECT digest, answer FROM \(Self.table) WHERE key = ?1")
@@ -52,7 +52,7 @@ struct RequestLog {
         try insert.bind(4, blob: answer)
         try insert.run()
         insert.clear()
-        // Two for each new one, so that what has become too much shrinks.
+        // Each new entry expires up to two old ones, so that a backlog shrinks.
         let expiry = try connection.statement(
             "DELETE FROM \(Self.table) WHERE id IN (SELECT id FROM \(Self.table) ORDER BY id LIMIT 2) "
                 + "AND (at < ?1 OR id <= (SELECT max(id) FROM \(Self.table)) - ?2)")
@@ -62,7 +62,7 @@ struct RequestLog {
         expiry.clear()
     }
 
-    /// Empties the log of a database that another node will have.
+    /// Empties the log in a backup, which another node will open.
     static func empty(_ connection: Connection) throws(StoreError) {
         if try RequestLog(connection: connection).exists { try connection.execute("DELETE FROM \(table)") }
     }
@@ -77,7 +77,7 @@ struct RequestLog {
 
     // MARK: Bytes
 
-    /// Of the statements and their parameters.
+    /// A digest of the statements and their parameters.
     static func digest(_ statements: [Statement]) -> Fingerprint {
         var hasher = Fingerprint.Hasher()
         var values: [UInt8] = []
@@ -104,7 +104,8 @@ struct RequestLog {
         return writer.bytes
     }
 
-    /// The version plus one or zero, the time, then each result: rows affected; 0, 1 and what it returned, or 2 for lost rows.
+    /// The encoding: the version plus one (or zero), the timestamp, and each result. A result is the number of affected rows, then 0 for no
+    /// rows, 1 followed by the rows, or 2 for rows that were too large to store.
     private static func encode(_ outcome: TransactionOutcome) -> [UInt8] {
         var writer = ByteWriter()
         writer.writeVarint(outcome.version.map { $0 + 1 } ?? 0)

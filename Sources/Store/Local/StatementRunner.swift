@@ -20,7 +20,7 @@ final class StatementRunner {
         context = replica.context
     }
 
-    /// The one that has run last, and is not back in the cache yet: a long transaction has the same text again and again.
+    /// The previous statement, kept out of the cache because long transactions often repeat the same SQL.
     private typealias LastStatement = (sql: String, compiled: PreparedStatement)
 
     private func recycle(_ last: inout LastStatement?) {
@@ -43,7 +43,7 @@ final class StatementRunner {
                 try admit(statement, to: visible)
             }
             var result = try run(statement, &returned, after: &last)
-            // One reading ends a statement and begins the next.
+            // One clock reading ends a statement and starts the next.
             let end = now()
             result.duration = end - start
             results.append(result)
@@ -55,8 +55,8 @@ final class StatementRunner {
     /// - Parameter returned: bytes that the transaction's statements have returned so far.
     private func run(_ statement: Statement, _ returned: inout Int, after last: inout LastStatement?) throws(StoreError) -> StatementResult
     {
-        // What is bound belongs to the parameters. Those of a large transaction are made anew by each reading, so these have to stay until
-        // the compiled statement has run. It does not run again before all of its parameters are bound anew.
+        // Bound values are borrowed from the parameters. Packed parameters are decoded on each access, so the decoded ones must live until
+        // the statement has run. All parameters are bound again before its next run.
         if statement.isPacked { return try run(Statement(statement.sql, statement.parameters), &returned, after: &last) }
         defer { withExtendedLifetime(statement) {} }
         context.phase = .user
@@ -73,13 +73,13 @@ final class StatementRunner {
             if let insert = prepared.keylessInsert, insert.needsKeys(statement.parameters) {
                 let twin = try twin(of: insert, statement.sql)
                 twin.rewrittenCalls = prepared.rewrittenCalls
-                // What is bound belongs to the statement, which lives until the parameters are cleared.
+                // The bound values are borrowed from `statement`, which lives until they are cleared.
                 defer { twin.clear() }
                 return try run(twin, statement, &returned)
             }
             return try run(prepared, statement, &returned)
         } catch {
-            // It may have stopped between two rows, and is ended while its parameters are there.
+            // The statement may have stopped between two rows, so it is reset while its parameters are still alive.
             recycle(&last)
             if let excess = context.excess { throw excess }
             if context.refusal != nil, let analysis = Analysis(statement.sql) {
@@ -105,21 +105,21 @@ final class StatementRunner {
         return compiled
     }
 
-    /// A text of some hundred bytes can become a statement of gigabytes.
+    /// Compiles under the memory limit, because a few hundred bytes of SQL can compile to gigabytes.
     private func compile(_ sql: String) throws(StoreError) -> PreparedStatement {
         do throws(StoreError) {
             return try QueryMemory.countedForTransaction { () throws(StoreError) in try connection.userStatement(sql) }
         } catch {
             guard error.isOutOfMemory else { throw error }
             throw .busy(
-                message: "out of memory: the statement itself needs more than is left for queries and transactions (perf.memory_mb), "
-                    + "before it runs; make several of it")
+                message: "out of memory: compiling the statement needs more than is left for queries and transactions (perf.memory_mb); "
+                    + "split it into smaller statements")
         }
     }
 
     static let outOfMemory = StoreError.busy(
-        message: "out of memory: the statement needs more than is left for queries and transactions (perf.memory_mb); make several of it, "
-            + "or try again later")
+        message: "out of memory: the statement needs more than is left for queries and transactions (perf.memory_mb); split it into "
+            + "smaller statements, or try again later")
 
     private func run(
         _ prepared: PreparedStatement, _ statement: Statement, _ returned: inout Int
@@ -147,14 +147,15 @@ final class StatementRunner {
             guard returned <= ReturnedRows.byteLimit else {
                 throw .tooLarge(
                     message:
-                        "the statements of a transaction return more than \(ReturnedRows.byteLimit >> 20) MiB: ask in a query of its own")
+                        "the statements of a transaction return more than \(ReturnedRows.byteLimit >> 20) MiB: read the rows "
+                            + "with a separate query")
             }
             rows.append(row)
         }
         return ReturnedRows(columns: prepared.columnNames, rows: rows)
     }
 
-    /// Looks at a user's statement when it was compiled.
+    /// Analyses a client's statement after it was compiled.
     private func examine(_ prepared: PreparedStatement, _ sql: String) throws(StoreError) {
         if let name = context.compiledInsert, let table = replica.catalog.table(named: name), table.keying == .rowidAlias {
             prepared.keylessInsert = try keylessInsert(prepared, sql, table)
@@ -167,7 +168,7 @@ final class StatementRunner {
         guard let insert = InsertText(sql) else { return nil }
         context.phase = .own
         defer { context.phase = .user }
-        // Those that VALUES without names are for.
+        // The columns that an INSERT without a column list fills.
         let names = try connection.statement("SELECT name FROM pragma_table_xinfo(?1) WHERE hidden = 0 ORDER BY cid")
         try names.bind(1, text: table.name)
         var columns: [String] = []
@@ -183,11 +184,11 @@ final class StatementRunner {
             return compiled
         } catch {
             throw .statementRefused(
-                message: "no keys can be made up for the rows of this statement (\(error)): give each row its key", sql: sql)
+                message: "cannot generate keys for the rows of this statement (\(error)): give each row its key", sql: sql)
         }
     }
 
-    /// A reading for durations; always zero in a simulation, where real time must not show.
+    /// The monotonic time, for durations. It is always zero in a simulation, which must be deterministic.
     private func now() -> Duration {
         if replica.options.simulated { return .zero }
         var time = timespec()
@@ -195,7 +196,7 @@ final class StatementRunner {
         return .seconds(time.tv_sec) + .nanoseconds(time.tv_nsec)
     }
 
-    /// `changes()` and `last_insert_rowid()` would tell of the statement before, which was somebody else's.
+    /// Resets `changes()` and `last_insert_rowid()`, which would otherwise reveal another client's last statement.
     func forgetLastStatement() throws(StoreError) {
         try connection.statement(.enlist).run()
         sqlite3_set_last_insert_rowid(connection.handle, 0)

@@ -1,16 +1,16 @@
 import PatinaCore
 
-/// Earlier builds read the key of a row as NULL where an INTEGER PRIMARY KEY stands behind a virtual column: nothing that was written to
-/// such a table reached another node, and most of its rows have no clock record, or the last one's. So what this node wrote is sent once
-/// more, as new versions, when such a database is opened for the first time.
+/// Repairs the effect of a bug in older releases, which captured the key as NULL when an INTEGER PRIMARY KEY followed a virtual column.
+/// Writes to such a table never reached other nodes, and most of its rows have no valid clock record. When such a database is first opened,
+/// this node's writes are sent again as new versions.
 ///
-/// What cannot be told from the rows any more stays as it is: the deletion of a row that others have, and all but one of the rows that one
+/// Two cases cannot be reconstructed from the rows: the deletion of a row that other nodes have, and all but one of the rows that a single
 /// statement updated.
 struct UnsentRows {
-    /// Whether the versions of a table have the right keys, by its id.
+    /// The key in `__patina_meta` that marks a table as unaffected or repaired.
     private static func mark(_ table: Int64) -> String { "keyed-\(table)" }
 
-    /// To be called for each table that is made or changed: its rows are written by this build, or were sent again before.
+    /// Marks a table that is created or altered. Its rows are either written by this release or were already sent again.
     static func areNone(in table: Int64, _ connection: Connection) throws(StoreError) {
         try Bookkeeping.writeMeta(connection, mark(table), 1)
     }
@@ -21,7 +21,7 @@ struct UnsentRows {
     private let index: Int
     private(set) var count = 0
 
-    /// Sends what is left to send. Returns a note for the owner for each table that has any.
+    /// Sends the rows of all affected tables again. Returns a message for the operator for each table that had any.
     static func send(with writer: LocalVersionWriter, _ owner: some TransactionOwner) throws(StoreError) -> [String] {
         let replica = writer.replica
         var found: [Int] = []
@@ -38,7 +38,7 @@ struct UnsentRows {
                 try areNone(in: rows.table.id, replica.connection)
                 guard rows.count > 0 else { continue }
                 notes.append(
-                    "rows of table \(rows.table.name) are sent again (\(rows.count)): an earlier version told other nodes nothing of them")
+                    "rows of table \(rows.table.name) are sent again (\(rows.count)): an older release did not replicate them")
             }
             return notes
         }
@@ -59,7 +59,7 @@ struct UnsentRows {
             let clock = try replica.clocks.readUnchecked(table, rowid: rowid, [], 0..<0)?.clock
             var payload: [UInt8] = []
             guard let clock, !clock.cells.isEmpty else {
-                // Nobody has it, or it is all key.
+                // No other node has the row, or it has only key columns.
                 if let sentinel = clock?.sentinel, sentinel.site != replica.ownSite { continue }
                 for number in table.columns.indices { rows.appendValue(Int32(1 + number), to: &payload) }
                 try record(.insert, rowid, payload)
@@ -81,7 +81,7 @@ struct UnsentRows {
     }
 
     private func finishVersion() throws(StoreError) {
-        // In memory before the commit, so that the next version gets the next number; `Store.write` knows how to take it back.
+        // Memory is updated before the commit, so that the next version gets the next number. `Store.write` undoes that on failure.
         writer.committed(try writer.flush([]))
         replica.context.beginTransaction()
     }

@@ -35,7 +35,7 @@ struct WriteLog {
         try connection.makeGuards(table)
     }
 
-    /// Empties the log of a database that another node will have.
+    /// Empties the log in a backup, which another node will open.
     static func empty(_ connection: Connection) throws(StoreError) {
         if try exists(connection) { try connection.execute("DELETE FROM \(table)") }
     }

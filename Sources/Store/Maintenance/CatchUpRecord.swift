@@ -1,11 +1,12 @@
 import PatinaCore
 
-/// What a store with a tombstone retention knows about the completeness of its history. Times are nanoseconds since 1970.
+/// Tracks whether a node with a tombstone retention has caught up, so that tombstones are not collected while old versions may still
+/// arrive. Times are nanoseconds since 1970.
 struct CatchUpRecord {
     /// The part that is kept in `__patina_meta`.
     struct Stored: Equatable {
-        /// When this node last joined, returned from a long absence or merged late versions. Its peers may have forgotten deletions by
-        /// then, and older versions may still be on their way.
+        /// When this node last joined, returned from a long absence or merged late versions. Its peers may have collected tombstones by
+        /// then, and older versions may still arrive.
         var catchUpAt: Int64
         /// When the node was last known to run.
         var runningAt: Int64
@@ -52,7 +53,7 @@ struct CatchUpRecord {
         return !isCaughtUp && Duration.nanoseconds(options.wallClock() &- record.catchUpAt) < retention
     }
 
-    /// Chunks were committed. One that is older than half of a retention shows that the node is catching up.
+    /// Called after chunks were committed. A chunk older than half of the retention shows that the node is catching up.
     mutating func noteLateVersions(among chunks: [Chunk], _ replica: ReplicaState) {
         guard let reach = replica.options.shortestReach else { return }
         let horizon = replica.options.wallClock() - reach
@@ -93,7 +94,7 @@ struct CatchUpRecord {
 }
 
 extension StoreOptions {
-    /// Half of the shortest retention, in nanoseconds; nil when no table forgets deletions.
+    /// Half of the shortest retention, in nanoseconds; nil when no table has a retention.
     fileprivate var shortestReach: Int64? {
         let shortest = tombstoneRules.reduce(tombstoneRetention) { min($0 ?? $1.retention, $1.retention) }
         return shortest.map { TombstoneWindow(retention: $0, at: TombstoneWindow.Times(wall: 0)).reach }

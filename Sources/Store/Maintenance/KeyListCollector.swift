@@ -26,7 +26,7 @@ struct KeyListCollector {
             let id = statement.integer(0)
             let site = Int(id >> Int64(Bookkeeping.versionBits))
             let version = Bookkeeping.version(ofID: id)
-            // The newest version of an actor tells how far its clock had come, and one that is not folded has the only clocks of its rows.
+            // An actor's newest version is kept for its timestamp, and an unflushed version because it has the only copy of its clocks.
             let isFolded = site != replica.ownSite || id <= replica.overlay.folded
             if isFolded, site < replica.sites.count, replica.ledger.head(of: replica.sites.actors[site]) != version {
                 let stored = StoredVersion(
@@ -56,7 +56,7 @@ struct KeyListCollector {
 
     private enum Superseded {
         case yes, no
-        /// The budget ended after so many rows, or before this sequence number where there are pages; nothing is left so far.
+        /// The budget ran out after this many rows, or at this sequence number of a paged version. All rows so far are overwritten.
         case unknown(rows: Int)
     }
 
@@ -74,7 +74,7 @@ struct KeyListCollector {
                 count += 1
             }
         } catch {
-            // Not ours to judge: `verify` names it.
+            // `verify` reports the damaged list.
             return .no
         }
         budget -= listed.count
@@ -85,14 +85,14 @@ struct KeyListCollector {
         }
         var rest = stored
         rest.keys = part.finish()
-        // What may lack something that was dropped is not empty to a node that still has it; `VersionRows` knows.
+        // A thin version is not empty for a node that still has the dropped column. `VersionRows` accounts for that.
         let thin =
             try ThinVersions.areThere(replica.connection) ? ThinVersions(replica.connection, site: stored.site, stored.version) : .none
         guard try VersionRows(rest, clocks: replica.clocks, thin: thin).isEmpty else { return .no }
         return count > last ? .unknown(rows: last) : .yes
     }
 
-    /// The same of a version with pages, one page at a time: `first` is a sequence number.
+    /// The same for a paged version, one page at a time. `first` is a sequence number.
     private func isSupersededPage(_ stored: StoredVersion, from first: Int, budget: inout Int, _ replica: ReplicaState) throws(StoreError)
         -> Superseded
     {
@@ -113,7 +113,7 @@ struct KeyListCollector {
         return .yes
     }
 
-    /// A complete version without a row is empty. It must be in a range for that.
+    /// Deletes the versions' rows. Their ranges are written first, since completeness can no longer be derived from the rows.
     private func remove(_ versions: [Int64], _ replica: ReplicaState, _ owner: some TransactionOwner) throws(StoreError) {
         guard !versions.isEmpty else { return }
         try replica.writeRanges(owner) { () throws(StoreError) in

@@ -1,47 +1,47 @@
 import PatinaCore
 
-/// How often the writer does what nobody waits for.
+/// The intervals of the writer's background maintenance.
 public struct MaintenanceConfiguration: Hashable, Sendable {
-    /// From the end of one pass over tombstones and key lists to the beginning of the next. Corrosion's reaper has the same period.
+    /// The time between two passes over tombstones and key lists. Corrosion's reaper has the same period.
     public var passInterval = Duration.seconds(3_600)
-    /// The same for tombstones alone, and for the clocks that have to be folded before; nil: `passInterval`.
+    /// The same for tombstones only, and for the clock flush that precedes them; nil means `passInterval`.
     public var tombstoneInterval: Duration?
-    /// The longest pause before upkeep that failed, such as the merge of versions that waited, is tried again; nil: `vacuumInterval`.
+    /// The longest delay before failed background schema work is retried; nil means `vacuumInterval`.
     public var retryInterval: Duration?
-    /// How often free pages are looked for.
+    /// How often free pages are released.
     public var vacuumInterval = Duration.seconds(60)
-    /// How often it is written down which versions are known although nothing of them won.
+    /// How often the `PostponedRanges` are written.
     public var ledgerInterval = Duration.seconds(5)
-    /// While transactions or merges wait, one step is done so often; else step follows step.
+    /// The interval between steps while transactions or merges are waiting. An idle writer runs steps back to back.
     public var busyInterval = Duration.milliseconds(500)
-    /// A log over so many bytes is warned of; where it is because the writer outpaces the disk, the writer is slowed down from there on.
+    /// The WAL size that causes a warning. If the writer outpaces the disk, it is also throttled from this size on.
     public var logWarningBytes: Int64 = 256 << 20
 
     public init() {}
 }
 
-/// When which maintenance task is due. A value without threads or a clock: simulated nodes follow it as real ones do.
+/// Schedules the maintenance tasks. It has no threads and reads no clock, so simulated and real nodes behave alike.
 package struct MaintenancePlan: Sendable {
     package enum Step: Hashable, Sendable {
-        /// What a change of the schema left to be done.
+        /// Background schema work.
         case upkeep
         case task(MaintenanceTask)
     }
 
-    /// However often tombstones are looked at: a node that was away first gets what it has missed.
+    /// The minimum delay before the first tombstone pass, so that a returning node can fetch what it has missed.
     private static let shortestStart = Duration.seconds(5)
 
     private let configuration: MaintenanceConfiguration
     /// When each task is due again.
     private var due: [(task: MaintenanceTask, at: Instant)]
     private var isUpkeepNeeded = false
-    /// Upkeep that failed waits until then, or a full disk would have it tried all the time.
+    /// Failed background schema work waits until then, so that a full disk does not cause a busy loop.
     private var upkeepWait: Instant
     private var last: Instant
 
     package init(_ configuration: MaintenanceConfiguration, now: Instant) {
         self.configuration = configuration
-        // The first pass begins after a start has calmed down.
+        // The first pass is delayed until the start-up load is over.
         let calm = configuration.vacuumInterval
         let first = configuration.tombstoneInterval.map { min(calm, max($0, Self.shortestStart)) } ?? calm
         due = MaintenanceTask.allCases.map { ($0, now + ($0 == .clocks || $0 == .tombstones ? first : calm)) }
@@ -51,13 +51,13 @@ package struct MaintenancePlan: Sendable {
 
     package mutating func needsUpkeep() { isUpkeepNeeded = true }
 
-    /// When there is something to do, provided that nobody waits.
+    /// When the next step is due if the writer is idle.
     package var earliest: Instant {
         let task = due.lazy.map { $0.at }.min() ?? last
         return isUpkeepNeeded ? min(task, max(last, upkeepWait)) : task
     }
 
-    /// When something should be done although somebody waits.
+    /// When the next step is due even if the writer is busy.
     package var latest: Instant { max(earliest, last + configuration.busyInterval) }
 
     /// The step to do now; nil when nothing is due.
@@ -68,7 +68,7 @@ package struct MaintenancePlan: Sendable {
         return due.first { $0.at <= now }.map { .task($0.task) }
     }
 
-    /// A step failed. It is tried again when it is due again, which nothing makes sooner.
+    /// Records a failed step. It is not retried before its next due time.
     package mutating func failed(_ step: Step, now: Instant) {
         if step == .upkeep {
             upkeepWait = now + min(configuration.vacuumInterval, configuration.retryInterval ?? configuration.vacuumInterval)
@@ -76,8 +76,8 @@ package struct MaintenancePlan: Sendable {
         done(step, hasMore: false, now: now)
     }
 
-    /// A step was done.
-    /// - Parameter hasMore: its task is not through.
+    /// Records a successful step.
+    /// - Parameter hasMore: its task has more work.
     package mutating func done(_ step: Step, hasMore: Bool, now: Instant) {
         last = now
         switch step {

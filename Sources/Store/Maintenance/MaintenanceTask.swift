@@ -1,16 +1,15 @@
 import PatinaCore
 
-/// What a store does when nobody waits for it.
+/// A kind of background work that a store performs while it is idle.
 public enum MaintenanceTask: Hashable, Sendable, CaseIterable {
-    /// Brings the clocks that local versions left in their logs into their tables
-    /// (`docs/reference/storage-format.md`, "Clocks that are not folded yet").
+    /// Flushes the clocks of recent local versions to the clock tables (`docs/reference/storage-format.md`).
     case clocks
-    /// Removes tombstones that are older than `StoreOptions.tombstoneRetention`, or than their `TombstoneRule` says.
+    /// Collects the tombstones that are older than `StoreOptions.tombstoneRetention` or their `TombstoneRule` allows.
     case tombstones
-    /// Removes the key lists of versions of which nothing is left.
+    /// Removes the key lists of versions that are completely overwritten.
     case keyLists
-    /// Removes what is too old from the log of writes, and gives free pages back to the file system.
+    /// Deletes expired entries of the write log, and returns free pages to the file system.
     case vacuum
-    /// Writes down which versions are known although nothing of them won.
+    /// Records in the database the versions that changed nothing because they lost every conflict.
     case ledger
 }

@@ -1,12 +1,12 @@
 import PatinaCore
 
-/// Where a pass over the tombstones stands.
+/// The progress of one pass of the `TombstoneCollector`.
 struct TombstonePass {
-    /// The table and key behind which tombstones have not been looked at, and how many of that table this pass has removed.
+    /// The last table and key that were examined, and how many tombstones of that table this pass has removed.
     var place: (table: Int64, key: [UInt8], removed: Int) = (.min, [], 0)
-    /// Versions are missing, and fewer than at the last pass: they may be old, and would be refused once something is forgotten.
+    /// Versions are missing, but fewer than in the last pass. They may be old, and would be refused once tombstones are collected.
     let areGapsShrinking: Bool
-    /// Rules that cannot be followed. Told at the end, so that the other tables have their turn.
+    /// Invalid rules. They are reported at the end, so that the other tables are still processed.
     var faults: [String] = []
 }
 
@@ -21,17 +21,17 @@ struct TombstoneCollector {
     /// How many versions were missing when the last pass began; `UInt64.max` when none was.
     private var missingVersions = UInt64.max
 
-    /// Looks at some tombstones and removes those whose deletions are older than the retention of their table.
+    /// Examines the next few tombstones, and removes the expired ones. Returns false at the end of a pass.
     mutating func step(_ backlog: MergeBacklog, _ catchUp: CatchUpRecord, _ owner: some TransactionOwner) throws(StoreError) -> Bool {
         let replica = backlog.replica
-        // Versions that wait for a schema have arrived, and are not merged: they may have to lose against any of the tombstones.
+        // Deferred versions are not merged yet, and may have to lose against any of the tombstones.
         guard replica.options.forgetsDeletions, backlog.waiting.versions == 0, !replica.upkeepState.hasRefused else { return false }
         var pass = currentPass ?? beginPass(replica)
         var budget = MaintenanceStep.rows
-        // In the order of their ids; a table that is gone meanwhile is simply not met.
+        // The order of ids stays valid when a table is dropped between two steps.
         for table in replica.catalog.tables.sorted(by: { $0.id < $1.id }) where table.id >= pass.place.table {
             guard let retention = table.retention else { continue }
-            // Older versions that arrive after a deletion is forgotten would be refused for good.
+            // Old versions that arrive after a tombstone is collected would be refused permanently.
             if replica.options.awaitsCatchUp ? catchUp.isCatchingUp(retention: retention.duration, replica.options) : pass.areGapsShrinking
             {
                 continue
@@ -56,11 +56,11 @@ struct TombstoneCollector {
     private mutating func beginPass(_ replica: ReplicaState) -> TombstonePass {
         let missing =
             replica.ledger.mayHaveGaps ? replica.ledger.actors.reduce(UInt64(0)) { $0 &+ (replica.ledger[$1]?.gaps.count ?? 0) } : 0
-        // A gap that stays must not keep all tombstones for ever.
+        // A permanent gap must not block collection forever.
         var pass = TombstonePass(areGapsShrinking: missing > 0 && missing < missingVersions)
         missingVersions = missing > 0 ? missing : .max
         for rule in replica.options.tombstoneRules where replica.catalog.table(named: rule.table) == nil {
-            pass.faults.append("deletions of table \(rule.table) are to be forgotten, but there is no such table")
+            pass.faults.append("a tombstone rule names table \(rule.table), but there is no such table")
         }
         return pass
     }
@@ -78,16 +78,17 @@ struct TombstoneCollector {
         return since
     }
 
-    /// Returns how many tombstones it looked at: fewer than `limit` when the table is through.
+    /// Returns the number of tombstones examined, which is below `limit` at the end of the table.
     private func collect(
         _ table: Table, _ retention: TableRetention, _ pass: inout TombstonePass, limit: Int, _ replica: ReplicaState,
         _ owner: some TransactionOwner
     ) throws(StoreError) -> Int {
-        // Before there is a tombstone, so that a mistake is told early.
+        // The filter is compiled even without tombstones, so that a mistake is reported early.
         let isChosen = try retention.filter?.chooser(replica.connection)
         let allowance = (retention.isByRule ? replica.options.tombstonesPerPass ?? .max : .max) - pass.place.removed
         let window = TombstoneWindow(retention: retention.duration, at: TombstoneWindow.Times(wall: replica.options.wallClock()))
-        // Hosts get a rule one by one. Those without it mark no insertions, so their writes may be refused once something is forgotten.
+        // A rule reaches the hosts one by one. Hosts without it do not mark insertions, so collecting now could make their writes be
+        // refused.
         if retention.isByRule, try beginningOfRule(of: table, replica, owner) >= window.wall - window.retention { return 0 }
         guard table.mayHaveTombstones, allowance > 0 else { return 0 }
         let statement = try replica.connection.prepareUncached(
@@ -107,7 +108,7 @@ struct TombstoneCollector {
             guard !statement.isNull(2) else { continue }
             let timestamp = HybridTimestamp(ntp64: statement.unsigned(2))
             guard timestamp.unixNanoseconds < window.wall - window.retention else { continue }
-            // What is not folded yet may know better.
+            // The overlay may have a newer state.
             let current = try replica.clocks.readTombstone(table, last, 0..<last.count)?.sentinel
             guard let current, current.site == Int(statement.integer(3)), current.version == statement.unsigned(4) else { continue }
             let deletion = TombstoneFilter.Deletion(

@@ -1,8 +1,8 @@
 import CSQLite
 import PatinaCore
 
-/// One `apply` operation on its way: works within an open transaction and changes the store's ledger as it goes. When the transaction
-/// fails, the store reads its memory anew.
+/// Merges or buffers a batch of remote chunks inside the open transaction, and updates the ledger in memory as it goes. If the transaction
+/// fails, the store reloads that state.
 struct ApplyBatch {
     enum Outcome { case open, constraintFailed, groupNotWhole }
 
@@ -12,9 +12,9 @@ struct ApplyBatch {
     var changes: [LedgerChange] = []
     private(set) var refused: [RefusedChunk] = []
     private(set) var outcome = Outcome.open
-    /// The versions that became complete, by site, in ascending order of site.
+    /// The versions that became complete, by site.
     private(set) var completed: [(site: Int, versions: IntervalSet)] = []
-    /// Each of them has a row.
+    /// Each of them has a row in `__patina_versions`.
     private(set) var allHaveRows = true
 
     init(_ backlog: MergeBacklog, usesSavepoints: Bool) {
@@ -23,8 +23,8 @@ struct ApplyBatch {
         self.usesSavepoints = usesSavepoints
     }
 
-    /// Merges a version of which all pieces are there at once, without buffering any of them. False, and nothing happened, when that is not
-    /// the plain case: the pieces are then to be applied one by one.
+    /// The fast path for a version whose chunks all arrive together: it merges them without buffering. Returns false, without any change,
+    /// when the chunks must be applied one by one.
     mutating func applyTogether(_ pieces: ArraySlice<Chunk>) throws(StoreError) -> Bool {
         guard !usesSavepoints, let last = pieces.last, last.id.version <= replica.numbers.accepted(of: last.id.actor),
             last.id.lastSequence < CellRun.counterLimit, isUnheardOf(last.id), Self.areWhole(pieces, like: last.id),
@@ -44,7 +44,7 @@ struct ApplyBatch {
                 }
             }
             var assembled = AssembledVersion()
-            // Decoded only when it must be.
+            // The chunks are decoded only if no fast path fits.
             if inserted == nil, updated == nil, !assemble(pieces, &assembled) { return false }
             let site = try inStore { () throws(StoreError) in try replica.sites.makeOrdinal(of: last.id.actor, replica.connection) }
             if let inserted {
@@ -64,14 +64,14 @@ struct ApplyBatch {
                 outcome = .constraintFailed
                 throw .statementRefused(message: reason.description, sql: "")
             case .refused(let reason), .constraint(let reason, _), .deferred(let reason, _):
-                // Rows were written: from the start again, with savepoints and one by one.
+                // Rows were already written, so the batch starts over with savepoints, chunk by chunk.
                 outcome = .constraintFailed
                 throw .statementRefused(message: reason, sql: "")
             }
         }
     }
 
-    /// Nothing of the chunk's version is here.
+    /// True when no chunk of this version is stored.
     private func isUnheardOf(_ id: ChunkID) -> Bool {
         guard let entry = replica.ledger[id.actor] else { return true }
         return !entry.isComplete(id.version) && (entry.partials.isEmpty || entry.partials[id.version] == nil)
@@ -84,7 +84,7 @@ struct ApplyBatch {
         return pieces.allSatisfy { $0.id.lastSequence == id.lastSequence } && received.contains(0...id.lastSequence)
     }
 
-    /// Puts the pieces of a version together. False when they are not the plain case.
+    /// Decodes and combines the chunks of a version. Returns false when they need the general path.
     private func assemble(_ pieces: ArraySlice<Chunk>, _ assembled: inout AssembledVersion) -> Bool {
         do throws(MergeFailure) {
             for piece in pieces {
@@ -99,7 +99,7 @@ struct ApplyBatch {
     }
 
     mutating func apply(_ chunk: Chunk) throws(StoreError) {
-        // Also when an earlier chunk of the batch brought it.
+        // An earlier chunk of this batch may have covered it.
         if replica.ledger.contains(chunk.id) { return }
         guard replica.crashGuard.admit(GuardedWork(chunk.id.actor, version: chunk.id.version)) else {
             return refused.append(CrashGuard.refusal(of: chunk.id))
@@ -122,7 +122,7 @@ struct ApplyBatch {
         }
     }
 
-    /// The insertion of a row may stand behind a change of it, which was refused for want of the row.
+    /// Retries the refused chunks. An update may have been refused only because its row's insertion came later in the batch.
     mutating func applyRefusedAgain(_ chunks: [Chunk]) throws(StoreError) {
         guard !refused.isEmpty, !completed.isEmpty else { return }
         let late = Set(refused.map(\.id))
@@ -149,12 +149,12 @@ struct ApplyBatch {
         complete(empty.actor, site, empty.versions, hasRow: false)
     }
 
-    /// Writes the ranges of complete versions that grew, now or earlier.
+    /// Writes the ledger ranges of this batch, and the postponed ones.
     func writeRanges() throws(StoreError) {
         try replica.unwritten.write(PostponedRanges.union(replica.unwritten.postponed.sites, completed), replica.books)
     }
 
-    /// Our own versions decide about the numbers of those to come.
+    /// Versions of the local actor are never postponed, because they determine its next version number.
     var isPostponable: Bool { !completed.isEmpty && completed.allSatisfy { $0.site != replica.ownSite } }
 
     mutating func complete(_ actor: ActorID, _ site: Int, _ versions: ClosedRange<UInt64>, hasRow: Bool) {
@@ -213,7 +213,8 @@ struct ApplyBatch {
         try finish(&assembled, chunk, site, hadPartial: partial != nil)
     }
 
-    /// Takes a piece that has nothing but inserted rows, which need not be decoded to be kept. False when it needs a closer look.
+    /// The fast path for a chunk that only inserts rows, which can be buffered without decoding. Returns false when it needs the general
+    /// path.
     private mutating func mergeInsertedPiece(_ chunk: Chunk, _ known: IntervalSet) throws(MergeFailure) -> Bool {
         guard let inserted = InsertedRows([chunk], catalog: replica.catalog) else { return false }
         var received = known
@@ -225,7 +226,7 @@ struct ApplyBatch {
         return true
     }
 
-    /// Merges a version whose other pieces are buffered, if they are many and can be merged one by one.
+    /// Merges a large version whose other chunks are buffered, one chunk at a time, if that is possible.
     private mutating func finishBuffered(_ chunk: Chunk, _ site: Int) throws(MergeFailure) -> Bool {
         let buffered = try inStore { () throws(StoreError) in
             try Bookkeeping.readBuffered(
@@ -237,7 +238,7 @@ struct ApplyBatch {
         return try finish(pieces, like: chunk, hadPartial: true)
     }
 
-    /// Merges a version of which everything is there.
+    /// Merges a fully assembled version.
     mutating func finish(_ assembled: inout AssembledVersion, _ chunk: Chunk, _ site: Int, hadPartial: Bool) throws(MergeFailure) {
         let version = chunk.id.version
         var hasRow = false
@@ -252,28 +253,28 @@ struct ApplyBatch {
         replica.clock.observe(chunk.timestamp, wall: replica.options.wallClock())
     }
 
-    /// Merges a version of inserted rows: without decoding it, unless one of the rows is there already.
+    /// Merges a version of inserted rows without decoding it, unless one of the rows already exists.
     private mutating func finish(_ inserted: InsertedRows, _ pieces: ArraySlice<Chunk>, _ last: Chunk, _ site: Int) throws(MergeFailure) {
         var merger = merger(for: last.timestamp, site: site, version: last.id.version)
         let done = try merger.insert(inserted, inserted.rows.indices)
         if done < inserted.rows.count {
             var assembled = AssembledVersion()
             guard assemble(pieces, &assembled) else { throw .refused("the chunks of a version do not fit each other") }
-            // A key that comes twice was put together: then the rows that are inserted meet themselves, which changes nothing.
+            // If a key occurs twice, the positions differ, so all rows are merged. Merging an inserted row again changes nothing.
             let rest = assembled.rows.count == inserted.rows.count ? assembled.rows[done...] : assembled.rows[...]
             for row in rest { try merger.merge(row.change, into: row.table, key: row.key, existence: row.existence) }
         }
         try finish(merger, last, site, rows: inserted.rows.count)
     }
 
-    /// All of the so many rows of a version have been merged.
+    /// Completes a version whose rows have all been merged.
     private mutating func finish(_ merger: RowMerger, _ last: Chunk, _ site: Int, rows: Int) throws(MergeFailure) {
         if !merger.keys.isEmpty { try writeVersion(merger, last, site, rows: rows) }
         complete(last.id.actor, site, last.id.version...last.id.version, hasRow: !merger.keys.isEmpty)
         replica.clock.observe(last.timestamp, wall: replica.options.wallClock())
     }
 
-    /// Writes the row of a merged version, and the pages of its key list if it has so many rows.
+    /// Writes the row of a merged version, and its key pages if it is large.
     private func writeVersion(_ merger: RowMerger, _ chunk: Chunk, _ site: Int, rows: Int) throws(MergeFailure) {
         try inStore { () throws(StoreError) in
             var stored = StoredVersion(
@@ -286,7 +287,7 @@ struct ApplyBatch {
         }
     }
 
-    /// Keeps a chunk until the rest of its version, or the schema for it, is there.
+    /// Buffers a chunk until the rest of its version arrives or the schema fits it.
     private mutating func hold(_ chunk: Chunk, _ claimed: IntervalSet?, _ site: Int, waitsFor reason: DeferralReason?) throws(MergeFailure)
     {
         try backlog.countWaiting(chunk, site: site, reason: reason)
@@ -312,13 +313,13 @@ struct ApplyBatch {
                 try Bookkeeping.deleteChunks(replica.connection, site: site, chunk.id.version...chunk.id.version)
             }
         }
-        // A version that lost every cell has nothing to serve: it is complete, and empty.
+        // A version that lost every cell has nothing to serve, and is recorded as complete and empty.
         let hasRow = !merger.keys.isEmpty || !version.lost.isEmpty
         if hasRow { try writeVersion(merger, chunk, site, rows: version.rows.count) }
         return hasRow
     }
 
-    /// What merges the rows of a version.
+    /// Creates the `RowMerger` for a version.
     func merger(for timestamp: HybridTimestamp, site: Int, version: UInt64) -> RowMerger {
         var merger = RowMerger(catalog: replica.catalog, clocks: replica.clocks, site: site, version: version)
         merger.reversesTies = replica.options.reversesTies
@@ -339,7 +340,7 @@ struct ApplyBatch {
         do throws(MergeFailure) {
             try body(&self)
         } catch {
-            // SQLite takes back everything itself when a page finds no room before the transaction ends.
+            // SQLite rolls back the whole transaction when the disk fills up while it spills pages.
             guard replica.connection.isInTransaction else { throw error }
             try inStore { () throws(StoreError) in
                 try replica.connection.statement("ROLLBACK TO one_version").run()

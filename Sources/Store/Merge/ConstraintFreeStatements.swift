@@ -1,10 +1,10 @@
 import CSQLite
 
 extension Connection {
-    /// Compiles a statement that CHECK constraints have no force over: they hold for those who write, not for what others have written.
+    /// Compiles a statement that ignores CHECK constraints. They apply to local writes, but not to merged ones.
     ///
-    /// SQLite decides about it when it compiles a statement, also when it does so again by itself after a change of the schema: whoever
-    /// runs the statement must expect a CHECK that fails all the same, and have it compiled anew (`TableStatements.forgetChecks`).
+    /// SQLite may recompile the statement after a schema change, with the constraints. The caller must then handle the failed CHECK with
+    /// `TableStatements.forgetChecks`.
     func prepareForMerge(_ sql: String) throws(StoreError) -> PreparedStatement {
         setIgnoresChecks(true)
         defer { setIgnoresChecks(false) }
@@ -18,7 +18,7 @@ extension Connection {
 }
 
 extension TableStatements {
-    /// Has statements compiled anew when the error is that a CHECK failed, which must not be. True when there is a point in trying again.
+    /// Drops the compiled statements if the error is a failed CHECK. Returns true when the caller should retry.
     func forgetChecks(_ error: StoreError) -> Bool {
         guard case .sqlite(SQLITE_CONSTRAINT | 1 << 8, _, _) = error else { return false }
         drop()

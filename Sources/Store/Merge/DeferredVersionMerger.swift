@@ -11,10 +11,10 @@ struct DeferredVersionMerger<Owner: TransactionOwner> {
         self.owner = owner
     }
 
-    /// Versions that are tried in one step.
+    /// The most versions in one step.
     private static var retriedVersions: Int { 32 }
 
-    /// Bytes of theirs, unless one alone has more.
+    /// The most bytes in one step, unless a single version is larger.
     private static var retriedBytes: Int64 { 4 << 20 }
 
     /// Retries the next few versions, oldest first.
@@ -40,7 +40,8 @@ struct DeferredVersionMerger<Owner: TransactionOwner> {
         }
         statement.reset()
         guard let end = versions.last else {
-            // What was merged may be what the others needed. Each pass merges something, or has a step that fails, so there is a last one.
+            // A merged version may be what the failed ones needed. Another pass follows only after a merge or a failed step, so this
+            // terminates.
             let isAgain = replica.upkeepState.hasPassedOver || replica.upkeepState.hasFailed && replica.upkeepState.hasMerged
             replica.upkeepState.retried = isAgain ? .start : nil
             (replica.upkeepState.hasFailed, replica.upkeepState.hasMerged, replica.upkeepState.hasPassedOver) = (false, false, false)
@@ -58,7 +59,8 @@ struct DeferredVersionMerger<Owner: TransactionOwner> {
                 return batch.changes
             }
         } catch {
-            // Where deletions are forgotten, their order alone tells a row from its former self: nothing goes before what failed.
+            // With tombstone collection, only the order distinguishes the incarnations of a row, so no version may overtake the failed
+            // ones.
             if !replica.options.forgetsDeletions {
                 replica.upkeepState.hasPassedOver = true
             } else if replica.upkeepState.retried == end {
@@ -68,7 +70,7 @@ struct DeferredVersionMerger<Owner: TransactionOwner> {
         }
     }
 
-    /// The versions that wait, in the order in which they were written.
+    /// All deferred versions, in the order of their timestamps.
     func places(onlySwitches: Bool) throws(StoreError) -> [WaitingPlace] {
         let statement = try replica.connection.prepareUncached(
             """
@@ -85,7 +87,7 @@ struct DeferredVersionMerger<Owner: TransactionOwner> {
         return places
     }
 
-    /// Those that cannot be merged go on waiting.
+    /// Merges the given versions in one transaction. Those that cannot be merged stay deferred.
     func merge(_ places: [WaitingPlace]) throws(StoreError) -> [LedgerChange] {
         guard !places.isEmpty else { return [] }
         if replica.crashGuard.policy.splitsGroups, places.count > 1 { return try mergeIsolated(places) }
@@ -99,7 +101,7 @@ struct DeferredVersionMerger<Owner: TransactionOwner> {
         }
     }
 
-    /// As `merge`, with a transaction for each version. After a failure the remaining versions keep waiting.
+    /// Like `merge`, with a transaction for each version. After a failure, the remaining versions stay deferred.
     private func mergeIsolated(_ places: [WaitingPlace]) throws(StoreError) -> [LedgerChange] {
         var changes: [LedgerChange] = []
         for place in places {
@@ -113,7 +115,7 @@ struct DeferredVersionMerger<Owner: TransactionOwner> {
 }
 
 extension ApplyBatch {
-    /// Merges a version of many pieces one by one, if all are here and the schema fits them by now.
+    /// Merges a large version chunk by chunk, if it is complete and now fits the schema.
     private mutating func retrySeparately(site: Int, actor: ActorID, version: UInt64) throws(StoreError) -> Bool {
         let buffered = try Bookkeeping.readBuffered(replica.connection, site: site, actor: actor, version...version, withBodies: false)
         let isLarge = Self.isLarge(pieces: buffered.count, bytes: buffered.reduce(0) { $0 + $1.bytes })
@@ -130,7 +132,7 @@ extension ApplyBatch {
         }
     }
 
-    /// Merges a version that waits, if the schema fits it by now. Otherwise what its chunks account for may have grown.
+    /// Merges a deferred version if it now fits the schema. Otherwise it updates the sequence numbers that its chunks account for.
     mutating func retry(site: Int, version: UInt64) throws(StoreError) {
         let actor = replica.sites.actors[site]
         guard replica.crashGuard.admit(GuardedWork(actor, version: version)) else { return }
@@ -145,7 +147,7 @@ extension ApplyBatch {
                 let changeset = try Self.decode(piece.chunk)
                 var claimed = piece.claimed
                 if claimed != nil, backlog.wanted(changeset, of: piece.chunk.id).isEmpty {
-                    // What the chunk lacks is not wanted here any more.
+                    // The cells that the chunk lacks are no longer needed here.
                     claimed = nil
                     try inStore { () throws(StoreError) in try Bookkeeping.bufferChunk(replica.connection, site: site, piece.chunk) }
                     replica.ledger.apply(.buffered(piece.chunk.id))
@@ -159,9 +161,9 @@ extension ApplyBatch {
             guard unknown == nil, received.contains(0...last.id.lastSequence) else { return }
             try finish(&assembled, last, site, hadPartial: true)
         } catch {
-            // It goes on waiting; a constraint that fails may hold once the schema changes again.
+            // The version stays deferred. A failing constraint may be gone after the next schema change.
             if case .store(let error) = error { throw error }
-            // Or it is a change of a row whose insertion waits as well, behind it.
+            // It may also update a row whose insertion is deferred later in the order.
             replica.upkeepState.hasFailed = true
         }
     }

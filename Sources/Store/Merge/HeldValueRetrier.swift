@@ -13,17 +13,17 @@ struct HeldValueRetrier {
 
     // MARK: For the rebuild of a table
 
-    /// Keeps the written values of columns whose type changed, where the new column shows a conversion of them or nothing: so that nodes
-    /// end equal in whatever order they change the type.
+    /// Holds the original values of columns whose type has changed, where the new column converts or rejects them. Nodes then converge
+    /// regardless of the order in which they change the type.
     ///
-    /// To be called within the transaction of the schema, when the catalog knows the new table, before anything else is written to it.
+    /// It must run in the schema transaction, after the catalog has the new table and before any other write to it.
     /// - Parameters:
-    ///   - columns: replicated columns outside the key that both tables have.
-    ///   - old: the name of the table put aside. Its rows have the same rowids, or the same keys.
+    ///   - columns: the replicated non-key columns that both tables have.
+    ///   - old: the name of the discarded table, whose rows have the same rowids or keys.
     func holdConversions(of columns: [String], from old: String, in table: Table) throws(StoreError) {
         let numbers = columns.compactMap { table.columnNumbers[$0] }
         guard !numbers.isEmpty, let shape = try connection.shape(of: old) else { return }
-        // What was held before is what was written, not what the old table showed: it is left as it is, and applied at the end.
+        // Values that were already held are the originals, unlike what the old table showed. They are kept, and applied at the end.
         var again = try heldKeys(of: numbers, in: table, after: [], limit: -1)
         let keys = table.keyColumns.map { quoted($0.name) }
         let oldRowid = table.keying == .rowidAlias ? keys[0] : shape.rowidName ?? "rowid"
@@ -31,7 +31,7 @@ struct HeldValueRetrier {
         let isSameRow = table.keying == .packedKey ? keys.map { "o.\($0) = n.\($0)" } : ["o.\(oldRowid) = n.\(rowid)"]
         let names = numbers.map { quoted(table.columns[$0].name) }
         let differs = names.map { name in
-            // Nothing in SQL tells -0.0 from 0.0, which a REAL column makes of it: those are looked at below.
+            // SQL cannot distinguish -0.0 from the 0.0 that a REAL column stores for it, so zeros are compared below.
             """
             typeof(o.\(name)) <> typeof(n.\(name)) OR +o.\(name) COLLATE BINARY IS NOT +n.\(name)
             OR (typeof(o.\(name)) = 'real' AND +o.\(name) = 0)
@@ -56,16 +56,16 @@ struct HeldValueRetrier {
                 let (before, after) = (rows.value(Int32(1 + keys.count + 2 * offset)), rows.value(Int32(2 + keys.count + 2 * offset)))
                 if before.isIdentical(to: after) { continue }
                 try cells.hold(before, of: clock.cells[position.index], in: table, key: key, reason: nil)
-                // The default stands for a value that the new column refuses, or is what the value is converted to: trying tells.
+                // The default may replace a rejected value or be the converted value. Applying it again shows which.
                 if after.isIdentical(to: table.columns[number].defaultValue ?? .null) { again.append(key) }
             }
         }
         for key in again { try reapplyHeld(of: key, in: table) }
     }
 
-    /// Writes anew what is held of some columns of a table: their type, their constraints or an index changed.
+    /// Applies the held values of some columns again, after their type, their constraints or an index changed.
     ///
-    /// To be called within a transaction, when the catalog knows the table as it is now.
+    /// It must run inside a transaction, after the catalog has the changed table.
     func reapplyHeld(table: Table, columns: [String]) throws(StoreError) {
         guard table.mayHaveHeld else { return }
         let numbers = columns.compactMap { table.columnNumbers[$0] }
@@ -78,7 +78,7 @@ struct HeldValueRetrier {
         }
     }
 
-    /// The rows of which something is held in these columns, in the order of their keys.
+    /// The keys of the rows that have held values in these columns, in order.
     /// - Parameter limit: -1 for all.
     private func heldKeys(of columns: [Int], in table: Table, after last: [UInt8], limit: Int) throws(StoreError) -> [[UInt8]] {
         guard table.mayHaveHeld else { return [] }
@@ -94,8 +94,8 @@ struct HeldValueRetrier {
         return keys
     }
 
-    /// Writes anew what is held of a row, and forgets what was overwritten since.
-    /// - Parameter onlyWaiting: a row that shows conversions alone shows them already.
+    /// Applies a row's held values again, and deletes those that have been overwritten.
+    /// - Parameter onlyWaiting: skips a row that has only converted values, since it already shows them.
     private func reapplyHeld(of key: [UInt8], in table: Table, onlyWaiting: Bool = false) throws(StoreError) {
         guard replica.crashGuard.admit(GuardedWork(table: table.name, key: key)) else { return }
         let cells = HeldCells(clocks: clocks)
@@ -131,7 +131,7 @@ struct HeldValueRetrier {
 
     // MARK: In maintenance
 
-    /// One step of a pass over what no table takes: tries it again. Returns where the pass stands; nil at its end.
+    /// Retries the next few held rows or values. Returns the new position, or nil at the end of the pass.
     func retryHeld(_ cursor: HeldCursor, _ backlog: MergeBacklog, _ owner: some TransactionOwner) throws(StoreError) -> HeldCursor? {
         var cursor = cursor
         if let last = cursor.row {
@@ -173,7 +173,7 @@ struct HeldValueRetrier {
 }
 
 extension ApplyBatch {
-    /// Merges what a version did to a row that could not exist here, if it can by now.
+    /// Merges a held row if the table now accepts it.
     mutating func retry(_ kept: HeldRows.Kept) throws(StoreError) {
         guard replica.crashGuard.admit(GuardedWork(table: kept.table.name, key: kept.change.key)) else { return }
         let rows = HeldRows(clocks: replica.clocks)
@@ -187,10 +187,10 @@ extension ApplyBatch {
             var assembled = AssembledVersion()
             try assembled.add(kept.changeset, of: id, catalog: replica.catalog, isWhole: false)
             guard let row = assembled.rows.first else { return try inStore { () throws(StoreError) in try rows.drop(kept) } }
-            // An earlier build has held the deletions that have a hash alone.
+            // An older release held deletions with a `HashedKey`, which can now be merged.
             guard !row.key.isEmpty || (row.change.causalLength & 1 == 0 && HashedKey.isOne(row.change.key)) else {
-                // No table can ever have it. Earlier builds wrote such keys for rows whose key stood behind a virtual column, which their
-                // writers send again.
+                // No table can have a NULL key. Older releases wrote such keys by mistake, and their writers send the rows again
+                // (`UnsentRows`).
                 if KeyFit.hasNull(row.change.key) { try inStore { () throws(StoreError) in try rows.drop(kept) } }
                 return
             }
@@ -204,7 +204,7 @@ extension ApplyBatch {
                 }
             }
         } catch {
-            // It goes on waiting.
+            // The row stays held.
             if case .store(let error) = error { throw error }
         }
     }

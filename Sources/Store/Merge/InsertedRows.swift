@@ -1,19 +1,18 @@
 import PatinaCore
 
-/// A version all of whose rows were inserted whole into one table, as its chunks have them: the most common large version by far. Only the
-/// places of the rows are noted; keys and values go from the chunks' bytes straight into the statements.
+/// The fast path for a version that only inserts whole rows into one table, which is by far the most common large version. It records only
+/// the rows' offsets. Keys and values are bound straight from the chunks' bytes.
 ///
-/// Whatever is not plain, or not valid, makes the initializer return nil: the chunks then go the ordinary way, which also knows what is
-/// wrong with them.
+/// The initializer returns nil for anything unusual or invalid. The chunks then take the general path, which also reports errors.
 struct InsertedRows {
     struct Row {
         /// Index into `bodies`.
         let body: Int
-        /// Where the packed key is.
+        /// The range of the packed key.
         let key: Range<Int>
         /// The sequence number of its first cell; the others follow.
         let sequence: UInt64
-        /// Where its first value is; the others follow.
+        /// The offset of its first value; the others follow.
         let values: Int
     }
 
@@ -53,11 +52,11 @@ struct InsertedRows {
             rows.append(Row(body: body, key: key, sequence: sequence, values: cursor.position))
             for column in table.capture where !cursor.skipValue(keptBy: column.affinity) { return false }
         }
-        // Keys whose columns have another order, or other names, need a closer look.
+        // Keys with other column names or another order need the general path.
         return cursor.remaining == 0 || (cursor.matches(table.wireKeyField) && cursor.remaining == 0)
     }
 
-    /// Binds the key and the values of a row, which stay where they are, to a statement that takes them in this order.
+    /// Binds a row's key and values, in that order, without copying them.
     static func bind(_ row: Row, _ body: UnsafeRawBufferPointer, of table: Table, to statement: PreparedStatement) throws(StoreError) {
         let first = try statement.bindBorrowed(1, plainKey: UnsafeRawBufferPointer(rebasing: body[row.key]))
         var values = ByteCursor(body, from: row.values)

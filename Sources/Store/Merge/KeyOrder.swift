@@ -1,13 +1,13 @@
 import PatinaCore
 
-/// Where the values of a peer's keys belong, whose primary key names its columns in another order than ours.
+/// Reorders the values of a peer's keys when its primary key declares the columns in another order.
 struct KeyOrder {
-    /// For each column of our key its place in the peer's.
+    /// For each local key column, its position in the peer's key.
     private let places: [Int]
 
-    /// Nil when keys are the same here and there. Throws `MergeFailure.unknown` when the peer's key has other columns.
+    /// Returns nil when the order is the same. Throws `MergeFailure.unknown` when the peer's key has other columns.
     init?(of described: Changeset.Table, to table: Table) throws(MergeFailure) {
-        // A key of one column, or a peer that does not tell.
+        // The key has one column, or the peer does not send the names.
         if described.keys.isEmpty { return nil }
         let (theirs, ours) = (described.keys.map(folded), table.keyColumns.map { folded($0.name) })
         if theirs == ours { return nil }

@@ -1,18 +1,19 @@
 import PatinaCore
 
-/// What other nodes have dropped, and is wanted here. Whoever has kept it completes the versions that lack it. Where nobody has, because
-/// all have dropped it and made it anew, they would wait for ever: so after a while they are taken as they are.
+/// Limits how long versions wait for cells that their sender had dropped but this node needs.
 ///
-/// Only those that have waited: what an actor writes later, or wrote while it was cut off, has somebody who can complete it.
+/// Normally a node that has kept the column completes such a version. If all nodes have dropped and recreated it, none can, so the version
+/// is accepted as it is after a timeout. The timeout applies to each version separately, because other nodes may still be able to complete
+/// later ones.
 struct LackedNames {
-    /// Nanoseconds that versions wait for somebody who has their cells, and for which nobody is asked again once they have waited in vain.
+    /// How long a version waits for its cells, and how long a timed-out version is then accepted without waiting, in nanoseconds.
     static let patience: Int64 = 30_000_000_000
     static let resignation: Int64 = 600_000_000_000
-    /// Versions that are first seen within so many nanoseconds wait together.
+    /// Versions that are first seen within this many nanoseconds time out together.
     private static let step: Int64 = 5_000_000_000
-    /// Names times actors that are remembered. Beyond that all begin to wait anew.
+    /// The most pairs of name and actor that are tracked. Beyond that, all timeouts restart.
     private static let originLimit = 65_536
-    /// Ranges of versions in a set. Beyond that it is one range from the first to the last.
+    /// The most ranges in a set of versions. Beyond that, they are merged into one.
     private static let rangeLimit = 1_024
 
     private struct Origin: Hashable {
@@ -21,22 +22,22 @@ struct LackedNames {
     }
 
     private struct Waits {
-        /// The versions that lack the name, by when they were first seen; the oldest first.
+        /// The versions that lack the name, grouped by when they were first seen, oldest first.
         var waiting: [(since: Int64, versions: IntervalSet)] = []
-        /// Those that have waited in vain, and until when that counts.
+        /// The versions that have timed out, and when that record expires.
         var lost = IntervalSet()
         var lostUntil: Int64 = 0
     }
 
     private var waits: [Origin: Waits] = [:]
-    /// Some have waited long enough since this was last taken.
+    /// A timeout has occurred since this flag was last taken.
     private var hasResigned = false
 
-    /// Whether there is a point in waiting for cells of `name` that a version may lack.
+    /// Whether a version should still wait for its cells of `name`.
     mutating func isWanted(_ name: DroppedName, for id: ChunkID, now: Int64) -> Bool {
         let origin = Origin(name: name, actor: id.actor)
         var known = waits[origin] ?? Waits()
-        // A clock that was set back begins anew.
+        // The timeouts restart when the clock was set back.
         if let last = known.waiting.last, now < last.since { known = Waits() }
         if now >= known.lostUntil { known.lost = IntervalSet() }
         while let first = known.waiting.first, now - first.since >= Self.patience {

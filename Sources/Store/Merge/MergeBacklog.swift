@@ -28,13 +28,13 @@ final class MergeBacklog {
 
     // MARK: Deferred versions
 
-    /// The sequence numbers that a chunk accounts for; nil: all of its range. A chunk that may lack cells which we want accounts for those
-    /// that it has, so that the others are still asked for. Refuses a chunk that accounts for nothing.
+    /// The sequence numbers that a chunk accounts for; nil means its whole range. A chunk that may lack cells which this node needs
+    /// accounts only for the cells that it has, so that sync still requests the others. A chunk that accounts for nothing is refused.
     func claimed(by changeset: Changeset, of id: ChunkID) throws(MergeFailure) -> IntervalSet? {
         guard let first = wanted(changeset, of: id).first else { return nil }
         var claimed = IntervalSet()
         for row in changeset.rows {
-            // In a table with columns such a sentinel stands for a cell that was dropped (`Table.current`).
+            // In a table with columns, such a sentinel stands in for a dropped cell (`Table.current`).
             let isStandIn =
                 row.causalLength == 1 && !(catalog.table(named: changeset.tables[row.table].name)?.columns.isEmpty ?? true)
             if let sentinel = row.sentinel, !isStandIn { claimed.insert(sentinel.sequence...sentinel.sequence) }
@@ -43,10 +43,10 @@ final class MergeBacklog {
         claimed = claimed.intersection(IntervalSet(id.sequences))
         guard claimed.isEmpty else { return claimed }
         let name = first.column.isEmpty ? "table \(first.table)" : "column \(first.table).\(first.column)"
-        throw .deferred("the peer has dropped \(name), of which cells are wanted here", .incomplete)
+        throw .deferred("the peer has dropped \(name), whose cells this node needs", .incomplete)
     }
 
-    /// Counts a chunk that is about to be buffered, if its version waits, or begins to. Refuses it over the bounds.
+    /// Counts a chunk that is about to be buffered, if its version is or becomes deferred. It refuses the chunk when a limit is exceeded.
     func countWaiting(_ chunk: Chunk, site: Int, reason: DeferralReason?) throws(MergeFailure) {
         do throws(StoreError) {
             let known = waiting.versions > 0 ? try SchemaBookkeeping.waitingBytes(connection, site: site, version: chunk.id.version) : nil
@@ -55,7 +55,8 @@ final class MergeBacklog {
                 waiting.bytes + chunk.body.count <= replica.options.limits.waitingBytes
                 && (known != nil || waiting.versions < replica.options.limits.waitingVersions)
             if let reason { waitingReasons.note(reason) }
-            // Without a reason the version has waited and can be merged now: its rest has the bounds of any version in part.
+            // Without a reason, the version was deferred but now fits the schema. Its remaining chunks fall under the limit for partial
+            // versions.
             guard fits || reason == nil else {
                 replica.upkeepState.hasRefused = true
                 throw .statementRefused(message: "\(reason?.description ?? ""); \(waiting.versions) versions wait already", sql: "")
@@ -70,15 +71,15 @@ final class MergeBacklog {
         }
     }
 
-    /// The versions are complete, or empty.
+    /// Removes versions that have become complete or empty from the deferred ones.
     func stopWaiting(_ site: Int, _ versions: ClosedRange<UInt64>) throws(StoreError) {
         guard waiting.versions > 0 else { return }
         let gone = try SchemaBookkeeping.deleteWaiting(connection, site: site, versions)
         waiting = WaitingTotals(versions: waiting.versions - gone.versions, bytes: waiting.bytes - gone.bytes)
     }
 
-    /// Remembers what a version that has just been merged lacks, so that it is not served as if it were whole. What we had not heard of
-    /// before is taken as dropped from now on: the schema that has lost it is the newer one.
+    /// Records the names that a merged version lacks, so that it is served as thin. A name that is unknown here counts as dropped from now
+    /// on, because the schema that lacks it is the newer one.
     func noteLost(_ names: Set<DroppedName>, site: Int, version: UInt64) throws(StoreError) {
         guard !names.isEmpty else { return }
         for name in names.sorted() {
@@ -89,12 +90,12 @@ final class MergeBacklog {
         }
     }
 
-    /// The names of what a chunk may lack and what is waited for.
+    /// The tables and columns that a chunk may lack, and whose cells this node still waits for.
     func wanted(_ changeset: Changeset, of id: ChunkID) -> [DroppedName] {
         if changeset.omitted.isEmpty { return [] }
         let now = replica.options.wallClock()
         let names = changeset.omittedNames.filter { catalog.has($0) && lacked.isWanted($0, for: id, now: now) }
-        // What is kept for want of these cells need not wait any longer.
+        // Versions that were deferred for these cells can now be merged.
         if lacked.takeResignation() { replica.upkeepState.retried = .start }
         return names
     }
@@ -109,7 +110,7 @@ final class MergeBacklog {
         do throws(StoreError) {
             if !buffered.isExact { buffered = BufferedBytes(bytes: try countBuffered(), isExact: true) }
             guard buffered.bytes + count > limit else { return }
-            // What has begun may end, and make room by that: all of them within twice the limit, and the largest whatever its size.
+            // Versions that have started may finish, which frees space. They get twice the limit, and the largest one has no limit.
             if replica.ledger[chunk.id.actor]?.partials[chunk.id.version] != nil {
                 if buffered.bytes + count <= 2 * limit { return }
                 if try countBuffered(site: site, version: chunk.id.version) >= buffered.bytes / 2 { return }
@@ -117,7 +118,7 @@ final class MergeBacklog {
         } catch {
             throw .store(error)
         }
-        throw .refused("\(buffered.bytes >> 20) MiB of versions that are not complete are here already; it is asked for again later")
+        throw .refused("\(buffered.bytes >> 20) MiB of incomplete versions are buffered already; sync will request this one again later")
     }
 
     private func countBuffered() throws(StoreError) -> Int {
@@ -132,8 +133,8 @@ final class MergeBacklog {
         return try sum.step() ? Int(sum.integer(0)) : 0
     }
 
-    /// Takes the oldest parts away when there are many. To be called before anybody was told that they are here: so whoever has such a
-    /// version is asked for all of it.
+    /// Deletes the oldest partial versions while they use more than half of the limit. It must run before the ledger is read, so that sync
+    /// requests those versions in full.
     func dropOldParts(_ owner: some TransactionOwner) throws(StoreError) {
         var excess = try countBuffered() - replica.options.partialBytes / 2
         guard excess > 0 else { return }
@@ -157,9 +158,9 @@ final class MergeBacklog {
     }
 }
 
-/// What versions wait for, each thing once.
+/// The distinct reasons why versions are deferred, for the status.
 struct WaitingReasons: Hashable {
-    /// More than clusters have tables. Of more the last ones are told, so that none is left out for good.
+    /// This exceeds any realistic number of tables. Beyond it the newest reasons are kept, so that none is hidden permanently.
     static let limit = 256
 
     private var reasons: [DeferralReason] = []
@@ -176,7 +177,7 @@ struct WaitingReasons: Hashable {
     }
 }
 
-/// Bytes of the chunks that are buffered, or more: what became complete is taken off when it matters.
+/// An upper bound on the size of the buffered chunks. The exact size is recomputed only when the limit seems to be reached.
 struct BufferedBytes {
     var bytes = Int.max / 2
     var isExact = false

@@ -1,26 +1,27 @@
 import PatinaCore
 
-/// Lets a long merge give way to those who wait to write.
+/// Lets a long merge yield to local transactions that are waiting.
 ///
-/// SQLite has one writer, and nobody may see half of a merge. So one that gives way is taken back, and begins anew behind those who waited.
-/// It goes on for four times as long each time before it does so again, so that it ends also under a steady stream of writes.
+/// SQLite has one writer, and readers must not see half of a merge. A merge that yields is therefore rolled back and queued again. Its
+/// budget quadruples each time, so it finishes even under a steady stream of writes.
 public struct MergeCourtesy {
-    /// Bytes of chunks that are merged before others are thought of: a few tens of milliseconds. Taking back less would not be worth it.
+    /// The bytes of chunks that a merge may process before it yields, which takes a few tens of milliseconds. Rolling back less would not
+    /// pay.
     static let patience = 256 << 10
 
-    /// Asked between two chunks, on the store's thread; nil: nobody waits.
+    /// Whether a transaction is waiting. It is called between two chunks, on the store's thread. Nil disables yielding.
     public var isAwaited: (() -> Bool)?
-    /// The last operation was taken back, and is to be performed again.
+    /// The last operation yielded and must be performed again.
     public private(set) var hasGivenWay = false
     private var merged = 0
     private var patience = Self.patience
 
     mutating func begin() { (merged, hasGivenWay) = (0, false) }
 
-    /// The merge is committed, or failed for good.
+    /// Resets the budget after the merge has committed or failed.
     mutating func end() { patience = Self.patience }
 
-    /// So many bytes more were merged. Throws `StoreError.interrupted` when somebody else's turn has come.
+    /// Counts merged bytes. Throws `StoreError.interrupted` when the merge should yield.
     mutating func pass(_ bytes: Int) throws(StoreError) {
         merged += bytes
         guard merged >= patience, let isAwaited, isAwaited() else { return }

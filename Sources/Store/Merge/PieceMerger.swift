@@ -1,17 +1,17 @@
 import PatinaCore
 
 extension ApplyBatch {
-    /// Versions of fewer pieces than this are put together, which is simpler, and reads each only once.
+    /// A version with fewer chunks is assembled in memory, which is simpler and reads each chunk only once.
     static let separatePieces = 12
-    /// Unless they have more bytes than this together: decoded and on their way into the table, all of them would be there several times.
+    /// So is only a version of at most this size, because assembling holds several copies of it.
     static let assembledBytes = 1 << 20
 
-    /// Whether so many pieces are to be merged one by one, if they can be.
+    /// Whether a version should be merged chunk by chunk, if possible.
     static func isLarge(pieces: Int, bytes: Int) -> Bool { pieces >= separatePieces || bytes > assembledBytes }
 
-    /// Merges a version of which everything is there, piece by piece: each is read, merged and forgotten. False, and nothing happened, when
-    /// its pieces have to be put together first.
-    /// - Parameter last: any piece, for what all of them say.
+    /// Merges a complete version chunk by chunk, with only one chunk in memory. Returns false, without any change, when the chunks must be
+    /// assembled first.
+    /// - Parameter last: any of the chunks, for the version's metadata.
     mutating func finish(_ pieces: VersionPieces, like last: Chunk, hadPartial: Bool) throws(MergeFailure) -> Bool {
         guard try pieces.areSeparate(for: replica.catalog) else { return false }
         let (site, version) = (pieces.site, last.id.version)
@@ -48,7 +48,7 @@ extension ApplyBatch {
             }
             return
         }
-        // Decoded only when it must be.
+        // The chunk is decoded only if the fast path does not fit.
         var decoded: PieceRows?
         let count: Int
         if let inserted {

@@ -3,41 +3,41 @@ import PatinaCore
 
 /// Why a version could not be merged.
 enum MergeFailure: Error {
-    /// The chunk is at fault, or our schema: it may be offered again. Nothing was written.
+    /// The chunk is invalid or conflicts with the local schema. It may be offered again. Nothing was written.
     case refused(String)
-    /// Our schema does not have a table or column of the chunk. Nothing was written.
+    /// The local schema lacks a table or column of the chunk. Nothing was written.
     case unknown(DeferralReason)
-    /// A row must not be merged now, after others had been.
+    /// A row cannot be merged now, and other rows have already been written.
     case constraint(String, RefusedChunk.Cause = .other)
-    /// The chunk is sound and cannot be kept now, for a cause that sync has to know. Nothing was written.
+    /// The chunk is valid but cannot be stored now, for a cause that sync must know. Nothing was written.
     case deferred(String, RefusedChunk.Cause)
     case store(StoreError)
 }
 
-/// Merges the rows of one version of another actor: a look at its clock, a decision in memory, one write.
+/// Merges the rows of one remote version. For each row it reads the clock, decides in memory with `Merge`, and writes once.
 ///
-/// The row itself is read only where two cells have equal column versions.
+/// The row's values are read only when two cells have equal column versions.
 struct RowMerger {
     let catalog: Catalog
     let clocks: ClockTables
     let site: Int
     let version: UInt64
-    /// Nil when all tombstones are kept for ever.
+    /// Nil when all tombstones are kept forever.
     var times: TombstoneWindow.Times?
     /// See `StoreOptions.reversesTies`.
     var reversesTies = false
-    /// As cr-sqlite, for the replay of what was recorded of it; see `Merge.merge`.
+    /// Imitates cr-sqlite, for replaying its recorded test vectors; see `Merge.merge`.
     var keepsMissedValues = false
     var tally: WriteTally?
     private(set) var keys = KeyListBuilder()
     /// How many changes won, counted as cr-sqlite does.
     private(set) var impact = 0
-    /// Rows that cannot exist here.
+    /// The number of rows that were held because they cannot exist here.
     private(set) var heldRows = 0
     private var record: [UInt8] = []
-    /// The last row was new: so may be the next.
+    /// The last row was new, so the next one probably is too.
     private var expectsNewRows = true
-    /// A row was refused because its deletion may have been forgotten.
+    /// A row was refused because its tombstone may have been collected.
     private var metForgottenDeletion = false
 
     init(catalog: Catalog, clocks: ClockTables, site: Int, version: UInt64) {
@@ -47,8 +47,8 @@ struct RowMerger {
         self.version = version
     }
 
-    /// Merges a row. Its cells are numbered as in the table.
-    /// - Parameter existence: the sequence number of a cell that shows that the row exists and was left out.
+    /// Merges a row whose cells use the local column numbers.
+    /// - Parameter existence: the sequence number of an omitted cell, which shows that the row exists.
     mutating func merge(_ row: RowChange, into table: Table, key: [Value], existence: UInt64? = nil) throws(MergeFailure) {
         do throws(StoreError) {
             try mergeRow(row, table, key, existence)
@@ -65,13 +65,13 @@ struct RowMerger {
         }
     }
 
-    /// What is there of a row.
+    /// The local state of a row.
     private struct LocalRow {
         var clock: RowClock
         /// Nil when there is no live row.
         var rowid: Int64?
         var hasTombstone = false
-        /// Written values that the row does not show.
+        /// The row's held values.
         var held: [HeldCell] = []
     }
 
@@ -104,7 +104,7 @@ struct RowMerger {
             into: &local.clock, row, site: site, version: version, sites: clocks.sites.actors, reversesTies: reversesTies,
             keepsMissedValues: keepsMissedValues,
             localValue: { (column: Int) throws(StoreError) -> Value in
-                // Asked for where column versions are equal: both writers changed the same state.
+                // This is called only for equal column versions, that is, for concurrent writes.
                 let value = try present(column)
                 if !isConflict { isConflict = row.cells.contains { $0.column == column && $0.value.mergeOrdering(to: value) != .equal } }
                 return value
@@ -134,7 +134,7 @@ struct RowMerger {
         row.key.withUnsafeBytes { keys.addRow(table, rowid: rowid, key: $0) }
     }
 
-    /// Keeps the deletion of a row whose key is not known. Upkeep looks for the row.
+    /// Stores a deletion with a `HashedKey`. Background work then looks for the row.
     private mutating func mergeHashedDeletion(_ row: RowChange, _ table: Table) throws(StoreError) {
         var local = try clocks.readTombstone(table, row.key, 0..<row.key.count) ?? RowClock()
         let decision = Merge.merge(into: &local, row, site: site, version: version, sites: clocks.sites.actors) { _ in .null }
@@ -144,14 +144,14 @@ struct RowMerger {
         try clocks.askForSearch(of: table)
     }
 
-    /// Keeps the change of a row that cannot exist here.
+    /// Holds the change of a row that cannot exist here.
     private mutating func hold(_ row: RowChange, _ table: Table, _ existence: UInt64?, _ reason: String) throws(StoreError) {
         try HeldRows(clocks: clocks).hold(row, of: table, site: site, version: version, existence: existence, reason: reason)
         keys.mention(table)
         heldRows += 1
     }
 
-    /// What the age of tombstones has to say. False when the row must be left as it is; throws when the version must be refused.
+    /// Applies the `TombstoneWindow`. Returns false when the row must stay unchanged, and throws when the version must be refused.
     private mutating func mayMerge(
         _ row: RowChange, _ table: Table, _ local: inout LocalRow, _ window: TombstoneWindow
     ) throws(StoreError) -> Bool {
@@ -159,7 +159,7 @@ struct RowMerger {
         case .merge: return true
         case .mergeWithoutTombstone:
             try clocks.deleteTombstone(table, row.key, 0..<row.key.count)
-            // What is shorter and takes its place would lose against changes of the lives between the two.
+            // The shorter causal length that replaces the local one would lose against changes of the incarnations in between.
             if row.causalLength < local.clock.causalLength {
                 try window.noteCollected(clocks.connection, table, length: local.clock.causalLength, newest: 0)
             }
@@ -172,8 +172,8 @@ struct RowMerger {
         }
     }
 
-    /// Inserts a row that its version wrote whole, unless there is one, or was, with its key: one look at the index, one write of the
-    /// row and one of its clock. What it does is what `Merge` decides about a row that nobody ever heard of.
+    /// The fast path for a row that its version inserted whole and whose key is unknown here. It costs one index lookup and two writes, and
+    /// gives the result that `Merge` would.
     private mutating func insertNew(_ row: RowChange, _ table: Table, _ key: [Value], _ hash: UInt64) throws(StoreError) -> Bool {
         guard table.recordNumbers == nil, row.causalLength == 1, row.sentinel == nil, !row.cells.isEmpty,
             row.cells.count == table.columns.count,
@@ -202,7 +202,7 @@ struct RowMerger {
         return true
     }
 
-    /// Runs a statement. False when SQLite would not have one of its values: the closer look finds out which.
+    /// Runs a statement. Returns false when SQLite rejects one of its values; the general path then finds out which.
     static func isTaken(_ statement: PreparedStatement, _ table: Table) throws(StoreError) -> Bool {
         do throws(StoreError) {
             try statement.run()
@@ -214,7 +214,7 @@ struct RowMerger {
         }
     }
 
-    /// So many cells of a row have won, and the `UpdateMerger` has written them.
+    /// Records the winning cells that the `UpdateMerger` has written to a row.
     mutating func noteWritten(_ table: Table, rowid: Int64, key: UnsafeRawBufferPointer, cells: Int) {
         keys.addRow(table, rowid: rowid, key: key)
         impact += cells
@@ -227,8 +227,8 @@ struct RowMerger {
         return keys
     }
 
-    /// Inserts rows of a version that has nothing but inserted rows, as long as none of them is there or was. Returns how many it
-    /// inserted: the rest needs a closer look.
+    /// Inserts rows of an insert-only version until it meets a key that exists or has a tombstone. Returns the number of inserted rows; the
+    /// rest needs the general path.
     mutating func insert(_ inserted: InsertedRows, _ rows: Range<Int>) throws(MergeFailure) -> Int {
         guard times == nil || inserted.table.retention == nil else { return 0 }
         let table = inserted.table
@@ -256,7 +256,7 @@ struct RowMerger {
         }
     }
 
-    /// False, and nothing happened, when there is or was a row with its key.
+    /// Returns false, without any change, when the key exists or has a tombstone.
     private mutating func insert(
         _ row: InsertedRows.Row, _ body: UnsafeRawBufferPointer, _ table: Table, _ statement: PreparedStatement, _ batch: inout ClockBatch
     ) throws(StoreError) -> Bool {
@@ -279,7 +279,7 @@ struct RowMerger {
         return true
     }
 
-    /// Nil when SQLite takes another row for that of the key.
+    /// Returns nil when SQLite finds a different row for the key.
     private func readLocal(_ row: RowChange, _ table: Table, _ key: [Value], _ hash: UInt64) throws(StoreError) -> LocalRow? {
         let find = try table.statements(.findRow)
         for offset in key.indices { try find.bind(Int32(offset + 1), key[offset]) }
@@ -290,16 +290,16 @@ struct RowMerger {
             }
             return LocalRow(clock: RowClock(), rowid: nil)
         }
-        // SQLite finds 1 where 1.0 is asked for: the same row to SQLite, two rows to everybody who compares packed keys.
+        // SQLite finds 1 when asked for 1.0, but replication treats them as different keys.
         if !Self.isFoundByBytes(key, table), !isKey(row.key, of: find, table) { return nil }
         let rowid = find.integer(0)
         guard let found = try clocks.readUnchecked(table, rowid: rowid, row.key, 0..<row.key.count, hash: hash) else {
-            // A row without a clock was written behind our back; it counts as created once, and every cell that comes wins.
+            // A row without a clock was written by another program. It counts as created once, and every incoming cell wins.
             return LocalRow(clock: RowClock(causalLength: 1), rowid: rowid)
         }
         if let stored = found.hash, stored != UInt32(truncatingIfNeeded: hash) {
             guard isKey(row.key, of: find, table) else { return nil }
-            // The record is another row's: so it goes where somebody renumbered the rows.
+            // The record belongs to another row, which happens after rowids were changed.
             return LocalRow(clock: RowClock(causalLength: 1), rowid: rowid)
         }
         guard table.mayHaveHeld else { return LocalRow(clock: found.clock, rowid: rowid) }
@@ -314,7 +314,7 @@ struct RowMerger {
         return stored == key
     }
 
-    /// True when SQLite finds only rows whose key has the same bytes: no number among the key's values that has a twin of another type.
+    /// True when SQLite can only find a key with identical bytes: no value is a number that equals one of another type.
     private static func isFoundByBytes(_ key: [Value], _ table: Table) -> Bool {
         table.keying == .rowidAlias
             || key.allSatisfy { value in
@@ -327,13 +327,13 @@ struct RowMerger {
 
     // MARK: Writing the row
 
-    /// Brings the row itself, and the record that its existence moves away from, in line with the decision. Returns why the row cannot
-    /// exist here; nil when it does, or does not have to.
+    /// Applies the decision to the row, and removes its outdated clock or tombstone. Returns why the row cannot exist here, or nil on
+    /// success.
     private func write(_ decision: MergeDecision, _ row: RowChange, _ table: Table, _ key: [Value], _ local: inout LocalRow)
         throws(StoreError) -> String?
     {
         let keyRange = 0..<row.key.count
-        // By column, so that there are few different statements.
+        // Sorting by column keeps the number of distinct statements small.
         var winners = decision.winners
         if winners.count > 1 { winners.sort { row.cells[$0].column < row.cells[$1].column } }
         switch decision.action {
@@ -345,7 +345,7 @@ struct RowMerger {
             return try insert(winners, row, table, key, &local)
         case .keep:
             guard let rowid = local.rowid, !winners.isEmpty else { return nil }
-            // Where something waits already, the new values may be what it waited for.
+            // The new values may allow a held value to be applied.
             let hasWaiting = local.held.contains { $0.reason != nil }
             if !hasWaiting, try update(winners, row, table, key, rowid) {
                 try holdConversions(winners, row, table, key, local)
@@ -357,7 +357,7 @@ struct RowMerger {
         return nil
     }
 
-    /// False when the table does not take the values together.
+    /// Returns false when the table rejects this combination of values.
     private func update(_ winners: [Int], _ row: RowChange, _ table: Table, _ key: [Value], _ rowid: Int64) throws(StoreError) -> Bool {
         let update = try table.statements.update(winners.map { row.cells[$0].column })
         let first = try table.bindRow(update, rowid, key)
@@ -366,7 +366,7 @@ struct RowMerger {
         return try withExtendedLifetime(row) { () throws(StoreError) in try Self.isTaken(update, table) }
     }
 
-    /// Inserts the row with what the table takes of the values. Returns why it takes not even their defaults.
+    /// Inserts the row with the values that the table accepts. Returns the reason if it rejects even the defaults.
     private func insert(_ winners: [Int], _ row: RowChange, _ table: Table, _ key: [Value], _ local: inout LocalRow)
         throws(StoreError) -> String?
     {
@@ -379,7 +379,7 @@ struct RowMerger {
         return nil
     }
 
-    /// Returns why SQLite would not have the row; nil when it is there.
+    /// Returns why SQLite rejected the row, or nil on success.
     private func insert(
         _ winners: [Int], _ row: RowChange, _ table: Table, _ key: [Value], again: Bool = false
     ) throws(StoreError) -> String? {
@@ -398,7 +398,7 @@ struct RowMerger {
         }
     }
 
-    /// Keeps the written values where the columns show conversions of them.
+    /// Holds the original values of cells that their columns convert.
     private func holdConversions(_ winners: [Int], _ row: RowChange, _ table: Table, _ key: [Value], _ local: LocalRow) throws(StoreError) {
         let doubtful = winners.filter { !table.capture[row.cells[$0].column].affinity.keepsUnchanged(row.cells[$0].value) }
         guard !doubtful.isEmpty else { return }
@@ -412,7 +412,7 @@ struct RowMerger {
         }
     }
 
-    /// Shows as much of the row as the table takes, and holds the rest.
+    /// Applies as many values as the table accepts, and holds the rest.
     private func settle(_ winners: [Int], _ row: RowChange, _ table: Table, _ key: [Value], _ local: LocalRow) throws(StoreError) {
         let rowid = local.rowid ?? 0
         var written = try RowValues(clocks: clocks, table: table, rowid: rowid, key: key).written(local.clock, held: local.held)

@@ -8,15 +8,15 @@ struct RowRepairer {
     private var catalog: Catalog { replica.catalog }
     private var clocks: ClockTables { replica.clocks }
 
-    /// Brings a row to what an audit has found at most other nodes, with its clock, unless it was written meanwhile.
+    /// Replaces a row and its clock with the audit's majority state, unless the row has changed since the audit read it.
     ///
-    /// - Returns: `repaired`, `outdated`, or `unproven` where this node has lost what would tell whether the others are right.
+    /// - Returns: `repaired`, `outdated`, or `unproven` when this node lacks the evidence to judge the row.
     func repair(_ tableName: String, present: UInt64, _ wanted: AuditedRow, _ owner: some TransactionOwner) throws(StoreError)
         -> AuditResult
     {
         guard let table = catalog.table(named: tableName) else { return .repaired("there is no table \(tableName)") }
         if table.isPaused || replica.pauses.resumed.contains(folded(table.name)) { return .outdated }
-        guard let key = try? KeyFit.values(wanted.key, in: table), !key.isEmpty else { return .repaired("the table cannot have the key") }
+        guard let key = try? KeyFit.values(wanted.key, in: table), !key.isEmpty else { return .repaired("the key does not fit the table") }
         let audited = AuditedTable(table)
         var isOutdated = false
         var doubt: AuditDoubt?
@@ -39,7 +39,7 @@ struct RowRepairer {
                 replica.tally?.noteRepair(table.place)
                 try remove(wanted, key, from: table)
                 var repair = RowRepair(replica: replica, table: table, key: key, wanted: wanted)
-                // Half of a row is worse than the wrong one.
+                // A partly repaired row would be worse than the old one.
                 if let refusal = try wanted.isThere ? repair.insert(audited) : repair.bury() {
                     throw .statementRefused(message: refusal, sql: "")
                 }
@@ -52,12 +52,12 @@ struct RowRepairer {
         return isOutdated ? .outdated : .repaired(nil)
     }
 
-    /// How late a change may come, in nanoseconds; without bound when nobody says so any more.
+    /// The longest delay of a change, in nanoseconds. It is practically unbounded when the table no longer has a retention.
     private func tombstoneReach(of table: Table) -> Int64 {
         table.retention.map { TombstoneWindow(retention: $0.duration, at: TombstoneWindow.Times(wall: 0)).reach } ?? .max / 4
     }
 
-    /// Forgets a row and its clock, as if it had never been.
+    /// Removes a row, its clock and its tombstone without a trace.
     private func remove(_ wanted: AuditedRow, _ key: [Value], from table: Table) throws(StoreError) {
         let packedKey = wanted.key
         let all = 0..<packedKey.count
@@ -82,7 +82,7 @@ struct RowRepairer {
         if table.mayHaveHeld { try HeldCells(clocks: clocks).drop(table: table.id, key: packedKey) }
     }
 
-    /// The clock of a row that somebody deleted is found by a number that only the row had. Its versions still list it.
+    /// Removes the clock of a row that another program deleted. Its rowid is found through the key lists of its versions.
     private func removeOrphans(of wanted: AuditedRow, _ table: Table) throws(StoreError) {
         let hash = UInt32(truncatingIfNeeded: wanted.key.withUnsafeBytes { keyHash($0) })
         var listed: Set<Int64> = []
@@ -101,14 +101,14 @@ struct RowRepairer {
     }
 }
 
-/// Writes a row anew, version by version, as it would have been merged.
+/// Rebuilds a row version by version, as the original merges would have.
 private struct RowRepair {
     let replica: ReplicaState
     let table: Table
     let key: [Value]
     let wanted: AuditedRow
 
-    /// Returns why a version cannot have the row; nil when it is there.
+    /// Returns why the row cannot be written, or nil on success.
     mutating func insert(_ audited: AuditedTable) throws(StoreError) -> String? {
         var versions: [(actor: ActorID, version: UInt64)] = []
         for mark in wanted.marks where !versions.contains(where: { $0 == (mark.actor, mark.version) }) {
@@ -146,11 +146,11 @@ private struct RowRepair {
             case .refused(let reason), .constraint(let reason, _), .deferred(let reason, _): return reason
             }
         }
-        guard merger.heldRows == 0 else { return "the table does not take the row" }
+        guard merger.heldRows == 0 else { return "the table rejects the row" }
         return try list(merger.keys, change, actor, site, version)
     }
 
-    /// A deleted row keeps its tombstone, so that what comes late does not bring it back.
+    /// Writes the tombstone of a deleted row, so that a late change does not bring it back.
     mutating func bury() throws(StoreError) -> String? {
         guard wanted.causalLength > 0, let mark = wanted.sentinel else { return nil }
         let site = try replica.sites.makeOrdinal(of: mark.actor, replica.connection)
@@ -164,7 +164,7 @@ private struct RowRepair {
         return try list(keys, change, mark.actor, site, mark.version)
     }
 
-    /// Its version lists the row, so that it can be served from here.
+    /// Adds the row to its version's key list, so that this node can serve it.
     private func list(
         _ keys: KeyListBuilder, _ change: RowChange, _ actor: ActorID, _ site: Int, _ version: UInt64
     ) throws(StoreError) -> String? {
@@ -173,7 +173,7 @@ private struct RowRepair {
             try KeyPages.add(keys.finish(), to: stored, change, replica.connection)
             return nil
         }
-        // Nothing was left of the version here.
+        // The version is empty here, so it needs a new row.
         guard let origin = wanted.origins.first(where: { $0.actor == actor && $0.version == version }) else {
             return "version \(version) of \(actor) is empty here"
         }

@@ -1,11 +1,11 @@
 import CSQLite
 import PatinaCore
 
-/// Brings a row as near as its table lets it to what was written to it, and holds what the table does not take.
+/// Applies as many of a row's replicated values as its table accepts, and holds the rest.
 ///
-/// What the row shows in the end depends on the written values and the schema alone, not on what it showed before nor on the order in which
-/// the values came: all of them, if the table takes them together. Otherwise defaults, over which the columns are written one by one, in
-/// their order, until none of those that are left is taken.
+/// The result depends only on the values and the schema, not on the row's previous content or the order of arrival. If the table accepts
+/// all values together, they are applied. Otherwise the row starts from its defaults, and columns are applied one by one, in order, until
+/// no further one is accepted.
 struct RowSettlement {
     let clocks: ClockTables
     let table: Table
@@ -14,15 +14,15 @@ struct RowSettlement {
     let packedKey: [UInt8]
 
     /// - Parameters:
-    ///   - clock: the row's, as it will be stored.
-    ///   - written: for each of its cells what was written.
-    ///   - held: what is held of the row.
+    ///   - clock: the row's clock, as it will be stored.
+    ///   - written: the original value of each of its cells.
+    ///   - held: the row's current held values.
     func settle(_ clock: RowClock, written: [Value], held: [HeldCell]) throws(StoreError) {
         let all = Array(clock.cells.indices)
         var waiting: [Int: String] = [:]
         if let reason = try put(all, clock, written) {
             for offset in all { waiting[offset] = reason }
-            // Where not even that is taken, the row stays as it is.
+            // If even the defaults are rejected, the row stays unchanged.
             _ = try put(all, clock, clock.cells.map { table.columns[$0.column].defaultValue ?? .null })
             var isMoving = true
             while isMoving {
@@ -45,7 +45,7 @@ struct RowSettlement {
         }
     }
 
-    /// Writes values to the columns of some cells. Returns why the table does not take them; nil when it did.
+    /// Writes values to the columns of some cells. Returns why the table rejects them, or nil on success.
     private func put(
         _ offsets: [Int], _ clock: RowClock, _ values: [Value], again: Bool = false
     ) throws(StoreError) -> String? {
@@ -63,7 +63,7 @@ struct RowSettlement {
     }
 }
 
-/// Reads what a row shows.
+/// Reads the current values of one row.
 struct RowValues {
     let clocks: ClockTables
     let table: Table
@@ -79,7 +79,7 @@ struct RowValues {
         return table.columns.indices.map { statement.value(Int32($0)) }
     }
 
-    /// What was written to the cells of a row: what the row shows, or what is held of it.
+    /// The original values of a row's cells: the held value where there is one, otherwise the column's.
     func written(_ clock: RowClock, held: [HeldCell]) throws(StoreError) -> [Value] {
         let shown = try read()
         return clock.cells.map { cell in held.first { $0.isOf(cell) }?.value ?? shown[cell.column] }
@@ -87,7 +87,7 @@ struct RowValues {
 }
 
 extension Table {
-    /// Binds what names a row, and returns the number of the next parameter.
+    /// Binds the rowid or key of a row, and returns the number of the next parameter.
     func bindRow(_ statement: PreparedStatement, _ rowid: Int64, _ key: [Value]) throws(StoreError) -> Int32 {
         guard keying == .packedKey else {
             try statement.bind(1, rowid)
@@ -99,8 +99,8 @@ extension Table {
 }
 
 extension StoreError {
-    /// True when SQLite would not have a value: a constraint, a type, an expression that fails. Another value may do, and the storage is
-    /// fine.
+    /// True when SQLite rejected a value because of a constraint, a type or a failing expression. The storage is intact, and another value
+    /// may succeed.
     var isRefusedValue: Bool {
         guard case .sqlite(let code, _, _) = self else { return false }
         return [SQLITE_ERROR, SQLITE_TOOBIG, SQLITE_CONSTRAINT, SQLITE_MISMATCH].contains(code & 0xFF)

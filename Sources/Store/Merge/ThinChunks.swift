@@ -1,8 +1,8 @@
 import PatinaCore
 
 extension ApplyBatch {
-    /// What is to be kept of a chunk that accounts for a part of its range only: a range has one place. If a chunk is there from a peer
-    /// that has dropped other columns, it is the cells of both.
+    /// What to store for a chunk that accounts for only a part of its range. Each range has one stored chunk, so if a peer that dropped
+    /// other columns has sent one already, their cells are combined.
     func joined(_ chunk: Chunk, _ claimed: IntervalSet, _ site: Int) throws(MergeFailure) -> BufferedChunk {
         let id = chunk.id
         let known = try inStore { () throws(StoreError) in
@@ -13,7 +13,7 @@ extension ApplyBatch {
         guard let other = known.first, var all = other.claimed else { return kept }
         for range in claimed.ranges { all.insert(range) }
         if all == other.claimed { return other }
-        // What is here already, or more of it.
+        // The new chunk contains everything that is stored.
         if all == claimed { return kept }
         kept.chunk.body = ChangesetCodec.encode(try Self.decode(other.chunk).joined(with: try Self.decode(chunk)))
         kept.claimed = all.contains(id.sequences) ? nil : all
@@ -22,8 +22,7 @@ extension ApplyBatch {
 }
 
 extension Changeset {
-    /// The cells of two changesets that were cut from one chunk by nodes which have dropped different names. Those that come twice are the
-    /// same.
+    /// Combines two changesets that nodes with different dropped names derived from the same chunk. Duplicate cells are identical.
     func joined(with other: Changeset) -> Changeset {
         var result = self
         for row in other.rows {
@@ -39,7 +38,7 @@ extension Changeset {
             }
             result.rows.append(row)
         }
-        // Only what both lack is lacking. No column stands for all of the table.
+        // Only what both lack is omitted. An empty column list means the whole table.
         result.omitted = omitted.compactMap { table in
             guard let there = other.omitted.first(where: { $0.name == table.name }) else { return nil }
             if table.columns.isEmpty || there.columns.isEmpty { return table.columns.isEmpty ? there : table }

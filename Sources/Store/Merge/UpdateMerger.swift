@@ -1,17 +1,17 @@
 import PatinaCore
 
-/// Merges `UpdatedRows` from the bytes of their chunks where column versions alone decide: the row is there, with the same causal length,
-/// and no cell meets one of its own column version. Each other row is decoded and left to the `RowMerger`, with the same outcome.
+/// The fast path that merges `UpdatedRows` from their chunks' bytes when column versions alone decide: the row exists with the same causal
+/// length, and no column version is equal. Other rows go to the `RowMerger`, with the same result.
 ///
-/// One statement finds several rows with their clocks, and the new clocks are written together: a row that wins costs one statement of its
-/// own in place of four. No key comes twice, so that nobody looks at a clock that waits to be written. Not for databases with
-/// triggers, which may give a row's rowid to another one meanwhile, or with statistics, by which the joins might read whole tables.
+/// One statement finds several rows with their clocks, and the new clocks are written in batches, so a winning row costs one statement
+/// instead of four. Keys are distinct, so no pending clock is read. It is not used with foreign triggers, which may reassign rowids, or
+/// with foreign statistics, which could turn the joins into scans.
 struct UpdateMerger: ~Copyable {
     private let updated: UpdatedRows
     private let table: Table
     private let clocks: ClockTables
     private var batch: ClockBatch
-    /// The cells of the row at hand; has room for one of each column.
+    /// The current row's cells, with one slot for each column.
     private let cells: UnsafeMutableBufferPointer<CellClock>
     /// The columns of the incoming cells that win, ascending.
     private var winners: [Int] = []
@@ -49,7 +49,7 @@ struct UpdateMerger: ~Copyable {
         }
     }
 
-    /// Merges rows of one body, the first of them at least. Returns the next one.
+    /// Merges at least the first of these rows of one body, and returns the index of the next row.
     private mutating func merge(_ rows: Range<Int>, _ body: UnsafeRawBufferPointer, _ merger: inout RowMerger) throws(StoreError) -> Int {
         guard !table.mayHaveHeld else {
             try leave(updated.rows[rows.lowerBound], to: &merger)
@@ -65,7 +65,7 @@ struct UpdateMerger: ~Copyable {
                 return index + 1
             }
             if try !merge(row, body, found, &merger) { try leave(row, to: &merger) }
-            // Clocks were folded: whether a statement that is under way sees that, SQLite does not promise.
+            // The overlay was flushed, and SQLite does not guarantee that a running statement sees those writes.
             if clocks.overlay.changes != changes { return index + 1 }
         }
         return rows.upperBound
@@ -87,11 +87,11 @@ struct UpdateMerger: ~Copyable {
     }
 
     private func leave(_ row: UpdatedRows.Row, to merger: inout RowMerger) throws(StoreError) {
-        guard let (change, key) = try? updated.decoded(row) else { preconditionFailure("keys and values were looked at") }
+        guard let (change, key) = try? updated.decoded(row) else { preconditionFailure("keys and values were validated") }
         try merger.mergeRow(change, table, key, nil)
     }
 
-    /// False, and nothing happened, when the row needs a closer look.
+    /// Returns false, without any change, when the row needs the general path.
     private mutating func merge(
         _ row: UpdatedRows.Row, _ body: UnsafeRawBufferPointer, _ found: PreparedStatement, _ merger: inout RowMerger
     ) throws(StoreError) -> Bool {
@@ -136,13 +136,14 @@ struct UpdateMerger: ~Copyable {
         }
     }
 
-    /// Puts the cells that win among the `present` ones, as `Merge` does. Returns how many they are then; nil where values decide.
+    /// Merges the winning cells into the `present` ones, as `Merge` does. Returns the new number of cells, or nil when values must break a
+    /// tie.
     private mutating func decide(_ row: UpdatedRows.Row, present: Int, site: Int, version: UInt64) -> Int? {
         winners.removeAll(keepingCapacity: true)
         var count = present
         for index in row.cells {
             let cell = updated.cells[index]
-            // In a row that was written whole it is at once the right place.
+            // In a row that has all its cells, this is already the right position.
             var place = min(cell.column, count)
             while place > 0, cells[place - 1].column >= cell.column { place -= 1 }
             if place < count, cells[place].column == cell.column {

@@ -1,12 +1,12 @@
 import PatinaCore
 
-/// A version that does nothing but change cells of different rows of one table, as its chunks have them. As with `InsertedRows`, only the
-/// places of keys and values are noted, and whatever is not plain, or not valid, makes the initializer return nil.
+/// The fast path for a version that only updates distinct rows of one table. Like `InsertedRows`, it records only offsets into the chunks,
+/// and its initializer returns nil for anything unusual or invalid.
 struct UpdatedRows {
     struct Row {
         /// Index into `bodies`.
         let body: Int
-        /// Where the packed key is, and its hash.
+        /// The range of the packed key, and its hash.
         let key: Range<Int>
         let hash: UInt64
         /// Indexes into `cells`; never empty.
@@ -14,21 +14,21 @@ struct UpdatedRows {
     }
 
     struct Cell {
-        /// As the table here numbers it.
+        /// The local column number.
         let column: Int
         var columnVersion: UInt64 = 0
         var sequence: UInt64 = 0
-        /// Where the value is.
+        /// The offset of the value.
         var value = 0
     }
 
-    /// Columns that a chunk may name: one bit for each tells that a row has it twice.
+    /// The most columns that a chunk may name, because a bit mask detects duplicates.
     private static let columnLimit = UInt64.bitWidth
-    /// So few keys are compared each with each.
+    /// Up to this many keys are compared pairwise.
     private static let comparedKeys = 16
 
     let table: Table
-    /// That of all rows; odd.
+    /// The causal length that all rows share. It is odd.
     private(set) var causalLength: UInt64 = 0
     private(set) var bodies: [[UInt8]] = []
     private(set) var rows: [Row] = []
@@ -47,12 +47,12 @@ struct UpdatedRows {
             }
             guard isPlain else { return nil }
         }
-        // The pieces of a row are put together before they are merged.
+        // A row that is split across chunks must be assembled first.
         guard !rows.isEmpty, areDistinct else { return nil }
         bodies = pieces.map(\.body)
     }
 
-    /// Reads what precedes the rows: for each column that the body names its number here. Returns how many they are.
+    /// Reads the header, and maps each column of the body to its local number. Returns the number of columns.
     private func readColumns(_ cursor: inout ByteCursor, into columns: UnsafeMutableBufferPointer<Int>) -> Int? {
         guard cursor.byte() == ChangesetCodec.format, cursor.varint() == 1, cursor.matches(table.wireName), let count = cursor.varint(),
             count <= UInt64(columns.count)
@@ -79,7 +79,7 @@ struct UpdatedRows {
             causalLength = length
             let first = cells.count
             guard addCells(&cursor, columns, sequences) else { return false }
-            // Most likely an insertion, which is tried first elsewhere.
+            // This is most likely an insertion, which has its own fast path.
             if cells.count - first == table.capture.count, cells[first...].allSatisfy({ $0.columnVersion == 1 }) { return false }
             let hash = keyHash(UnsafeRawBufferPointer(rebasing: cursor.bytes[key]))
             rows.append(Row(body: body, key: key, hash: hash, cells: first..<cells.count))
@@ -87,7 +87,7 @@ struct UpdatedRows {
         return cursor.remaining == 0 || (cursor.matches(table.wireKeyField) && cursor.remaining == 0)
     }
 
-    /// Reads a `CellRun`, and passes over its values.
+    /// Reads a `CellRun`, and skips its values.
     private mutating func addCells(_ cursor: inout ByteCursor, _ columns: UnsafeBufferPointer<Int>, _ sequences: ClosedRange<UInt64>)
         -> Bool
     {
@@ -120,7 +120,7 @@ struct UpdatedRows {
         return true
     }
 
-    /// No key comes twice. False as well for two that merely have one hash.
+    /// True when no key occurs twice. A hash collision also gives false.
     private var areDistinct: Bool {
         guard rows.count > Self.comparedKeys else {
             return rows.indices.allSatisfy { row in !(0..<row).contains { rows[$0].hash == rows[row].hash } }
@@ -141,10 +141,10 @@ struct UpdatedRows {
         return first...last
     }
 
-    /// Each row's sequence numbers lie behind those of the one before.
+    /// True when the rows' sequence numbers do not interleave.
     var areInOrder: Bool { rows.indices.dropFirst().allSatisfy { sequences(of: $0 - 1).upperBound < sequences(of: $0).lowerBound } }
 
-    /// A row as `ChangesetCodec` would have read it, numbered as the table here is, and the values of its key.
+    /// A row as `ChangesetCodec` would decode it, with local column numbers, and the values of its key.
     func decoded(_ row: Row) throws(MalformedInput) -> (change: RowChange, key: [Value]) {
         let body = bodies[row.body]
         var change = RowChange(table: 0, key: Array(body[row.key]), causalLength: causalLength, sentinel: nil, cells: [])

@@ -1,24 +1,25 @@
 import PatinaCore
 
-/// The chunks of one version, put together: rows in the order of their first sequence number, numbered as the local tables are.
+/// The decoded and combined chunks of one version, for the general merge path. Rows are ordered by their first sequence number, and use
+/// local column numbers.
 struct AssembledVersion {
     struct Row {
         var change: RowChange
         let table: Table
         /// Empty when the table cannot hold the key.
         let key: [Value]
-        /// The sequence number of a cell that was left out, when no other cell is there: it shows that the row exists.
+        /// The sequence number of an omitted cell when no other cell remains. It shows that the row exists.
         var existence: UInt64?
     }
 
     private(set) var rows: [Row] = []
     private var index = RowIndex()
-    /// What was left out because it is dropped here, or was left out by the node that the chunks came from.
+    /// The names whose cells were omitted, because they are dropped here or on the node that sent the chunks.
     private(set) var lost: Set<DroppedName> = []
 
-    /// Adds the rows of a chunk, without what is dropped here. Throws `MergeFailure.unknown` for tables and columns that are neither in
-    /// the catalog nor dropped; refuses what is no key, and sequence numbers outside the chunk.
-    /// - Parameter isWhole: the chunk accounts for all of its range, so that what it lacks is lost here as well.
+    /// Adds the rows of a chunk, without the cells of dropped names. Throws `MergeFailure.unknown` for a table or column that is neither in
+    /// the catalog nor dropped. Invalid keys and sequence numbers are refused.
+    /// - Parameter isWhole: the chunk accounts for its whole range, so what it lacks is lost here too.
     mutating func add(_ changeset: Changeset, of id: ChunkID, catalog: Catalog, isWhole: Bool) throws(MergeFailure) {
         var tables: [(table: Table, columns: [Int], key: KeyOrder?)?] = []
         for described in changeset.tables {
@@ -41,7 +42,8 @@ struct AssembledVersion {
                 lost.insert(dropped)
                 columns.append(-1)
             }
-            // Two spellings of one name would give a row two cells of one column. Nearly always they come in order.
+            // Names that differ only in case would give a row two cells of one column. Columns are nearly always in order, which rules that
+            // out.
             let isInOrder = zip(columns, columns.dropFirst()).allSatisfy { $0 < $1 }
             guard isInOrder || Set(columns.filter { $0 >= 0 }).count == columns.count(where: { $0 >= 0 }) else {
                 throw .refused("table \(described.name) has a column twice")
@@ -49,7 +51,7 @@ struct AssembledVersion {
             tables.append((table, columns, try KeyOrder(of: described, to: table)))
         }
         if isWhole { lost.formUnion(changeset.omittedNames) }
-        // Room for exactly one more chunk each time would move all rows each time.
+        // Reserving an exact capacity for every chunk would copy all rows each time.
         if rows.isEmpty { rows.reserveCapacity(changeset.rows.count) }
         index.reserve(rows.count + changeset.rows.count)
         for row in changeset.rows {
@@ -60,7 +62,7 @@ struct AssembledVersion {
         }
     }
 
-    /// As `add`; returns what the schema does not know in place of throwing it.
+    /// Like `add`, but it returns the reason for an unknown table or column instead of throwing it.
     mutating func addKnown(_ changeset: Changeset, of id: ChunkID, catalog: Catalog, isWhole: Bool) throws(MergeFailure) -> DeferralReason?
     {
         do throws(MergeFailure) {
@@ -81,7 +83,7 @@ struct AssembledVersion {
             // Written only where it differs, because the first write copies the cells.
             if column != change.cells[offset].column { change.cells[offset].column = column }
         }
-        // A row stays although all of its cells go: that it exists is known from it.
+        // A row is kept even if all its cells are dropped, because it shows that the row exists.
         var existence: UInt64?
         if change.cells.contains(where: { $0.column < 0 }) {
             existence = change.cells.reduce(UInt64.max) { min($0, $1.sequence) }
@@ -100,7 +102,7 @@ struct AssembledVersion {
             if rows.count > 1 { index.insert(hash, rows.count - 1) }
             return
         }
-        // A piece of a row whose other pieces were in other chunks, or the same piece again.
+        // This is another piece of a row from an earlier chunk, or a duplicate.
         if let existence { rows[known].existence = min(existence, rows[known].existence ?? existence) }
         rows[known].change.sentinel = rows[known].change.sentinel ?? change.sentinel
         for cell in change.cells where !rows[known].change.cells.contains(where: { $0.column == cell.column }) {
@@ -108,10 +110,10 @@ struct AssembledVersion {
         }
     }
 
-    /// Lower causal lengths first, where pieces of a row come from peers that knew different ones.
+    /// Puts lower causal lengths first, for pieces of a row that came from peers in different states.
     mutating func sortForMerge() {
         for index in rows.indices where rows[index].change.causalLength == 1 {
-            // A peer that dropped a column let its cell stand for the row; here is the cell.
+            // A peer that dropped a column sent a sentinel in place of its cell. If the cell itself is here, the sentinel is removed.
             guard let sentinel = rows[index].change.sentinel else { continue }
             if rows[index].change.cells.contains(where: { $0.sequence == sentinel.sequence }) { rows[index].change.sentinel = nil }
         }

@@ -1,7 +1,7 @@
 import PatinaCore
 
-/// The pieces of a large version in the order of their sequence numbers. Their bodies are read one at a time, from the database where they
-/// are buffered: a version may be larger than what should be in memory at once.
+/// The chunks of a large version, in sequence order. Their bodies are read from the database one at a time, because the version may not fit
+/// into memory.
 struct VersionPieces {
     private enum Piece {
         case inMemory(Chunk)
@@ -30,8 +30,8 @@ struct VersionPieces {
         }
     }
 
-    /// Calls `body` with each piece. Between two of them others may have their turn (`MergeCourtesy`).
-    /// - Parameter catalog: leaves out the pieces that are known to fit this schema and have their rows in order.
+    /// Calls `body` with each chunk. The merge may yield between two of them (`MergeCourtesy`).
+    /// - Parameter catalog: skips the chunks that are known to fit this schema and to have their rows in order.
     func read(unknownTo catalog: Catalog? = nil, _ body: (Chunk) throws(MergeFailure) -> Void) throws(MergeFailure) {
         for piece in pieces {
             if let catalog, backlog.replica.separatePieces.contains(piece.id, site: site, catalog) { continue }
@@ -50,8 +50,8 @@ struct VersionPieces {
         }
     }
 
-    /// True when the pieces can be merged one after the other: each row lies in front of the next, nothing was left out, and our schema has
-    /// everything. Others are put together first (`AssembledVersion`), which needs all of them at once.
+    /// True when the chunks can be merged one by one: rows do not interleave, nothing is omitted, and the schema has every name. Otherwise
+    /// they need an `AssembledVersion`, which holds all of them in memory.
     func areSeparate(for catalog: Catalog) throws(MergeFailure) -> Bool {
         var next: UInt64 = 0
         for piece in pieces {
@@ -75,7 +75,7 @@ struct VersionPieces {
 }
 
 extension InsertedRows {
-    /// Each row's sequence numbers lie behind those of the one before.
+    /// True when the rows' sequence numbers do not interleave.
     var areInOrder: Bool {
         var next: UInt64 = 0
         for row in rows {
@@ -86,7 +86,7 @@ extension InsertedRows {
     }
 }
 
-/// The rows of one piece, numbered as the local tables are.
+/// The decoded rows of one chunk that can be merged on its own, with local column numbers.
 struct PieceRows {
     struct Row {
         let change: RowChange
@@ -99,7 +99,7 @@ struct PieceRows {
 
     let rows: [Row]
 
-    /// Nil when the chunk needs the ordinary way, which also knows what is wrong with it.
+    /// Returns nil when the chunk needs the general path, which also reports errors.
     init?(_ chunk: Chunk, _ catalog: Catalog) {
         guard let changeset = try? ChangesetCodec.decode(chunk.body) else { return nil }
         self.init(changeset, of: chunk.id, catalog)

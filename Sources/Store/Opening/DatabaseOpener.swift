@@ -11,21 +11,22 @@ struct DatabaseOpener {
     /// Sets up a fresh connection: journal, durability, caches.
     func configure(for location: StoreLocation) throws(StoreError) {
         if !options.scale.hasLookaside { _ = patina_sqlite3_db_config_lookaside(connection.handle, 0, 0) }
-        // Takes effect in a new database only.
+        // This only affects a new database.
         if options.template == nil { try connection.execute("PRAGMA page_size = \(options.scale.pageBytes)") }
         switch location {
         case .file, .virtual, .immutable:
             sqlite3_busy_timeout(connection.handle, 5_000)
-            // Some of these statements write. SQLite would move a long log after them, past its mark, and into the last room of a full
-            // disk.
+            // Some of these statements write. An automatic checkpoint would then bypass the `LogMark`, and could use up the last space on a
+            // full disk.
             sqlite3_wal_autocheckpoint(connection.handle, 0)
-            // Takes effect in a new database only.
+            // This only affects a new database.
             try connection.execute("PRAGMA auto_vacuum = INCREMENTAL")
             try connection.execute("PRAGMA journal_mode = WAL")
             try connection.execute("PRAGMA journal_size_limit = \(options.logBytes)")
             if case .file = location, !options.simulated {
                 try connection.execute("PRAGMA mmap_size = \(Connection.mappedBytes)")
-                // The log's files stay after a clean end, empty: who may only read could not make them, and so not read the database.
+                // The WAL files are kept after a clean shutdown. A user with read-only access could not create them, and so could not read
+                // the database.
                 var stays: CInt = 1
                 sqlite3_file_control(connection.handle, "main", SQLITE_FCNTL_PERSIST_WAL, &stays)
             }
@@ -36,31 +37,31 @@ struct DatabaseOpener {
         }
         try connection.execute("PRAGMA cache_size = -\(options.scale.writerCacheKiB)")
         try connection.execute("PRAGMA temp_store = MEMORY")
-        // Changed pages for which the cache has no room go to the log before the transaction ends: the largest merge must not take more.
+        // Dirty pages spill to the WAL before the commit, so that even the largest merge stays within the cache size.
         try connection.execute("PRAGMA cache_spill = \(options.scale.spills ? "ON" : "OFF")")
         _ = patina_sqlite3_db_config_flag(connection.handle, SQLITE_DBCONFIG_TRUSTED_SCHEMA, 1)
     }
 
-    /// What opening the database found out.
+    /// The identity and version numbers that opening has established.
     struct Identity {
         var sites: SiteTable
-        /// Our own actor among them.
+        /// The site number of the local actor.
         var site: Int
-        /// The generation of this opening, and where our version numbers go on.
+        /// The generation of this opening, and the starting point for version numbers.
         var plan: VersionPlan
-        /// Versions up to this one may be given out.
+        /// Versions up to this one are reserved.
         var reserved: UInt64
-        /// The database has just begun as a copy of a template: there is nothing in it.
+        /// The database is an untouched copy of a template.
         var isEmpty = false
-        /// Where the database has been, and where it is.
+        /// The database's earlier locations and its current one.
         var homes: [MemberLife.Home] = []
-        /// Whose copy the database was.
+        /// The identity that the database gave up in a clone resolution.
         var former: FormerIdentity?
-        /// `LostLog`
+        /// The warning of `LostLog`, if any.
         var loss: String?
     }
 
-    /// Gives the database a new identity when its twin keeps the old one.
+    /// Gives the database a new identity if clone resolution has decided that its clone keeps the old one.
     private func leaveIdentityToTwin() throws(StoreError) {
         guard let floor = try Bookkeeping.readMeta(connection, Twin.floorKey), let former = try Bookkeeping.readMeta(connection, "site"),
             let generation = try Bookkeeping.readMeta(connection, "generation")
@@ -77,7 +78,7 @@ struct DatabaseOpener {
         try CopyIdentity.give(connection, identity, generation: UInt64(clamping: generation), isRestored: false)
     }
 
-    /// Notes where the database is, and where its numbers went on when it came there. Returns all places that are remembered.
+    /// Records the database's location, and the version floor when it arrived there. Returns all recorded locations.
     private func noteHome(floor: UInt64) throws(StoreError) -> [MemberLife.Home] {
         guard let home = options.simulated ? options.home : Twin.home(connection) else { return [] }
         var known: [(home: Int64, floor: Int64)] = []
@@ -94,7 +95,7 @@ struct DatabaseOpener {
         return known.reversed().map { MemberLife.Home(name: UInt64(bitPattern: $0.home), floor: UInt64(clamping: $0.floor)) }
     }
 
-    /// Gives the connection `StoreOptions.pages`. Nil unless it is the first to open them.
+    /// Attaches `StoreOptions.pages` to the connection. Returns an identity only on their first use.
     func attachPages() throws(StoreError) -> Identity? {
         guard let pages = options.pages else { return nil }
         let actor = if let given = options.identity { given } else { try Self.freshIdentity() }
@@ -103,16 +104,16 @@ struct DatabaseOpener {
         return isFirst ? firstIdentity(actor) : nil
     }
 
-    /// Of a copy of a template that has just got its actor.
+    /// The identity of a template copy that has just been given its actor.
     private func firstIdentity(_ actor: ActorID) -> Identity {
         let facts = VersionPlan.Facts(actor: actor, generation: 0, head: 0, newest: nil, isRestored: false, wall: options.wallClock())
         let plan = VersionPlan(unreserved: facts)
         return Identity(sites: SiteTable(actor), site: 0, plan: plan, reserved: plan.floor + VersionReservation.block, isEmpty: true)
     }
 
-    /// Creates our tables in a new database, and counts this opening. What this returns is durable, whatever `synchronous` says.
+    /// Creates Patina's tables in a new database, and raises the generation. The result is durable regardless of `synchronous`.
     ///
-    /// - Parameter reservation: written before the database counts the opening, so that it is never behind the database; nil in memory.
+    /// - Parameter reservation: it is written before the database, so that it never lags behind. Nil for an in-memory database.
     func openIdentity(_ reservation: ReservationFile?) throws(StoreError) -> Identity {
         if options.template != nil {
             let actor = if let given = options.identity { given } else { try Self.freshIdentity() }
@@ -123,7 +124,7 @@ struct DatabaseOpener {
         do throws(StoreError) {
             let isOurs = try connection.integer("SELECT count(*) FROM sqlite_schema WHERE type = 'table' AND name = '__patina_meta'") > 0
             if !isOurs { try create() }
-            // A copy has no actor of its own before it is opened.
+            // A backup has no actor of its own until it is opened.
             if isOurs, try Bookkeeping.readMeta(connection, CopyIdentity.copyKey) != nil {
                 let identity = if let given = options.identity { given } else { try Self.freshIdentity() }
                 try CopyIdentity.give(connection, identity, generation: 0, isRestored: false)
@@ -163,7 +164,7 @@ struct DatabaseOpener {
         }
     }
 
-    /// What is known of the tables. In a copy of a template whose schema did not change they need not be examined.
+    /// Loads the catalog. A template copy with an unchanged schema uses the template's descriptions.
     func openCatalog(isEmpty: Bool) throws(StoreError) -> Catalog {
         guard let template = options.template else { return try Catalog.load(from: connection) }
         if !isEmpty, try connection.integer("PRAGMA schema_version") != template.schemaVersion { return try Catalog.load(from: connection) }
@@ -200,12 +201,12 @@ struct DatabaseOpener {
         try Bookkeeping.writeMeta(connection, "folded", Bookkeeping.versionID(site, 0))
     }
 
-    /// A version 4 UUID from the system's randomness.
+    /// A random version 4 UUID.
     static func freshIdentity() throws(StoreError) -> ActorID {
         var words: (high: UInt64, low: UInt64) = (0, 0)
         let size = MemoryLayout.size(ofValue: words)
         guard withUnsafeMutableBytes(of: &words, { getentropy($0.baseAddress, size) }) == 0 else {
-            throw .sqlite(code: SQLITE_IOERR, message: "the system gives no random bytes for the database's identity", sql: nil)
+            throw .sqlite(code: SQLITE_IOERR, message: "cannot get random bytes from the system for the database's identity", sql: nil)
         }
         let high = (words.high & 0xFFFF_FFFF_FFFF_0FFF) | 0x0000_0000_0000_4000
         return ActorID(high: high, low: (words.low & 0x3FFF_FFFF_FFFF_FFFF) | 0x8000_0000_0000_0000)

@@ -10,9 +10,9 @@ struct RowRenumbering {
     private var connection: Connection { clocks.connection }
     private var catalog: Catalog { clocks.catalog }
 
-    /// Finds tables whose rows were renumbered while nobody looked, and brings records and lists in line. Returns their names.
+    /// Finds and repairs the tables whose rowids changed while the store was closed. Returns their names.
     ///
-    /// Looks at the newest row of each table only, whose number changes with any other's.
+    /// It checks only the last row of each table, whose rowid changes whenever any other does.
     func run(_ owner: some TransactionOwner, _ context: CaptureContext) throws(StoreError) -> [String] {
         var found: [Table] = []
         for table in catalog.tables where table.keying == .rowid {
@@ -21,7 +21,7 @@ struct RowRenumbering {
         guard !found.isEmpty else { return [] }
         try owner.write(changesMemory: true) { () throws(StoreError) in
             context.setCapturing(false)
-            // What is not folded knows rows by their old numbers as well.
+            // The overlay also uses the old rowids.
             try clocks.fold()
             for table in found { try adoptNewRowNumbers(table) }
             context.setCapturing(true)
@@ -35,7 +35,7 @@ struct RowRenumbering {
         let (rowid, hash) = (rows.integer(0), self.hash(rows, table))
         rows.reset()
         guard let clock = try clocks.readUnchecked(table, rowid: rowid, [], 0..<0) else {
-            // Its record may lie behind the last row; a row without any was written past us.
+            // Its record may have a rowid beyond the last row. A row without any record was written by another program.
             let newest = try table.statements(.newestClock)
             defer { newest.reset() }
             return try newest.step() && newest.integer(0) > rowid
@@ -47,7 +47,7 @@ struct RowRenumbering {
         "SELECT \(([table.rowidName] + table.keyColumns.map { quoted($0.name) }).joined(separator: ", ")) FROM \(quoted(table.name))"
     }
 
-    /// As clock records have it.
+    /// The key hash that clock records store.
     private func hash(_ rows: PreparedStatement, _ table: Table) -> UInt32 {
         var key: [UInt8] = [UInt8(table.keyColumns.count)]
         for offset in table.keyColumns.indices { rows.appendKeyColumn(Int32(1 + offset), to: &key) }
@@ -55,7 +55,7 @@ struct RowRenumbering {
     }
 
     private func adoptNewRowNumbers(_ table: Table) throws(StoreError) {
-        // The records of each hash in the order of their numbers, which renumbering keeps; the last is taken first.
+        // The records of each hash, in descending order of rowid. Renumbering preserves that order, so they are taken from the end.
         var records: [UInt32: [(rowid: Int64, record: [UInt8])]] = [:]
         let stored = try connection.prepareUncached("SELECT key, clock FROM \(quoted(table.clockTable)) ORDER BY key DESC")
         while try stored.step() {
@@ -79,7 +79,7 @@ struct RowRenumbering {
 
     private func renumber(_ place: String, _ table: Table, _ numbers: [Int64: Int64]) throws(StoreError) {
         let second = place == "__patina_versions" ? "0" : "first"
-        // Read to the end first: a list that changes might be met again.
+        // Collect the positions first, because a scan might visit an updated row again.
         var places: [(id: Int64, first: Int64)] = []
         let all = try connection.prepareUncached("SELECT id, \(second) FROM \(place) ORDER BY id")
         while try all.step() { places.append((all.integer(0), all.integer(1))) }

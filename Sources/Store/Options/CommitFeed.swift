@@ -1,9 +1,9 @@
 import Synchronization
 
-/// Where a store tells what its commits change, for whoever follows tables on another thread.
+/// Passes the changes of a store's commits to subscribers on another thread.
 ///
-/// The changes and a reader's snapshot of the database can be had as of one moment: then a result that is brought up to date with the
-/// changes equals the result that a query has in the snapshot.
+/// The changes and a read snapshot can be taken at the same point. A query result that is updated with the changes then equals the query's
+/// result in that snapshot.
 public final class CommitFeed: Sendable {
     fileprivate struct State {
         /// By name, in ascending order.
@@ -11,38 +11,38 @@ public final class CommitFeed: Sendable {
         var isCommitting = false
         var pending: [CommittedChanges] = []
         var pendingBytes = 0
-        /// What waits for the end of a commit.
+        /// Callbacks that wait for the current commit to end.
         var waiting: [@Sendable ([CommittedChanges]) -> Void] = []
     }
 
-    /// Bytes of changes that nobody has taken yet, unless another bound is given. Beyond them only the tables are told, whose readers then
-    /// look at all of their rows.
+    /// The default limit on the size of unconsumed changes. Beyond it, only the tables are reported, and subscribers must read them again
+    /// in full.
     public static let pendingBytes = 64 << 20
 
     private let limit: Int
     private let state = Mutex(State())
     private let count = Atomic<Int>(0)
-    /// The revision that the open transaction notes rows by; -1 without one, -2 while that is being found out.
+    /// The revision that the open transaction records rows for. It is -1 without a transaction, and -2 while it is being read.
     private let writing = Atomic<Int>(-1)
     private let published: @Sendable () -> Void
 
-    /// - Parameter published: called by the committing thread after each commit that changed a followed table. Must be short.
+    /// - Parameter published: called on the committing thread after each commit that changed a subscribed table. It must be fast.
     public init(pendingBytes: Int = CommitFeed.pendingBytes, published: @escaping @Sendable () -> Void = {}) {
         limit = pendingBytes
         self.published = published
     }
 
-    /// As above, with the usual bound.
+    /// Creates a feed with the default limit.
     public convenience init(published: @escaping @Sendable () -> Void = {}) {
         self.init(pendingBytes: Self.pendingBytes, published: published)
     }
 
-    /// Moves whenever `tables` changes.
+    /// Increases whenever `tables` changes.
     var revision: Int { count.load(ordering: .acquiring) }
     var tables: [String] { state.withLock { $0.tables } }
 
-    /// Names the tables whose rows are wanted, in place of those that were. From its return on no commit is missed: of those that are on
-    /// their way already, `CommittedChanges.incomplete` names the table.
+    /// Replaces the set of subscribed tables. No commit is missed after it returns: one that is already in progress names a new table in
+    /// `CommittedChanges.incomplete`.
     public func follow(_ tables: [String]) {
         state.withLock { state in
             let sorted = Set(tables).sorted()
@@ -52,33 +52,33 @@ public final class CommitFeed: Sendable {
         }
     }
 
-    /// Calls `body` with the changes of all commits since the last call, at a moment when no commit is on its way: at once, or on the
-    /// committing thread when the present commit is made. A snapshot that `body` opens has these commits and no others. Writers wait
-    /// meanwhile, so it must be short.
+    /// Calls `body` with the changes of all commits since the last call, while no commit is in progress. That is either immediately, or on
+    /// the committing thread after the current commit. A snapshot that `body` opens contains exactly these commits. The writer is blocked
+    /// meanwhile, so `body` must be fast.
     public func betweenCommits(_ body: @escaping @Sendable ([CommittedChanges]) -> Void) {
         state.withLock { state in
             if state.isCommitting { state.waiting.append(body) } else { body(state.take()) }
         }
     }
 
-    /// Takes back changes that nobody could look at. The next call of `betweenCommits` gives them again, before those that came later.
+    /// Returns changes that could not be processed. The next `betweenCommits` delivers them again, before newer ones.
     public func giveBack(_ changes: [CommittedChanges]) {
         state.withLock { state in for change in changes + state.take() { state.append(change, limit: limit) } }
         if !changes.isEmpty { published() }
     }
 
-    /// False while a transaction is open that began before the last call of `follow`, and lacks rows of tables that are new there.
+    /// False while a transaction is open that began before the last `follow`, and so lacks the rows of newly subscribed tables.
     public var isSettled: Bool {
         let writing = writing.load(ordering: .sequentiallyConsistent)
         return writing == -1 || writing == revision
     }
 
-    /// Whether a commit that nobody has taken yet has changed the schema.
+    /// Whether an unconsumed commit has changed the schema.
     package var hasNewSchema: Bool { state.withLock { $0.pending.contains(where: \.changesSchema) } }
 
     // MARK: The store's side
 
-    /// The revision by which the transaction that begins notes rows.
+    /// Returns the revision that the starting transaction records rows for.
     func beginWriting() -> Int {
         writing.store(-2, ordering: .sequentiallyConsistent)
         let revision = count.load(ordering: .sequentiallyConsistent)
@@ -117,7 +117,7 @@ extension CommitFeed.State {
     fileprivate mutating func append(_ changes: CommittedChanges, limit: Int) {
         pendingBytes += changes.size
         guard pendingBytes > limit else { return pending.append(changes) }
-        // Too much to keep: which tables changed is all that is left.
+        // Over the limit, only the names of the changed tables are kept.
         var rest = CommittedChanges()
         for old in pending + [changes] {
             rest.incomplete += old.incomplete + old.entries.map { old.tables[$0.table].name }

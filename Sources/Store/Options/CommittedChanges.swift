@@ -1,15 +1,15 @@
 import PatinaCore
 
-/// What a commit changed in the tables that somebody follows: each row before and after, in the order in which it happened.
+/// The changes that one commit made to subscribed tables: each row before and after, in order.
 ///
-/// Put together by the thread that writes, so the values stay in one array of bytes until somebody wants them.
+/// The writer's thread builds it, so the values stay encoded in one byte array until a subscriber needs them.
 public struct CommittedChanges: Sendable {
-    /// A followed table, as it was when the commit was made.
+    /// A subscribed table at the time of the commit.
     public struct Table: Hashable, Sendable {
         public var name: String
-        /// The columns that rows have values of: all but generated ones, in the order of declaration.
+        /// The non-generated columns, in declared order.
         public var columns: [String]
-        /// Where the primary key's columns are among these, in the key's order.
+        /// The positions of the primary key's columns in `columns`, in key order.
         public var key: [Int]
 
         public init(name: String, columns: [String], key: [Int]) {
@@ -31,7 +31,7 @@ public struct CommittedChanges: Sendable {
         public var alternatives: [[Value]] = []
     }
 
-    /// A row's values in `bytes`: those before, those after, as far as there are any.
+    /// Locates a row's old values, if any, and its new values, if any, in `bytes`.
     struct Entry {
         var table: Int
         var hasBefore: Bool
@@ -39,7 +39,7 @@ public struct CommittedChanges: Sendable {
         var start: Int
     }
 
-    /// Who made changes, and in which version.
+    /// The actor and version that made a run of changes.
     public struct Origin: Hashable, Sendable {
         /// The number of changes up to the last one of the version.
         public var end: Int
@@ -47,12 +47,12 @@ public struct CommittedChanges: Sendable {
         public var version: UInt64
     }
 
-    /// In ascending order. Changes behind the last one are the store's own, as when it tries again what had waited.
+    /// In ascending order. Changes after the last origin are the store's own, such as retried held values.
     public internal(set) var origins: [Origin] = []
     public internal(set) var tables: [Table] = []
-    /// Names of tables of which rows are missing here: they were too many, or changed before anybody followed the table.
+    /// The tables whose rows are missing here, because they were too many or changed before the table had a subscriber.
     public internal(set) var incomplete: [String] = []
-    /// Tables, columns or indexes may be others than before, and rows with them.
+    /// Tables, columns or indexes may have changed, and rows with them.
     public internal(set) var changesSchema = false
     var entries: [Entry] = []
     var bytes: [UInt8] = []
@@ -61,12 +61,12 @@ public struct CommittedChanges: Sendable {
 
     public var isEmpty: Bool { entries.isEmpty && incomplete.isEmpty && !changesSchema }
     public var rowCount: Int { entries.count }
-    /// Memory that the rows take, about.
+    /// The approximate memory use of the rows.
     var size: Int { bytes.count + entries.count * MemoryLayout<Entry>.size }
 
-    /// The same without some of its entries.
+    /// A copy without the given entries.
     ///
-    /// - Parameter ranges: in ascending order, none within another.
+    /// - Parameter ranges: disjoint, in ascending order.
     func without(_ ranges: [Range<Int>]) -> CommittedChanges {
         var kept = self
         (kept.entries, kept.bytes, kept.origins) = ([], [], [])
@@ -111,7 +111,7 @@ public struct CommittedChanges: Sendable {
 
     private static func values(_ count: Int, _ reader: inout ByteReader) -> [Value] {
         (0..<count).map { _ in
-            do { return try ValueCodec.read(from: &reader) } catch { preconditionFailure("a change that was written just now is whole") }
+            do { return try ValueCodec.read(from: &reader) } catch { preconditionFailure("a change that was just encoded can be decoded") }
         }
     }
 }

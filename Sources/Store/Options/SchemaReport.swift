@@ -1,17 +1,17 @@
 import PatinaCore
 
-/// What applying schema files changed. Names are sorted.
+/// The changes that `Store.applySchema` made. Names are sorted.
 public struct SchemaReport: Hashable, Sendable {
     public var createdTables: [String] = []
-    /// Tables that were there before, and are replicated from now on.
+    /// Existing tables that have become replicated.
     public var adoptedTables: [String] = []
-    /// What the rows of adopted tables became; nil when there were none.
+    /// The versions that the rows of adopted tables became; nil when there were no rows.
     public var adoption: AdoptedRows?
-    /// What the owner of the database should know.
+    /// Messages for the operator.
     public var notes: [String] = []
     /// As `table.column`.
     public var addedColumns: [String] = []
-    /// As `table.column`. What was stored in them is lost only where destructive changes were allowed.
+    /// As `table.column`. Stored values are lost only if destructive changes were allowed.
     public var droppedColumns: [String] = []
     public var changedColumns: [String] = []
     /// Tables whose constraints changed, or the order of their columns.
@@ -20,12 +20,12 @@ public struct SchemaReport: Hashable, Sendable {
     public var createdIndexes: [String] = []
     public var droppedIndexes: [String] = []
 
-    /// Tables whose columns changed, until the written values of these are taken care of.
+    /// The rebuilt tables whose converted values still have to be held.
     var rebuiltTables: [Rebuilt] = []
 
     struct Rebuilt: Hashable, Sendable {
         var table: String
-        /// The name under which the old table lies.
+        /// The temporary name of the old table.
         var old: String
         var columns: [String]
     }
@@ -51,9 +51,9 @@ public struct SchemaReport: Hashable, Sendable {
     }
 }
 
-/// The local versions that the rows of tables became which were there before.
+/// The local versions that were created from the existing rows of newly replicated tables.
 public struct AdoptedRows: Hashable, Sendable {
     public var versions: ClosedRange<UInt64>
-    /// Those of the first versions, to be broadcast like any others: as many as `Adoption.broadcastBytes` allow. Peers ask for the rest.
+    /// The chunks of the first versions, up to `Adoption.broadcastBytes`, to be broadcast as usual. Peers fetch the rest by sync.
     public var chunks: [Chunk]
 }

@@ -1,23 +1,23 @@
 import CSQLite
 import PatinaCore
 
-/// The content of a database in memory that was begun as a template and that one store at a time has for itself. It takes memory for the
-/// pages that were written, and no more: SQLite would copy all of the template, and keep room for twice of what there is.
+/// Copy-on-write pages for an in-memory database that starts as a template and has one store at a time. Only written pages use memory.
+/// SQLite would copy the whole template, and reserve twice its size.
 ///
-/// Unchecked: it belongs to the thread of that store.
+/// The `Sendable` conformance is unchecked: the pages belong to that store's thread.
 package final class SharedPages: @unchecked Sendable {
     private let template: StoreTemplate
-    /// Nil: as the template has it.
+    /// Nil means that the template's page applies.
     @exclusivity(unchecked) private var pages: [UnsafeMutableRawPointer?]
-    /// Of the database, and those of them that may still be the template's.
+    /// The size of the database, and how much of it may still come from the template.
     @exclusivity(unchecked) private var bytes: Int
     @exclusivity(unchecked) private var templateBytes: Int
     private var hasActor = false
-    /// SQLite has the content now.
+    /// SQLite's own memory VFS now holds the content.
     private var isHandedOver = false
 
     private static let pageBytes = 1_024
-    /// SQLite's bound of a database in memory.
+    /// SQLite's size limit for an in-memory database.
     private static let byteLimit = 1 << 30
     /// SQLITE_IOERR_SHORT_READ, a macro that Swift does not see.
     private static let shortRead = SQLITE_IOERR | 2 << 8
@@ -30,12 +30,12 @@ package final class SharedPages: @unchecked Sendable {
 
     deinit { truncate(to: 0) }
 
-    /// Pages that take memory.
+    /// The number of pages that use memory.
     var ownPages: Int { pages.count { $0 != nil } }
 
-    /// Makes these the pages of a connection to a database in memory that has not read yet.
+    /// Attaches the pages to a connection that has not read its in-memory database yet.
     ///
-    /// - Returns: true the first time: then it is the database of `actor`, opened once.
+    /// - Returns: true the first time. The database then belongs to `actor`, with generation 1.
     func attach(to connection: Connection, as actor: ActorID) -> Bool {
         guard !isHandedOver, let file = connection.databaseFile else { return false }
         FileShim(before: file, self) { methods in
@@ -64,7 +64,7 @@ package final class SharedPages: @unchecked Sendable {
         return true
     }
 
-    /// Leaves the content to SQLite, where other connections find it. Between transactions of the connection that it is attached to.
+    /// Copies the content into SQLite's memory VFS, where other connections can open it. It must be called between transactions.
     func handOver(_ connection: Connection) throws(StoreError) {
         guard !isHandedOver, let file = connection.databaseFile else { return }
         let front = FileShim<SharedPages>(of: file)
@@ -73,7 +73,7 @@ package final class SharedPages: @unchecked Sendable {
             _ = read(all, at: 0)
             return front.below.pointee.xWrite(file, all.baseAddress, Int32(all.count), 0)
         }
-        guard code == SQLITE_OK else { throw .sqlite(code: code, message: "\(connection.name): no memory to share it in", sql: nil) }
+        guard code == SQLITE_OK else { throw .sqlite(code: code, message: "\(connection.name): out of memory while sharing the database", sql: nil) }
         front.remove(from: file)
         isHandedOver = true
         truncate(to: 0)
@@ -83,7 +83,7 @@ package final class SharedPages: @unchecked Sendable {
 
     private static func pages(for bytes: Int) -> Int { (bytes + pageBytes - 1) / pageBytes }
 
-    /// What lies behind the end is zeros, as SQLite wants it.
+    /// Bytes beyond the end read as zeros, as SQLite requires.
     private func read(_ target: UnsafeMutableRawBufferPointer, at offset: Int) -> Int32 {
         guard let base = target.baseAddress else { return SQLITE_OK }
         var done = 0
@@ -100,7 +100,7 @@ package final class SharedPages: @unchecked Sendable {
         return offset + target.count > bytes ? Self.shortRead : SQLITE_OK
     }
 
-    /// Within one page.
+    /// The range must lie within one page.
     private func readTemplate(_ target: UnsafeMutableRawPointer, count: Int, at offset: Int) {
         guard offset < templateBytes else {
             target.initializeMemory(as: UInt8.self, repeating: 0, count: count)
@@ -131,7 +131,7 @@ package final class SharedPages: @unchecked Sendable {
         return SQLITE_OK
     }
 
-    /// SQLite cuts whole pages off.
+    /// SQLite truncates only at page boundaries.
     private func truncate(to size: Int) {
         (bytes, templateBytes) = (min(bytes, size), min(templateBytes, size))
         while pages.count > Self.pages(for: bytes) { pages.removeLast()?.deallocate() }

@@ -1,26 +1,26 @@
-/// The sizes that differ between the one store of an agent and the thousands of a simulation.
+/// The size settings that differ between an agent's single store and the thousands of stores in a simulation.
 struct StoreScale {
     let pageBytes: Int
-    /// Bounds of the page caches.
+    /// The sizes of the page caches.
     let writerCacheKiB: Int
     let readerCacheKiB: Int
-    /// The memory for the visible schemas of one connection. It follows the page cache, which follows the memory of the host.
+    /// The memory for the visible schemas of one connection. It scales with the page cache, and thus with the host's memory.
     var visibleSchemaBytes: Int { (2 << 10) * max(2 << 10, min(readerCacheKiB, 16 << 10)) }
-    /// Statements of clients that a connection keeps compiled.
+    /// The number of client statements that a connection caches.
     let writerStatements: Int
     let readerStatements: Int
-    /// How long a reader waits for a lock. In a simulation nobody could give it up meanwhile.
+    /// How long a reader waits for a lock. A simulation is single-threaded, so waiting there would be useless.
     let busyMilliseconds: CInt
-    /// Pages in the log after which a commit moves them, where no `Checkpointer` does. Small databases are to meet that, too.
+    /// The WAL size at which a commit checkpoints when there is no `Checkpointer`. Simulations use a small one, so that they exercise this.
     let checkpointPages: Int
     /// As `StoreOptions.unfoldedClocks`.
     let unfoldedClocks: Int
-    /// Each connection has SQLite's pool for small allocations.
+    /// Whether connections use SQLite's lookaside allocator.
     let hasLookaside: Bool
-    /// Sorts and changed pages for which the cache has no room go to the disk.
+    /// Whether sorts and dirty pages spill to disk when the cache is full.
     let spills: Bool
-    /// Bytes of a block that the maker of a copy aims for, and of the rows that its taker stages in one transaction: half of what may be
-    /// on its way, so that the link is busy meanwhile.
+    /// The target size of a snapshot block, and of the rows that the receiver stages in one transaction. The latter is half of the transfer
+    /// window, so the link stays busy meanwhile.
     let copyBlockBytes: Int
     let copyStepBytes: Int
 }

@@ -1,16 +1,15 @@
 import CSQLite
 import PatinaCore
 
-/// An empty database with a schema, of which many databases in memory are begun as copies: opening a copy neither compiles schema files nor
-/// examines tables. For simulations, which open thousands.
+/// An empty database with a schema, from which simulations create thousands of in-memory databases. Opening a copy neither parses schema
+/// files nor examines tables.
 ///
-/// A copy that is begun this way holds what `Store.init` and `applySchema` would have made, with two exceptions: it has no guards against
-/// other programs (none can get at memory), and its pages are smaller.
+/// A copy equals what `Store.init` and `applySchema` would create, except that it has smaller pages and no guard triggers.
 public final class StoreTemplate: Sendable {
-    /// The pages.
+    /// The serialised database.
     let image: [UInt8]
-    /// Those that `SharedPages` begin with: opened once, by an actor whose name is to be put in at these offsets. They lack the view
-    /// `__patina_unapplied`, which is a fifth of what SQLite has to parse for each copy.
+    /// The initial content of `SharedPages`: generation 1, with the offsets at which to insert the actor. It lacks the view
+    /// `__patina_unapplied`, which is a fifth of the schema that SQLite parses for each copy.
     let opened: (bytes: [UInt8], actorPlaces: [Int])
     /// In ascending order of name.
     let tables: [TableDescription]
@@ -32,7 +31,7 @@ public final class StoreTemplate: Sendable {
     /// The replicated tables, in ascending order.
     public var tableNames: [String] { tables.map(\.name) }
 
-    /// Makes an untouched copy the database of an actor, opened for the first time. False when it was opened before.
+    /// Assigns an untouched copy to an actor, with generation 1. Returns false when it was opened before.
     static func begin(_ connection: Connection, as actor: ActorID) throws(StoreError) -> Bool {
         try connection.statement(.begin).run()
         do throws(StoreError) {
@@ -52,23 +51,23 @@ public final class StoreTemplate: Sendable {
     }
 }
 
-/// Keeps the content of an in-memory database alive while no store has it open: the simulator's disk that survives a crash.
+/// Keeps an in-memory database alive while no store has it open. In the simulator, it is the disk that survives a crash.
 public final class MemoryAnchor {
-    /// The file below the connections. Nil once it is closed.
+    /// An open handle of the memory file; nil after `close`.
     private var file: UnsafeMutablePointer<sqlite3_file>?
-    /// For `StoreOptions.pages`; nil where SQLite has the content from the start.
+    /// For `StoreOptions.pages`; nil when SQLite holds the content from the start.
     package private(set) var pages: SharedPages?
 
-    /// SQLite reads so much of a database as soon as it is opened, to learn the size of its pages.
+    /// SQLite reads this much as soon as it opens a database, to learn the page size.
     private static let headerBytes = 100
 
-    /// Holds the database of that name, which may be empty yet.
-    /// - Parameter template: what a database that is empty begins with.
+    /// Holds the database of that name, which may still be empty.
+    /// - Parameter template: the initial content of an empty database.
     public convenience init(name: String, template: StoreTemplate? = nil) throws(StoreError) {
         try self.init(name: name, content: template?.image[...])
     }
 
-    /// Holds a new database that shares its pages with the template. Each store that opens it has to be given `pages`, and nobody else can
+    /// Holds a new database that shares its pages with the template. Each store that opens it needs `pages`, and no other connection can
     /// open it before `Store.makeReader`.
     package convenience init(name: String, sharing template: StoreTemplate) throws(StoreError) {
         try self.init(name: name, content: template.opened.bytes.prefix(Self.headerBytes))
@@ -78,7 +77,7 @@ public final class MemoryAnchor {
     private init(name: String, content: ArraySlice<UInt8>?) throws(StoreError) {
         SQLiteLibrary.prepare()
         guard let memory = sqlite3_vfs_find("memdb"), let open = memory.pointee.xOpen else {
-            throw .sqlite(code: SQLITE_ERROR, message: "this SQLite is built without databases in memory", sql: nil)
+            throw .sqlite(code: SQLITE_ERROR, message: "this SQLite is built without in-memory databases", sql: nil)
         }
         let raw = UnsafeMutableRawPointer.allocate(byteCount: Int(memory.pointee.szOsFile), alignment: 16)
         let file = raw.bindMemory(to: sqlite3_file.self, capacity: 1)
@@ -86,7 +85,7 @@ public final class MemoryAnchor {
         let code = StoreLocation.sharedMemoryName(name).withCString { open(memory, $0, file, flags, nil) }
         guard code == SQLITE_OK else {
             raw.deallocate()
-            throw .sqlite(code: code, message: "the memory of database \(name) cannot be had", sql: nil)
+            throw .sqlite(code: code, message: "cannot open the in-memory database \(name)", sql: nil)
         }
         self.file = file
         guard let content else { return }
@@ -103,7 +102,7 @@ public final class MemoryAnchor {
 
     deinit { close() }
 
-    /// Lets the content go, unless a store has it open.
+    /// Releases the content, unless a store has it open.
     public func close() {
         guard let file else { return }
         self.file = nil

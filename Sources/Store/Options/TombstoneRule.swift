@@ -1,12 +1,12 @@
 import PatinaCore
 
-/// Which deletions of one table are forgotten, and when. All nodes need the same rules; `docs/internals/tombstones.md` says why.
+/// The tombstone retention of one table. All nodes need the same rules; see `docs/internals/tombstones.md`.
 public struct TombstoneRule: Hashable, Sendable {
     /// Compared without regard to case.
     public var table: String
-    /// How old a deletion must be before its tombstone is removed. A change of the table may be half as old when it arrives.
+    /// How old a tombstone must be before it is collected. A change of the table may arrive up to half of this late.
     public var retention: Duration
-    /// An SQL condition over the columns of the primary key. Deletions of other keys are remembered for ever. Nil: all keys.
+    /// An SQL condition over the primary key's columns. Tombstones of other keys are kept forever. Nil selects all keys.
     public var filter: String?
 
     public init(table: String, retention: Duration, filter: String? = nil) {
@@ -17,10 +17,10 @@ public struct TombstoneRule: Hashable, Sendable {
 }
 
 extension StoreOptions {
-    /// Some table may forget deletions.
+    /// At least one table has a tombstone retention.
     package var forgetsDeletions: Bool { tombstoneRetention != nil || !tombstoneRules.isEmpty }
 
-    /// Tells the tables of a catalog that was just read how they forget.
+    /// Sets the retention of each table in a newly loaded catalog.
     func giveRetentions(to catalog: Catalog) {
         guard forgetsDeletions else { return }
         for table in catalog.tables {

@@ -3,14 +3,14 @@ import PatinaCore
 // Programs that use the store as a library pass statements to it.
 @_exported import struct PatinaCore.Statement
 
-/// What one statement of a transaction did.
+/// The result of one statement of a transaction.
 public struct StatementResult: Hashable, Sendable {
     /// Rows that the statement itself inserted, changed or deleted (`sqlite3_changes64`).
     public var rowsAffected: Int
     public var duration: Duration
-    /// Nil for a statement that returns none by nature.
+    /// Nil for a statement without result columns.
     public var rows: ReturnedRows?
-    /// The transaction is a repeated one, and the rows that this statement returned were too many to be kept: `rows` is nil.
+    /// This is a retried transaction, and the statement's rows were too large to store, so `rows` is nil.
     public var areRowsLost = false
 
     public init(rowsAffected: Int, duration: Duration, rows: ReturnedRows? = nil) {
@@ -20,9 +20,9 @@ public struct StatementResult: Hashable, Sendable {
     }
 }
 
-/// What a SELECT within a transaction, or a RETURNING clause, gave.
+/// The rows that a SELECT inside a transaction, or a RETURNING clause, produced.
 public struct ReturnedRows: Hashable, Sendable {
-    /// Bytes of values that all statements of one transaction may return; a query of its own has no such bound.
+    /// The most bytes of values that one transaction may return. A separate query has no such limit.
     public static let byteLimit = 16 << 20
 
     public var columns: [String]
@@ -34,7 +34,7 @@ public struct ReturnedRows: Hashable, Sendable {
     }
 }
 
-/// A committed local transaction.
+/// The result of a committed local transaction, including the version to broadcast.
 public struct TransactionOutcome: Hashable, Sendable {
     /// One result for each statement, in order.
     public var results: [StatementResult]
@@ -43,7 +43,7 @@ public struct TransactionOutcome: Hashable, Sendable {
     public var timestamp: HybridTimestamp
     /// The whole version, ready to be broadcast; empty when `version` is nil.
     public var chunks: [Chunk]
-    /// The transaction had been committed before, under the same `RequestKey`: this is what it did then, and nothing was done now.
+    /// The transaction was already committed under the same `RequestKey`. This is its original result, and nothing was run now.
     public var isRepeated = false
 
     public init(results: [StatementResult], version: UInt64?, timestamp: HybridTimestamp, chunks: [Chunk]) {

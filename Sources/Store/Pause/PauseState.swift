@@ -1,47 +1,48 @@
 import PatinaCore
 
-/// What a store knows of paused tables. All names are in small letters.
+/// The store's in-memory state of paused and resuming tables. All names are in lower case.
 struct PauseState {
-    /// How far it is to the merge of what has waited. Times are nanoseconds since 1970.
+    /// The steps from a resumption to the merge of the deferred versions. Times are nanoseconds since 1970.
     enum Phase: Equatable {
         case idle
-        /// Versions wait that an earlier process has left. A build that knew no pauses may have kept one among them.
+        /// An earlier process left deferred versions. A release without pauses may have deferred a pause among them.
         case opened
-        /// Tables were resumed, and still keep everything back: what mends their rows may be a little behind the resumption.
+        /// Tables were resumed but still defer everything, because the write that fixes their rows may arrive shortly after the resumption.
         case settling(since: Int64)
-        /// They take what comes. What has waited goes on waiting for what found no room, which is newer and may overwrite it.
+        /// The tables accept new versions. The deferred ones wait for those that were refused for lack of space, which are newer and may
+        /// overwrite them.
         case fetching(progressed: Int64)
         case merging
     }
 
     static let settleTime: Int64 = 1_000_000_000
-    /// After so long without any of the versions that found no room, nobody is taken to have them.
+    /// If none of the refused versions arrives for this long, they are assumed to be unavailable.
     static let patience: Int64 = 30_000_000_000
-    /// Ranges of such versions of one actor. Beyond that they are one range, from the first to the last.
+    /// The most ranges of refused versions per actor. Beyond that, they are merged into one.
     private static let rangeLimit = 256
 
-    /// As the database had them at the last look.
+    /// The active pauses, as last read from the database.
     var thrown: [TablePause] = []
-    /// Tables that are paused no more, and whose waiting versions are not merged yet.
+    /// The tables that were resumed, and whose deferred versions are not merged yet.
     var resumed: [String] = []
     var phase = Phase.idle
-    /// A pass over the waiting versions for the sake of a schema is under way, which has to leave those of `resumed` alone.
+    /// A pass over the deferred versions is running after a schema change, and must skip those of the `resumed` tables.
     var sparesResumed = false
-    /// By table: versions that found no room. Not kept over a restart; sync offers them again then, and they are refused again.
+    /// By table, the versions that were refused for lack of space. After a restart, sync offers them again and they are refused again.
     var refused: [String: SortedDictionary<ActorID, IntervalSet>] = [:]
-    /// What was committed for an operation that failed afterwards: the node hears of it with the next one.
+    /// Changes that an operation committed before it failed. They are reported with the next operation.
     var untold: [LedgerChange] = []
-    /// The tables of waiting versions, by `Bookkeeping.versionID`, as they were when the version had so many bytes.
+    /// Caches the tables of each deferred version by `Bookkeeping.versionID`. An entry is valid while the version's size is unchanged.
     var counted: [Int64: (bytes: Int, tables: [String])] = [:]
 
-    /// Whether changes of others to a table wait.
+    /// Whether remote changes to a table are deferred.
     func holds(_ table: String) -> Bool {
         if thrown.contains(where: { $0.table == table }) { return true }
         if case .settling = phase { return resumed.contains(table) }
         return sparesResumed && resumed.contains(table)
     }
 
-    /// The database has these pauses now.
+    /// Updates the state with the pauses that the database has now.
     mutating func take(_ pauses: [TablePause], now: Int64) {
         let names = Set(pauses.map(\.table))
         let ended = thrown.map(\.table).filter { !names.contains($0) }
@@ -50,7 +51,7 @@ struct PauseState {
         if !ended.isEmpty { phase = .settling(since: now) }
     }
 
-    /// Whether the phase is over. A clock that was set back ends it, too.
+    /// Whether the current phase has ended. A clock that was set back also ends it.
     func isDue(now: Int64) -> Bool {
         switch phase {
         case .idle: false
@@ -74,8 +75,7 @@ struct PauseState {
         actors[id.actor] = versions
     }
 
-    /// Forgets those of resumed tables that have come. It stops at the first actor of which something is missing, so that it costs little
-    /// with each merge.
+    /// Removes the refused versions of resumed tables that have arrived. It stops at the first actor with a missing version, to stay cheap.
     mutating func noteArrivals(_ chunks: [Chunk], _ ledger: VersionLedger, now: Int64) {
         for table in resumed {
             guard var actors = refused.removeValue(forKey: table) else { continue }
@@ -86,7 +86,7 @@ struct PauseState {
         }
     }
 
-    /// Merged, or waiting with all of their chunks.
+    /// Whether the versions are merged, or deferred with all their chunks.
     private static func areHere(_ versions: IntervalSet, _ entry: LedgerEntry?) -> Bool {
         guard let entry else { return false }
         return versions.ranges.allSatisfy { range in

@@ -1,19 +1,19 @@
 import PatinaCore
 
 extension MemberFeatures {
-    /// Keeps back what others write to a table that is paused.
+    /// The member defers remote changes to paused tables.
     package static let pauses = MemberFeatures(rawValue: 1 << 4)
 }
 
-/// A database gets the table with the first pause that it hears of.
+/// A database creates the pause table when it sees its first pause.
 extension PauseSwitches {
-    /// Can get no further column: a pause would wait for it at every earlier build.
+    /// No column can ever be added, because older releases would then defer every pause.
     static let definition = """
         CREATE TABLE \(table) (name TEXT NOT NULL, id TEXT NOT NULL, since INTEGER NOT NULL DEFAULT 0, host TEXT NOT NULL DEFAULT '',
             PRIMARY KEY (name, id)) WITHOUT ROWID
         """
 
-    /// Tables that can be paused at once: more than clusters have.
+    /// The most tables that can be paused at once, which exceeds any realistic schema.
     static let limit = 4_096
 
     @inline(__always)
@@ -22,7 +22,7 @@ extension PauseSwitches {
     /// The oldest pause of each table, in the order of their names.
     static func read(_ connection: Connection, _ catalog: Catalog) throws(StoreError) -> [TablePause] {
         guard catalog.hasPauses else { return [] }
-        // SQLite takes the host from the row that has the least time.
+        // With min(), SQLite takes the host from the row with the earliest time.
         let statement = try connection.statement(
             "SELECT name, min(since), host FROM \(table) WHERE name <> '\(table)' GROUP BY name ORDER BY name LIMIT \(limit)")
         defer { statement.reset() }
@@ -34,10 +34,10 @@ extension PauseSwitches {
     }
 }
 
-/// What a node that knows of a pause adds to the chunks of the table that it writes or serves. Whoever has not heard of the pause refuses
-/// them, and is brought both by sync: neither broadcast nor sync promises that the pause comes first.
+/// A mark on the chunks of a paused table, added by any node that knows of the pause. A receiver that does not know of it yet refuses them,
+/// and later gets both by sync. This is needed because neither broadcast nor sync guarantees that the pause arrives first.
 enum PauseMark {
-    /// Field 18 of a changeset, and its last. It has a content so that a look at the last byte rules out nearly all chunks.
+    /// The mark is field 18, the last of a changeset. Its fixed content lets a check of the last byte rule out nearly all chunks.
     private static let field: [UInt8] = [18, 6] + Array("pause".utf8) + [lastByte]
     private static var lastByte: UInt8 { 0xF9 }
 
@@ -53,17 +53,17 @@ enum PauseMark {
         }
     }
 
-    /// False when the chunk has none.
+    /// Removes the mark. Returns false when the chunk has none.
     static func remove(from chunk: inout Chunk) -> Bool {
         guard mayEnd(chunk.body), chunk.body.suffix(field.count).elementsEqual(field) else { return false }
-        // The last value of the last row may end like that, too: then the rest is no changeset.
+        // The last value of a row may end with the same bytes. The rest is then not a valid changeset.
         let rest = Array(chunk.body.dropLast(field.count))
         guard (try? ChangesetCodec.decode(rest)) != nil else { return false }
         chunk.body = rest
         return true
     }
 
-    /// The tables of a chunk in small letters, without a look at its rows; as far as they can be read.
+    /// The lower-case names of a chunk's tables, as far as they can be read. Its rows are not decoded.
     static func tableNames(in body: [UInt8]) -> [String] {
         body.withUnsafeBytes { bytes in
             var cursor = ByteCursor(bytes)

@@ -1,8 +1,8 @@
 import Glibc
 
-/// That somebody has paused a table.
+/// An active pause of a table: when and where it was requested.
 package struct TablePause: Hashable, Sendable {
-    /// In small letters.
+    /// In lower case.
     package var table: String
     /// Milliseconds since 1970, by the clock of `host`.
     package var since: Int64
@@ -11,7 +11,7 @@ package struct TablePause: Hashable, Sendable {
     package var sinceText: String { utcText(unixMilliseconds: since) }
 }
 
-/// `2027-01-31T12:00:00Z`
+/// Formats a time like `2027-01-31T12:00:00Z`.
 package func utcText(unixMilliseconds: Int64) -> String {
     var (time, parts) = (time_t(unixMilliseconds / 1_000), tm())
     gmtime_r(&time, &parts)
@@ -20,32 +20,32 @@ package func utcText(unixMilliseconds: Int64) -> String {
     return String(decoding: buffer[..<count].map { UInt8(bitPattern: $0) }, as: UTF8.self)
 }
 
-/// Whether one node merges what others write to a table.
+/// The replication state of one table on one node: whether remote changes are merged, and how many are deferred.
 package struct TableSpread: Hashable, Sendable {
     package enum State: Hashable, Sendable {
         case flowing
         case paused(TablePause)
-        /// The pause is over, and what has waited is not merged yet.
+        /// The pause has ended, but the deferred versions are not merged yet.
         case resuming
     }
 
     package var name: String
     package var state = State.flowing
-    /// Versions of others that wait here and touch the table, and the bytes of their chunks.
+    /// The number and size of the deferred versions that touch the table.
     package var waitingVersions = 0
     package var waitingBytes = 0
-    /// More came than is kept. Sync brings it after the pause.
+    /// More versions arrived than can be stored. Sync fetches them after the pause.
     package var isOverflown = false
 
-    /// What an operator should know; nil when the table flows.
+    /// A description for the operator; nil when the table replicates normally.
     package var problem: String? {
-        let subject = waitingVersions == 1 ? "1 transaction of another node waits" : "\(waitingVersions) transactions of other nodes wait"
-        let waiting = "\(subject) here" + (isOverflown ? ", and more at their writers" : "")
+        let subject = waitingVersions == 1 ? "1 transaction of another node is deferred" : "\(waitingVersions) transactions of other nodes are deferred"
+        let waiting = "\(subject) here" + (isOverflown ? ", and more remain on their writers" : "")
         switch state {
         case .flowing: return nil
         case .paused(let pause):
-            return "the table \(name) is paused since \(pause.sinceText), by \(pause.host): \(waiting); "
-                + "`patina table resume \(name)` lets it go on"
+            return "the table \(name) is paused since \(pause.sinceText), by \(pause.host): \(waiting); run `patina table resume "
+                + "\(name)` to resume it"
         case .resuming: return "the table \(name) is being resumed: \(waiting)"
         }
     }

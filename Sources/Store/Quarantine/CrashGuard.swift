@@ -3,7 +3,7 @@ import PatinaCore
 
 /// How a store merges after earlier merges have crashed the process.
 package struct MergePolicy: Hashable, Sendable {
-    /// Work that is not done. `GuardedWork.merges` stands for all of it.
+    /// The work that is skipped. `GuardedWork.merges` stands for all work.
     package var quarantined: Set<GuardedWork> = []
     /// Versions are merged in a transaction each, so that a crash has one possible cause.
     package var isIsolating = false
@@ -14,14 +14,15 @@ package struct MergePolicy: Hashable, Sendable {
     package init() {}
 }
 
-/// Keeps the writing thread's note of what it merges, and refuses quarantined work. It does nothing until `Store.guardMerges`.
+/// Records what the writer is merging, so that a crash can be attributed to it, and refuses quarantined work. It is inactive until
+/// `Store.guardMerges`.
 struct CrashGuard {
     var note: UnsafeMutablePointer<UInt64>?
     var recordFatalError: () -> Void = {}
     var policy = MergePolicy()
     /// A batch is being merged version by version.
     var isSplitting = false
-    /// What such a batch has committed, as long as the node has not been told.
+    /// The changes that such a batch has committed and not yet reported to the node.
     var unreported: [LedgerChange] = []
     /// What the open transaction has done: one unit of work, or `merges` for several.
     private var blamed: GuardedWork?
@@ -44,10 +45,10 @@ struct CrashGuard {
         return true
     }
 
-    /// The transaction continues with something that is no merge.
+    /// Clears the note, because the transaction continues with work other than a merge.
     func suspend() { note?[0] = 0 }
 
-    /// The commit belongs to all work of the transaction.
+    /// Attributes the commit to all work of the transaction.
     func willCommit() {
         if let note, let blamed { blamed.write(to: note, policy.isIsolating ? .isolated : []) }
     }
@@ -57,7 +58,7 @@ struct CrashGuard {
         suspend()
     }
 
-    /// The store has failed for good. A row can cause a corruption error, as under a stale index; it cannot cause an I/O error.
+    /// Handles a fatal error. A row can cause a corruption error, for example with a stale index, but not an I/O error.
     func failed(with error: StoreError) {
         guard let note, note[0] != 0 else { return }
         switch error {

@@ -1,13 +1,13 @@
 import PatinaCore
 
-/// A unit of work that can be blamed for a crash (`docs/internals/quarantine.md`). It is a few plain words, so that noting it allocates
-/// nothing and a signal handler can write it down.
+/// A unit of work that can be blamed for a crash (`docs/internals/quarantine.md`). It consists of a few machine words, so recording it
+/// allocates nothing and a signal handler can write it out.
 package struct GuardedWork: Hashable, Sendable {
     /// The raw values are stored in files.
     package enum Kind: UInt8, Sendable {
         /// Merging one version.
         case version = 1
-        /// Retrying what is held of one row, or repairing the row after an audit.
+        /// Retrying the held values of one row, or repairing the row after an audit.
         case row
         /// A part of a merge that belongs to no single version, such as the commit of several.
         case merges

@@ -1,15 +1,15 @@
 import PatinaCore
 
 extension DatabaseLook {
-    /// Bytes of chunks that are in memory at a time.
+    /// The most bytes of chunks that are in memory at a time.
     private static let sampleBytes = 1 << 20
 
-    /// Hands over what is left of the newest versions, as peers would get it: to train a dictionary for compression on.
+    /// Passes the chunks of the newest versions to `take`, as peers would receive them, for training a compression dictionary.
     ///
     /// - Parameters:
-    ///   - limit: versions at most.
-    ///   - take: gets each chunk, and its number among those of its version, from 0.
-    /// - Throws: as `unapplied` does, and what `take` throws.
+    ///   - limit: the most versions to read.
+    ///   - take: receives each chunk and its index within its version.
+    /// - Throws: the errors of `unapplied` and of `take`.
     package static func sample(path: String, versions limit: Int, take: (Chunk, Int) throws -> Void) throws {
         let connection = try open(path)
         defer { connection.close() }
@@ -39,7 +39,7 @@ extension DatabaseLook {
         var versions: [(ActorID, UInt64)] = []
         while try rows.step() {
             let site = Int(rows.unsigned(0) >> Bookkeeping.versionBits)
-            // An actor may have come since the sites were read.
+            // An actor may have been added since the sites were read.
             if site < sites.count { versions.append((sites.actors[site], Bookkeeping.version(ofID: rows.integer(0)))) }
         }
         return versions

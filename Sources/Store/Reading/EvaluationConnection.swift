@@ -1,9 +1,9 @@
 import CSQLite
 import PatinaCore
 
-/// The connection on which followed queries are run: it reads committed data in snapshots, and has tables of its own beside them.
+/// The connection on which subscribed queries are evaluated. It reads committed data in snapshots, and keeps temporary tables of its own.
 ///
-/// One thread at a time.
+/// One thread at a time may use it.
 package final class EvaluationConnection {
     package let connection: Connection
     private let authorizer = QueryAuthorizer()
@@ -13,10 +13,10 @@ package final class EvaluationConnection {
     private let limit = WorkLimit()
     private let sortsOnDisk: Bool
     private var visibleSchemas: VisibleSchemas
-    /// Steps of SQLite's machine between two looks at the limit. One step may copy a large value, so there are few.
+    /// The number of SQLite VM steps between two checks of the limit. It is small, because one step may copy a large value.
     private static let workStep: Int32 = 250
 
-    /// Ends a statement that takes too much work, or too long.
+    /// Interrupts a statement that exceeds its budget of steps or time.
     private final class WorkLimit {
         var stepsLeft = Int.max
         var isOver: (() -> Bool)?
@@ -27,7 +27,7 @@ package final class EvaluationConnection {
         }
     }
 
-    /// - Parameter sortsOnDisk: what does not fit into memory goes to temporary files; for queries that may take long.
+    /// - Parameter sortsOnDisk: large sorts use temporary files, for queries that may take long.
     init(_ location: StoreLocation, _ options: StoreOptions, sortsOnDisk: Bool) throws(StoreError) {
         self.sortsOnDisk = sortsOnDisk
         visibleSchemas = VisibleSchemas(for: .following, byteLimit: options.scale.visibleSchemaBytes)
@@ -36,7 +36,7 @@ package final class EvaluationConnection {
         do throws(StoreError) {
             sqlite3_busy_timeout(connection.handle, options.scale.busyMilliseconds)
             try connection.execute("PRAGMA temp_store = \(sortsOnDisk ? "FILE" : "MEMORY")")
-            // A commit elsewhere empties the cache; with a memory map it would give up the map, which costs more.
+            // Another connection's commit clears the cache. With memory mapping it would also unmap the file, which costs more.
             try connection.execute("PRAGMA cache_size = -\(options.scale.readerCacheKiB)")
             AllowedSQL.dropModules(of: connection)
             try QueryFunctions.install(on: connection)
@@ -57,16 +57,16 @@ package final class EvaluationConnection {
             }, Unmanaged.passUnretained(limit).toOpaque())
     }
 
-    /// Everything that is read until `closeSnapshot` is as it is now.
+    /// Starts a read transaction that lasts until `closeSnapshot`.
     package func openSnapshot() throws(StoreError) {
-        // One that failed half-way.
+        // An earlier snapshot may have failed midway.
         closeSnapshot()
         try begin.run()
         try touch.run()
     }
 
-    /// False when there is none any more: SQLite takes everything back, also what was written to temporary tables, when a query finds no
-    /// memory or cannot read.
+    /// False once the snapshot is gone. SQLite rolls back everything, including temporary tables, when a query runs out of memory or cannot
+    /// read.
     package var hasSnapshot: Bool { connection.isInTransaction }
 
     package func closeSnapshot() {
@@ -78,10 +78,10 @@ package final class EvaluationConnection {
 
     // MARK: The schema
 
-    /// Another number for each schema that the database has had.
+    /// A number that changes with every schema change.
     package func schemaVersion() throws(StoreError) -> Int64 { try connection.integer("PRAGMA schema_version") }
 
-    /// The tables whose changes a `CommitFeed` tells: the replicated ones, and `__patina_members`.
+    /// The tables whose changes a `CommitFeed` reports: the replicated ones, and `__patina_members`.
     package func tables() throws(StoreError) -> [QueryTable] {
         visibleSchemas.forget()
         let names = try connection.prepareUncached("SELECT name FROM __patina_tables WHERE name IS NOT NULL ORDER BY name")
@@ -111,7 +111,7 @@ package final class EvaluationConnection {
             if isGenerated, let written = definitions.first(where: { folded($0.name) == folded(column.name) }),
                 let expression = Self.expression(of: text, in: written.range)
             {
-                // Without constraints: a row that is gone need not fulfil them, nor need one without values.
+                // Constraints are omitted, because deleted rows and placeholder rows need not satisfy them.
                 definition += " AS \(expression)"
             }
             let comparison: QueryTable.Comparison =
@@ -126,7 +126,7 @@ package final class EvaluationConnection {
         return QueryTable(name: shape.name, columns: columns, key: key, isStrict: shape.isStrict)
     }
 
-    /// What stands in parentheses behind AS in the definition of a column, with them.
+    /// The parenthesised expression after AS in a column definition, including the parentheses.
     private static func expression(of text: [UInt8], in definition: Range<Int>) -> String? {
         var scanner = SQLScanner(text, from: definition.lowerBound)
         var (depth, start, followsAs) = (0, Int?.none, false)
@@ -154,7 +154,7 @@ package final class EvaluationConnection {
         return String(cString: name)
     }
 
-    /// The text of every view, by folded name.
+    /// The SQL of every view, by lower-case name.
     package func views() throws(StoreError) -> [String: String] {
         let statement = try connection.prepareUncached("SELECT name, sql FROM sqlite_schema WHERE type = 'view' ORDER BY name")
         var result: [String: String] = [:]
@@ -162,7 +162,7 @@ package final class EvaluationConnection {
         return result
     }
 
-    /// The functions that make one value of many rows, in lower case.
+    /// The names of the aggregate functions, in lower case.
     package func aggregates() throws(StoreError) -> Set<String> {
         let statement = try connection.prepareUncached("SELECT lower(name) FROM pragma_function_list WHERE type <> 's'")
         var result: Set<String> = Set(["min", "max"] + BackportedFunctions.aggregates)
@@ -172,17 +172,17 @@ package final class EvaluationConnection {
 
     // MARK: Queries
 
-    /// A user's query with its parameters in their places.
+    /// A client's query, normalised for subscriptions.
     package struct Query {
-        /// With numbered parameters: the same for all that differ in values alone.
+        /// The SQL with numbered parameters. Queries that differ only in their values share it.
         package var text: String
         package var parameters: [Value]
-        /// With the values in the parameters' places.
+        /// The SQL with the values substituted.
         package var expanded: String
         package var columns: [String]
     }
 
-    /// Throws unless a token may follow the query.
+    /// Throws unless a token may subscribe to the query.
     package func admit(_ sql: String, _ rights: Rights) throws(StoreError) {
         let hold = try SchemaPin(connection)
         defer { withExtendedLifetime(hold) {} }
@@ -190,20 +190,20 @@ package final class EvaluationConnection {
         _ = try QueryMemory.countedForSubscription { () throws(StoreError) in try visible.admit(sql) }
     }
 
-    /// Compiles a user's query. Throws `StoreError` for what SQLite does not take, and `.statementRefused` for what cannot be followed.
+    /// Compiles a client's query. Throws SQLite's error if it is invalid, and `.statementRefused` if it cannot be subscribed to.
     package func examine(_ statement: Statement) throws(StoreError) -> Query {
         authorizer.begin()
         defer { authorizer.isWatching = false }
         let prepared: PreparedStatement
         do throws(StoreError) {
-            // Of a few hundred bytes SQLite may make a statement of gigabytes.
+            // A few hundred bytes of SQL can compile to gigabytes.
             prepared = try QueryMemory.countedForSubscription { () throws(StoreError) in try connection.userStatement(statement.sql) }
         } catch {
             if let refusal = authorizer.refusal { throw .statementRefused(message: refusal, sql: statement.sql) }
             throw error
         }
         guard sqlite3_stmt_readonly(prepared.handle) != 0, prepared.columnCount > 0, sqlite3_stmt_isexplain(prepared.handle) == 0 else {
-            throw .statementRefused(message: "only a SELECT can be followed", sql: statement.sql)
+            throw .statementRefused(message: "only a SELECT can be subscribed to", sql: statement.sql)
         }
         let parameters = try values(of: statement, for: prepared)
         for (offset, value) in parameters.enumerated() { try prepared.bind(Int32(offset + 1), value) }
@@ -217,7 +217,7 @@ package final class EvaluationConnection {
             expanded: RewrittenCall.restore(String(cString: expanded), prepared.rewrittenCalls), columns: prepared.columnNames)
     }
 
-    /// Compiles a followed query, or a part of it, as `examine` does.
+    /// Compiles a subscribed query, or a part of it, as `examine` does.
     package func compile(_ sql: String) throws(StoreError) -> PreparedStatement {
         guard DateRewriter.mayBe(in: sql), let calls = try SQLRewriter.fit(Array(sql.utf8)),
             let statement = try? connection.prepareUncached(String(decoding: calls.text, as: UTF8.self))
@@ -225,7 +225,7 @@ package final class EvaluationConnection {
         return statement
     }
 
-    /// Names that the query does not have are passed over, and what has no value is NULL.
+    /// The values of the parameters. Unknown names are ignored, and missing values are NULL.
     private func values(of statement: Statement, for prepared: PreparedStatement) throws(StoreError) -> [Value] {
         let count = Int(sqlite3_bind_parameter_count(prepared.handle))
         switch statement.parameters {
@@ -263,12 +263,12 @@ package final class EvaluationConnection {
         return String(decoding: result + text[copied...], as: UTF8.self)
     }
 
-    /// Runs a part of a user's query: its memory counts, its values have a bound, and it ends with `StoreError.interrupted` when it takes
-    /// about `steps` steps of SQLite's machine.
+    /// Runs a part of a client's query under the limits on memory and value size. It fails with `StoreError.interrupted` after about
+    /// `steps` SQLite VM steps.
     ///
     /// - Parameters:
-    ///   - isOver: asked again and again meanwhile; true ends it as well.
-    ///   - text: of the query: LIKE and GLOB have the bounds that they have in other statements.
+    ///   - isOver: polled while it runs; true also interrupts it.
+    ///   - text: the query's SQL, so that LIKE and GLOB get their usual limits.
     package func limitWork<Result>(
         to steps: Int, until isOver: (() -> Bool)? = nil, for text: String, _ body: () throws(StoreError) -> Result
     ) throws(StoreError) -> Result {
@@ -279,13 +279,13 @@ package final class EvaluationConnection {
             (limit.stepsLeft, limit.isOver) = (.max, nil)
             connection.boundValues(false)
         }
-        // What may take long may take much, and is not to use up what is kept for the others.
+        // A long-running query may need much memory, and must not use up the reserve of the others.
         return try connection.interrupter.watching(until: isOver) { () throws(StoreError) in
             try sortsOnDisk ? QueryMemory.counted(body) : QueryMemory.countedForSubscription(body)
         }
     }
 
-    /// Runs a statement, whose parameters are bound, and says whether it read the clock.
+    /// Runs a statement whose parameters are bound, and returns whether it read the clock.
     package func readsClock(_ body: () throws(StoreError) -> Void) throws(StoreError) -> Bool {
         let before = connection.clockWatch?.readings ?? 0
         try body()
@@ -294,7 +294,7 @@ package final class EvaluationConnection {
 }
 
 extension ReaderSource {
-    /// Opens the connection on which followed queries are run.
+    /// Opens a connection for evaluating subscribed queries.
     ///
     /// - Parameter sortsOnDisk: for queries that may take long.
     package func makeEvaluation(sortsOnDisk: Bool = false) throws(StoreError) -> EvaluationConnection {
@@ -305,6 +305,6 @@ extension ReaderSource {
 }
 
 extension PreparedStatement {
-    /// Steps of SQLite's virtual machine since the last call: a measure of work that is the same on every machine.
+    /// The SQLite VM steps since the last call, a measure of work that is the same on every machine.
     package func takeWork() -> Int { Int(sqlite3_stmt_status(handle, SQLITE_STMTSTATUS_VM_STEP, 1)) }
 }

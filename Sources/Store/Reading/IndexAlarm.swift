@@ -5,10 +5,10 @@ import Synchronization
 ///
 /// SQLite reports both as plain `SQLITE_CORRUPT`. If all pages are intact, only an index can be at fault.
 final class IndexAlarm: CorruptionDiagnoser, Sendable {
-    /// Checks per opening of the store. Each reads the whole database; beyond the limit the error counts as damage.
+    /// The most checks per opening, since each reads the whole database. Beyond that, the error counts as damage.
     static let checkLimit = 10
 
-    /// Nil where nothing is checked.
+    /// Nil when checks are disabled.
     private let path: String?
     private let checks = Atomic(0)
     private let raised = Atomic(false)
@@ -22,7 +22,7 @@ final class IndexAlarm: CorruptionDiagnoser, Sendable {
 
     func reset() { raised.store(false, ordering: .relaxed) }
 
-    /// For an error of a statement that may have read an index. Returns a corrupt index in place of damage if the pages are sound.
+    /// Refines the error of a statement that may have read an index. Returns a corrupt-index error if the pages are intact.
     func diagnose(_ error: StoreError) -> StoreError {
         guard case .corrupt = error, let path else { return error }
         if !isRaised {

@@ -1,14 +1,14 @@
 import PatinaCore
 
-/// What SQLite has against a database, without what it only imagines: in WITHOUT ROWID tables some versions (3.40.1 is one) judge a value
-/// by the type of its column's DEFAULT, and find a "TEXT value" where there is a number.
+/// Runs SQLite's integrity check and filters out its false positives. In WITHOUT ROWID tables, some versions (such as 3.40.1) check a value
+/// by the type of its column's DEFAULT, and report a "TEXT value" where there is a number.
 struct IntegrityCheck {
-    /// Findings that are told.
+    /// The most findings that are reported.
     private static let limit = 10
 
     private let connection: Connection
     private let pragma: String
-    /// Complaints about values that were looked into, by their text, which names the column and not the row.
+    /// The verdicts on type complaints, by their text, which names the column but not the row.
     private var judged: [String: Bool] = [:]
 
     /// The error that an index or a generated column raised for some row. It ends the check of the rows; the pages were checked before.
@@ -18,10 +18,11 @@ struct IntegrityCheck {
         (self.connection, pragma) = (connection, comparesIndexes ? "integrity_check" : "quick_check")
     }
 
-    /// A sentence for each thing that is wrong, ten at most.
+    /// Returns up to ten findings.
     mutating func run() throws(StoreError) -> [String] {
         let (found, isCut) = try run(limit: Self.limit)
-        // What is imagined may have taken the places of real damage. There is a sentence for each row, so the pages are sound.
+        // False positives may have displaced real findings, so the check runs again without a limit. They are about rows, so the pages are
+        // intact.
         return isCut ? try run(limit: Int(Int32.max)).found : found
     }
 
@@ -67,19 +68,19 @@ struct IntegrityCheck {
     }
 }
 
-/// `TEXT value in table.column` and its like: some value has a type that its column does not have.
+/// A finding such as `TEXT value in table.column`, which claims that a value's type does not fit its column.
 private struct ValueComplaint {
     private let kind: String
     private let table: TableShape
     private let column: ColumnShape
 
-    /// Nil for what is about something else.
+    /// Returns nil for other findings.
     init?(_ message: String, _ connection: Connection) throws(StoreError) {
         let separator = " value in "
         guard let place = message.firstRange(of: separator) else { return nil }
         kind = String(message[..<place.lowerBound])
         let names = message[place.upperBound...]
-        // Either name may have points in it.
+        // Either name may contain dots.
         for point in names.indices where names[point] == "." {
             guard let table = try connection.shape(of: String(names[..<point])),
                 let column = table.column(named: String(names[names.index(after: point)...]))
@@ -106,7 +107,7 @@ private struct ValueComplaint {
         defer { values.reset() }
         let affinity = table.affinity(of: column)
         while try values.step() {
-            // A text may stand in a column for numbers, unless it is one.
+            // A numeric column may hold text, unless that text looks like a number.
             if kind != "TEXT" || !affinity.keepsUnchanged(values.value(0)) { return true }
         }
         return false

@@ -1,21 +1,22 @@
-/// A table that queries may be followed on, as SQLite declares it.
+/// The declaration of a table that subscribed queries may read.
 package struct QueryTable: Hashable, Sendable {
     package struct Column: Hashable, Sendable {
         package var name: String
-        /// What a table beside this one needs to compare values as this one does: name, type and collation, or how the value is generated.
+        /// The column definition for a temporary table that must compare values in the same way: name, type, and collation or generating
+        /// expression.
         package var definition: String
         package var isGenerated: Bool
         package var comparison: Comparison
     }
 
-    /// What a comparison with a column does to a value of another type.
+    /// How a comparison with the column converts a value of another type.
     package enum Comparison: Hashable, Sendable { case asNumber, asText, asItIs }
 
     package var name: String
     package var columns: [Column]
-    /// The places of the primary key's columns, in its order.
+    /// The positions of the primary key's columns, in key order.
     package var key: [Int]
-    /// Columns take values of their type alone, and ANY means that nothing is converted.
+    /// The table is STRICT: columns accept only their own type, and ANY converts nothing.
     package var isStrict: Bool
 
     package func column(named name: String) -> Int? {

@@ -1,21 +1,21 @@
 import CSQLite
 import PatinaCore
 
-/// The rows of a query, one at a time. While it is open it holds the snapshot that its first row came from.
+/// Iterates over the rows of a query. While it is open, it holds the read snapshot of its first row.
 public final class RowCursor {
     /// The names of the result's columns.
     public let columns: [String]
     private let connection: Connection
-    /// What was asked. Its parameters are bound without a copy, and so have to live as long as the cursor.
+    /// The query. Its parameters are bound without a copy, so it must live as long as the cursor.
     private let query: Statement
     private var statement: PreparedStatement?
-    /// How often SQLite had compiled the statement anew before it began; nil once it has begun.
+    /// SQLite's count of recompilations before the first step; nil afterwards.
     private var compilations: Int32?
-    /// That of the statement, from its first row until it ends. All rows but the first need nothing else, and so count no references.
+    /// The statement's handle while it runs. Later rows need nothing else, which avoids reference counting.
     @exclusivity(unchecked) private var running: OpaquePointer?
-    /// The present row.
+    /// The current row.
     private let cells: UnsafeMutableBufferPointer<Cell>
-    /// What the query of a token needs for as long as it runs.
+    /// An object that a restricted token's query needs to keep alive while it runs.
     @exclusivity(unchecked) var held: AnyObject?
 
     init(_ statement: PreparedStatement, _ query: Statement, _ connection: Connection) {
@@ -77,16 +77,16 @@ public final class RowCursor {
         return UnsafeBufferPointer(cells)
     }
 
-    /// The schema may have changed since the names of the columns were read; then SQLite compiles the query for the new one.
+    /// The schema may have changed since the column names were read. SQLite then recompiles the query.
     @inline(__always)
     private func begin(_ statement: PreparedStatement) throws(StoreError) {
         guard let before = compilations else { return }
         compilations = nil
         guard statement.compilations != before, statement.columnNames != columns else { return }
-        throw .sqlite(code: SQLITE_SCHEMA, message: "the schema changed while the query began: ask again", sql: query.sql)
+        throw .sqlite(code: SQLITE_SCHEMA, message: "the schema changed while the query was starting: try again", sql: query.sql)
     }
 
-    /// Ends the query early. Called by itself after the last row.
+    /// Ends the query early. This happens automatically after the last row.
     public func finish() {
         guard let statement else { return }
         (self.statement, running) = (nil, nil)
@@ -95,34 +95,34 @@ public final class RowCursor {
     }
 }
 
-/// Takes the rows of a query, on the thread that reads them, and makes of them what its client wants.
+/// Receives the rows of a query on the reading thread, and encodes them for its client.
 ///
-/// Calls come one after the other, though from several threads in turn.
+/// Calls never overlap, but may come from different threads.
 public protocol RowSink: AnyObject, Sendable {
-    /// The statement is good, and its rows follow. Called at most once.
+    /// Called at most once, when the statement has compiled and before its rows.
     func open(columns: [String])
 
-    /// Takes the next row, whose bytes are valid during the call.
+    /// Receives the next row, whose bytes are valid only during the call.
     ///
-    /// - Returns: true when enough rows were taken to pass them on.
+    /// - Returns: true when enough rows are buffered for a `flush`.
     func append(_ row: UnsafeBufferPointer<Cell>) -> Bool
 
-    /// Passes on what was taken.
+    /// Sends the buffered rows.
     ///
-    /// - Parameter resume: to be called once, later and from any thread, if and only if the answer is `.full`.
+    /// - Parameter resume: must be called once, later and from any thread, if and only if the result is `.full`.
     func flush(resume: @escaping @Sendable () -> Void) -> RowSinkState
 
-    /// Nothing follows. Called once, also when `open` never was.
+    /// Called exactly once at the end, even if `open` was not.
     ///
-    /// - Parameter error: why rows are missing; nil when all were given.
+    /// - Parameter error: why rows are missing; nil when all were delivered.
     func close(_ error: StoreError?)
 }
 
-/// What a sink says after it has passed rows on.
+/// The backpressure state of a `RowSink` after a flush.
 public enum RowSinkState: Sendable {
     case ready
-    /// Its client is slow: the query rests until `resume` is called.
+    /// The client is slow, so the query is suspended until `resume` is called.
     case full
-    /// Nobody wants the rows any more.
+    /// The client has disconnected.
     case gone
 }

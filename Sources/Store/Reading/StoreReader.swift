@@ -22,13 +22,13 @@ public struct ReaderSource: Sendable {
         self.notes = notes
     }
 
-    /// Takes note of what a node has found out about missing versions. Queries for gaps see it.
+    /// Records what the node knows about missing versions, for queries about gaps.
     public func note(_ absent: AbsentVersions) { notes.note(absent) }
 
-    /// Lets queries see what a node notes of its members, from now on.
+    /// Exposes the node's member details to queries.
     package func show(_ members: MemberDetails) { notes.members = members }
 
-    /// Makes an empty file for what is taken out of the database, unless there is one: for nobody who may not read the database itself.
+    /// Creates an empty file with the database's permissions, for data derived from it, unless the file exists.
     public func makeFile(_ path: String) {
         if case .file(let database) = location { DatabaseFiles.make(path, like: database) }
     }
@@ -38,7 +38,7 @@ public struct ReaderSource: Sendable {
     }
 }
 
-/// One connection that reads committed data. Not sendable: one thread at a time owns it.
+/// A read-only connection that runs clients' queries and serves versions to peers. It is not `Sendable`: one thread at a time may use it.
 public final class StoreReader {
     private let connection: Connection
     private let options: StoreOptions
@@ -47,7 +47,7 @@ public final class StoreReader {
     private let authorizer = ReadAuthorizer()
     private let epoch: SchemaEpoch
     private let notes: LedgerNotes
-    /// The one that the compiled queries are of.
+    /// The schema epoch of the cached statements.
     private var knownEpoch: Int
     private var visibleSchemas: VisibleSchemas
     private var isClosed = false
@@ -108,11 +108,11 @@ public final class StoreReader {
         return RowCursor(prepared, statement, connection)
     }
 
-    /// As above, for the bearer of a token. What it asks about the schema is answered from its own tables.
+    /// Compiles a query with the rights of a token. Questions about the schema are answered from the tables that it may see.
     package func prepare(_ statement: Statement, by bearer: Bearer) throws(StoreError) -> RowCursor {
         guard !bearer.rights.readsEverything else { return try prepare(statement) }
         guard !isClosed else { throw .closed }
-        // In this order: what was read of the schema must not be older than the epoch that it is noted for.
+        // The epoch is read first, so that the schema read afterwards is at least as new.
         if epoch.current != knownEpoch { try forgetSchema() }
         let hold = try SchemaPin(connection)
         let visible = try visibleSchemas.schema(for: bearer.rights, of: connection, version: hold.version)
@@ -135,13 +135,13 @@ public final class StoreReader {
         }
     }
 
-    /// Lets go of the queries that were compiled for another schema.
+    /// Drops the statements that were compiled for an older schema.
     private func forgetSchema() throws(StoreError) {
         let current = epoch.current
         connection.dropStatements()
         tables.forgetTables()
         visibleSchemas.forget()
-        // SQLite compares what it knows of the schema with the file when a statement runs, not when one is compiled.
+        // SQLite checks its cached schema against the file when a statement runs, not when one is compiled.
         _ = try connection.integer("SELECT count(*) FROM sqlite_schema WHERE name = ''")
         knownEpoch = current
     }

@@ -1,10 +1,10 @@
 import CSQLite
 import PatinaCore
 
-/// Counts the rows of tables and measures their pages, in steps of a few milliseconds, each a read of its own: however large a table is,
-/// the write-ahead log is never held back for long. One thread at a time.
+/// Counts the rows of tables and estimates their size. Each step takes a few milliseconds in its own read transaction, so checkpoints are
+/// never blocked for long. One thread at a time may use it.
 package final class TableSurveyor {
-    /// A count on its way.
+    /// A row count in progress.
     package struct Count {
         package fileprivate(set) var rows: UInt64 = 0
         package fileprivate(set) var isComplete = false
@@ -14,20 +14,20 @@ package final class TableSurveyor {
         package init() {}
     }
 
-    /// A table, an index, or the clocks or tombstones of a table.
+    /// A B-tree: a table, an index, or a table's clocks or tombstones.
     package struct Tree: Sendable {
         fileprivate let name: String
         /// It has an entry for each row of the table.
         fileprivate let followsRows: Bool
-        /// Entries stand between the leaves as well.
+        /// Its interior pages hold entries too.
         fileprivate let isIndex: Bool
     }
 
     /// Rows that one step counts.
     package var stepRows = 20_000
-    /// Pages of a tree that are read. Of a larger one the rest is taken to be like them.
+    /// The most pages of a tree that are read. The size of a larger tree is extrapolated.
     package var stepPages = 2_048
-    /// Instructions of SQLite that a step may take. Keys whose columns go in different directions have to be sorted, all for each step.
+    /// The most SQLite VM instructions per step. A key with mixed sort directions needs a full sort in every step.
     private static let instructionLimit: Int32 = 20_000_000
 
     private let connection: Connection
@@ -35,16 +35,16 @@ package final class TableSurveyor {
     fileprivate init(_ location: StoreLocation, _ options: StoreOptions) throws(StoreError) {
         connection = try Connection(location, readOnly: true, userStatementLimit: 0)
         sqlite3_busy_timeout(connection.handle, options.scale.busyMilliseconds)
-        // No page is read twice, and none is mapped: that would count as memory of the process.
+        // No page is read twice, and none is mapped, since that would count toward the process's memory.
         try connection.execute("PRAGMA cache_size = -128")
         try connection.execute("PRAGMA mmap_size = 0")
     }
 
     package func close() { connection.close() }
 
-    /// Counts some more rows. What is written meanwhile may be missed.
+    /// Counts the next rows. Concurrent writes may be missed.
     ///
-    /// - Throws: `.interrupted` for a table that cannot be counted in steps; what SQLite says of one that is gone.
+    /// - Throws: `.interrupted` for a table that cannot be counted in steps, and SQLite's error for one that was dropped.
     package func advance(_ count: inout Count, of table: TableActivity.Entry) throws(StoreError) {
         let described = table.description
         let keys = described.keying == .rowid ? [described.rowidName] : described.keyColumns.map { quoted($0.name) }
@@ -69,7 +69,7 @@ package final class TableSurveyor {
         return try statement.step() ? (0..<statement.columnCount).map { statement.value($0) } : nil
     }
 
-    /// All that a table takes room with.
+    /// All B-trees that belong to a table.
     package func trees(of table: TableActivity.Entry) throws(StoreError) -> [Tree] {
         let isPacked = table.description.keying == .packedKey
         var trees: [Tree] = []
@@ -79,7 +79,7 @@ package final class TableSurveyor {
             let indexes = try connection.statement("SELECT name, partial, origin FROM pragma_index_list(?1)")
             try indexes.bind(1, text: name)
             while try indexes.step() {
-                // The key of a table without rowids is listed, and is the table itself.
+                // The primary key of a WITHOUT ROWID table is listed as an index, but is the table itself.
                 if indexes.text(2) == "pk", isPacked || name != table.name { continue }
                 trees.append(Tree(name: indexes.text(0), followsRows: isLive && indexes.integer(1) == 0, isIndex: true))
             }
@@ -87,15 +87,15 @@ package final class TableSurveyor {
         return trees
     }
 
-    /// Exact up to `stepPages`.
+    /// The size of a tree, which is exact up to `stepPages` pages.
     ///
-    /// - Parameter rows: of its table; nil where they could not be counted.
+    /// - Parameter rows: the table's row count, if it is known.
     package func bytes(of tree: Tree, rows: UInt64?) throws(StoreError) -> UInt64 {
         let pages = try connection.statement("SELECT pagetype, ncell, pgsize, path FROM dbstat WHERE name = ?1")
         defer { pages.reset() }
         try pages.bind(1, text: tree.name)
         var (read, bytes, entries): (Int, UInt64, UInt64) = (0, 0, 0)
-        // How many children each page has on the way down to the present one.
+        // The number of children of each page on the path to the current one.
         var children: [Int64] = []
         while try pages.step() {
             let kind = pages.textBytes(0).first
@@ -111,10 +111,10 @@ package final class TableSurveyor {
         return bytes
     }
 
-    /// Which child is taken at each level on the way to a page: `/00a/1c2/`.
+    /// Parses a dbstat path such as `/00a/1c2/` into the child index at each level.
     private static func turns(_ path: String) -> [UInt64] { path.split(separator: "/").map { UInt64($0, radix: 16) ?? 0 } }
 
-    /// How much of a tree lies before a page, if all pages of a level have as much below them.
+    /// The fraction of a tree that precedes a page, assuming that the tree is balanced.
     private static func share(before path: String, _ children: [Int64]) -> (part: UInt64, whole: UInt64) {
         var (part, whole): (UInt64, UInt64) = (0, 1)
         for (turn, count) in zip(turns(path), children) where whole < 1 << 32 {

@@ -2,37 +2,37 @@ import CSQLite
 import Glibc
 import PatinaCore
 
-/// Something that a node wrote and that no table of a database shows as it was written (`docs/internals/merging.md`, "What a table does not
-/// take").
+/// A replicated change that the database has received but that no table shows: a deferred version, a held row or a held value. See
+/// `docs/internals/merging.md`.
 public struct UnappliedChange: Hashable, Sendable {
-    /// Nil for a version that waits as a whole, because the schema does not have a table or column of it.
+    /// Nil for a deferred version.
     public var table: String?
-    /// The row's key as people read it: its values, separated by commas.
+    /// The row's key in readable form: its values, separated by commas.
     public var key: String?
     /// Nil for a whole row.
     public var column: String?
     public var reason: String
-    /// Who wrote it, in which of its versions.
+    /// The actor and version of the change.
     public var actor: ActorID
     public var version: UInt64
-    /// About what it takes here.
+    /// Its approximate stored size.
     public var bytes: Int
 }
 
-/// A row that does not fulfil a CHECK constraint of its table. Merged rows need not.
+/// A row that fails a CHECK constraint of its table, which is possible after a merge.
 public struct CheckViolation: Hashable, Sendable {
     public var table: String
     /// As in `UnappliedChange`.
     public var key: String
-    /// SQLite's words, with the name or the text of the constraint.
+    /// SQLite's message, with the name or the text of the constraint.
     public var reason: String
 }
 
-/// Looks at a database that may be in use: an agent goes on writing meanwhile.
+/// Read-only inspection of a database file, which a running agent may be writing.
 public enum DatabaseLook {
-    /// What no table shows, by table and key. Values that were overwritten a moment ago may still be among them.
+    /// The unapplied changes, by table and key. Recently overwritten values may still be included.
     ///
-    /// Throws `StoreError.sqlite` when the file cannot be read, `StoreError.corrupt` when it is no database of ours.
+    /// - Throws: `StoreError.sqlite` when the file cannot be read, and `StoreError.corrupt` when it is not a Patina database.
     public static func unapplied(path: String) throws(StoreError) -> [UnappliedChange] {
         let connection = try open(path)
         defer { connection.close() }
@@ -44,7 +44,7 @@ public enum DatabaseLook {
         var changes: [UnappliedChange] = []
         while try rows.step() {
             guard let actor = ActorID(rows.text(4)) else {
-                throw .corrupt(message: "\(path): '\(rows.text(4))' is no actor")
+                throw .corrupt(message: "\(path): '\(rows.text(4))' is not an actor id")
             }
             changes.append(
                 UnappliedChange(
@@ -55,9 +55,9 @@ public enum DatabaseLook {
         return changes
     }
 
-    /// The rows that break a CHECK of their table, by table, at most `limit` of them. Costs a pass over every table that has one.
+    /// Up to `limit` rows that fail a CHECK constraint, by table. It scans every table that has one.
     ///
-    /// Throws as `unapplied` does.
+    /// - Throws: the errors of `unapplied`.
     public static func violations(path: String, limit: Int = 1_000) throws(StoreError) -> [CheckViolation] {
         let connection = try open(path)
         defer { connection.close() }
@@ -71,7 +71,7 @@ public enum DatabaseLook {
         return violations
     }
 
-    /// Puts each row into an empty table of the same definition, which says whether its constraints hold.
+    /// Tests each row by inserting it into an empty table with the same definition.
     private static func look(
         at table: Table, _ shape: TableShape, _ connection: Connection, _ limit: Int, _ violations: inout [CheckViolation]
     ) throws(StoreError) {
@@ -101,13 +101,13 @@ public enum DatabaseLook {
     static func open(_ path: String) throws(StoreError) -> Connection {
         if let reason = DatabaseFiles.absence(of: path) { throw .sqlite(code: SQLITE_CANTOPEN, message: "\(path): \(reason)", sql: nil) }
         var log = stat()
-        // Without a log the file is all there is, and reading it leaves nothing beside it.
+        // Without a WAL the file is opened as immutable, so that reading creates no files beside it.
         let hasLog = stat(path + "-wal", &log) == 0 && log.st_size > 0
         let connection = try Connection(hasLog ? .file(path) : .immutable(path), readOnly: true, userStatementLimit: 0)
         do throws(StoreError) {
             sqlite3_busy_timeout(connection.handle, 5_000)
             let isOurs = try connection.integer("SELECT count(*) FROM sqlite_schema WHERE type = 'table' AND name = '__patina_meta'") > 0
-            guard isOurs else { throw .corrupt(message: "\(path): this is a SQLite database, but none of Patina's") }
+            guard isOurs else { throw .corrupt(message: "\(path): this is a SQLite database, but not a Patina database") }
             try DatabaseFormat.bridge(connection)
             return connection
         } catch {

@@ -1,15 +1,16 @@
-/// What Corrosion and its extension cr-sqlite leave in a database: triggers that call functions which nobody else has, clocks, bookkeeping.
+/// The tables and triggers that Corrosion and cr-sqlite leave in a database. The triggers call functions that only cr-sqlite defines.
 enum CorrosionTables {
-    /// Selects it in `sqlite_schema`.
+    /// Selects them in `sqlite_schema`.
     static let condition = """
         instr(name, '__crsql_') > 0 OR substr(name, 1, 6) = 'crsql_' OR substr(name, 1, 7) = '__corro'
             OR (type = 'index' AND instr(tbl_name, '__crsql_') > 0)
         """
 
-    /// For a database that `CorrosionImport` has not had: an earlier build has opened it, or cr-sqlite's own tables are not all there.
+    /// Removes them inside the open transaction, and leaves the application's tables unchanged. Returns a message for the operator, or nil
+    /// when there were none.
     ///
-    /// Removes all of it within the open transaction. The users' tables and rows stay as they are. Returns a note for the owner; nil when
-    /// there was nothing.
+    /// This is for a database that `CorrosionImport` did not convert: an older release opened it, or some of cr-sqlite's tables are
+    /// missing.
     static func remove(from connection: Connection) throws(StoreError) -> String? {
         guard try connection.integer("SELECT count(*) FROM sqlite_schema WHERE type = 'table' AND name = 'crsql_site_id'") > 0 else {
             return nil

@@ -1,12 +1,12 @@
 import PatinaCore
 
-/// The rows of a table on their way into the one that takes its place, under the same rowids or keys, so that their clocks still fit.
+/// Copies a table's rows into its rebuilt replacement. Rowids and keys are preserved, so the clock records stay valid.
 struct RowMove {
     private struct Column {
         var target: String
-        /// What the old table has for it.
+        /// The SQL expression that selects it from the old table.
         var source: String
-        /// What it holds in a row in which it was never written; nil for columns that stay as they are in every row.
+        /// Its default value; nil for a column that is never replaced by its default.
         var standard: String?
     }
 
@@ -16,7 +16,7 @@ struct RowMove {
     private let identity: [String]
     private var columns: [Column] = []
 
-    /// - Parameter old: the name under which the table that was `present` lies now.
+    /// - Parameter old: the temporary name of the table that was `present`.
     init(into table: SchemaScript.Declaration, from present: TableShape, named old: String) throws(StoreError) {
         let shape = table.shape
         (self.table, self.old) = (table, old)
@@ -32,7 +32,7 @@ struct RowMove {
             let name = quoted(column.name)
             if let before = present.column(named: column.name), before.kind == .ordinary {
                 let isKey = column.keyPosition > 0
-                // The default shows where NULL may not be any more; the NULL is held.
+                // The default replaces a NULL that is no longer allowed, and the NULL is held.
                 let isFilled = column.isNotNull && !before.isNotNull && !isKey
                 columns.append(
                     Column(
@@ -44,13 +44,13 @@ struct RowMove {
         }
     }
 
-    /// Moves all rows at once. Throws `StoreError.sqlite` when the new table does not take them.
+    /// Copies all rows with one statement. Throws `StoreError.sqlite` when the new table rejects one.
     func run(_ connection: Connection) throws(StoreError) {
         try connection.prepareForMerge(insertion(columns.map(\.source))).run()
     }
 
-    /// Moves one row after the other. Those that the new table does not take, with its indexes, arrive with their defaults.
-    /// - Parameter advice: makes such a row an error, which names it and says this.
+    /// Copies the rows one by one. A row that the new table or its indexes reject gets default values.
+    /// - Parameter advice: makes such a row an error instead, whose message names the row and includes this text.
     func runRowByRow(_ connection: Connection, orRefuse advice: String?) throws(StoreError) {
         let isThisRow = " WHERE " + identity.enumerated().map { "\($0.element) = ?\($0.offset + 1)" }.joined(separator: " AND ")
         let whole = try connection.prepareForMerge(insertion(columns.map(\.source)) + isThisRow)

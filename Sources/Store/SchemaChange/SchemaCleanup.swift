@@ -10,11 +10,11 @@ struct SchemaCleanup {
     private var catalog: Catalog { replica.catalog }
     private var clocks: ClockTables { replica.clocks }
 
-    /// Rows that are deleted, or clock records that are looked at, in one step.
+    /// The rows that are deleted, or the clock records that are examined, in one step.
     private static let cleanedRows = 500
-    /// The same of a copy that was given up: its rows are in no index, and what comes in its place needs the room.
+    /// The same for the staging table of an abandoned snapshot. It has no indexes, and its space is needed soon.
     private static let cleanedStagedRows = 16_384
-    /// Rows that are deleted at once, and free pages after which a step ends: rows may have megabytes, each in hundreds of pages.
+    /// The rows that one statement deletes, and the number of freed pages that ends a step. A single row may occupy hundreds of pages.
     private static let portionRows = 4
     private static let freedPages: Int64 = 1_024
 
@@ -24,7 +24,7 @@ struct SchemaCleanup {
     func step(keeping stagedPrefix: String?, _ owner: some TransactionOwner) throws(StoreError) {
         let jobs = try connection.statement(
             "SELECT id, kind, name, cursor FROM __patina_cleanup WHERE instr(name, ?1) IS NOT 1 ORDER BY id LIMIT 1")
-        // What has come of a copy stays for as long as the rest may come.
+        // Staging tables are kept while their snapshot is still arriving.
         try jobs.bind(1, stagedPrefix.map { Value.text($0) } ?? .null)
         guard try jobs.step() else {
             replica.upkeepState.mayHaveCleanup = false
@@ -47,7 +47,7 @@ struct SchemaCleanup {
         }
     }
 
-    /// Deletes some rows of a table that is out of sight; drops it once it is empty. Returns true when it is gone.
+    /// Deletes some rows of a discarded table, and drops it once it is empty. Returns true when it is gone.
     private func emptyTable(_ name: String) throws(StoreError) -> Bool {
         guard let shape = try connection.shape(of: name) else { return true }
         let key = shape.isWithoutRowid ? shape.keyColumns.map { quoted($0.name) }.joined(separator: ", ") : shape.rowidName ?? "rowid"
@@ -67,7 +67,7 @@ struct SchemaCleanup {
         return false
     }
 
-    /// Rids some clock records of the cells of dropped columns. Returns true after the last.
+    /// Removes the cells of dropped columns from the next clock records. Returns true after the last one.
     private func sweepClocks(_ name: String, job: Int64, after cursor: Value?) throws(StoreError) -> Bool {
         guard let table = catalog.table(named: name), table.recordNumbers != nil else { return true }
         let condition = cursor == nil ? "" : "WHERE key > ?1"
@@ -96,7 +96,7 @@ struct SchemaCleanup {
         return try advance(job, to: count == Self.cleanedRows ? last : nil)
     }
 
-    /// Notes behind what a job goes on. Returns true when there is no such place: the job is done.
+    /// Stores a job's position. Returns true when there is none, because the job is done.
     private func advance(_ job: Int64, to last: Value?) throws(StoreError) -> Bool {
         guard let last else { return true }
         let progress = try connection.prepareUncached("UPDATE __patina_cleanup SET cursor = ?2 WHERE id = ?1")
@@ -106,9 +106,9 @@ struct SchemaCleanup {
         return false
     }
 
-    /// Looks at some rows of a table, and deletes those that a tombstone with a hashed key is of. Within a transaction.
+    /// Examines the next rows of a table, and deletes those that match a tombstone with a `HashedKey`.
     ///
-    /// - Returns: the key behind which to go on; nil after the last row.
+    /// - Returns: the key at which to resume; nil after the last row.
     private func findDeletedRows(in name: String, after cursor: Value?, limit: Int) throws(StoreError) -> Value? {
         guard let table = catalog.table(named: name) else { return nil }
         var start: [Value] = []
@@ -124,7 +124,7 @@ struct SchemaCleanup {
         return keys.count == limit ? keys.last.map { .blob(PackedKey.encode($0)) } : nil
     }
 
-    /// Merges the deletion as if it had come with its key, which its version has from now on.
+    /// Merges the deletion under the row's real key, and adds that key to its version's key list.
     private func deleteIfBuried(_ key: [Value], in table: Table) throws(StoreError) {
         let packed = PackedKey.encode(key)
         let standIn = HashedKey.make(hash: HashedKey.hash(of: packed))

@@ -1,8 +1,8 @@
 import PatinaCore
 
-/// Changes of a table that is there.
+/// Alterations of an existing table.
 extension SchemaEditor {
-    /// Gives a table its declared form, and returns the indexes that are to be made afterwards.
+    /// Gives a table its declared form, and returns the indexes that must be created afterwards.
     func alter(
         _ plan: SchemaPlan.TablePlan, _ change: TableChange, _ script: SchemaScript, _ report: inout SchemaReport
     ) throws(StoreError) -> [IndexShape] {
@@ -41,7 +41,7 @@ extension SchemaEditor {
         let old = try putAside(change.present.name)
         try run(shape.sql, at: (table.file, table.line))
         if NormalizedTable(shape).hasAutoincrement {
-            // The counter went with the old table. It may be above every key that is left.
+            // The AUTOINCREMENT counter was renamed with the old table, and may be above every remaining key.
             try connection.execute("UPDATE sqlite_sequence SET name = \(quotedText(shape.name)) WHERE name = \(quotedText(old))")
         }
         let move = try RowMove(into: table, from: change.present, named: old)
@@ -57,7 +57,7 @@ extension SchemaEditor {
         return plan.movesRowByRow ? [] : shape.createdIndexes
     }
 
-    /// Exchanges the text of a definition, as sqlite.org/lang_altertable.html (section 7) says: the cost does not depend on the rows.
+    /// Replaces a table's definition in `sqlite_schema`, as sqlite.org/lang_altertable.html (section 7) describes. No row is rewritten.
     func redefine(_ table: String, _ sql: String) throws(StoreError) {
         try connection.editSchema { () throws(StoreError) in
             let update = try connection.prepareUncached("UPDATE sqlite_schema SET sql = ?1 WHERE type = 'table' AND name = ?2")
@@ -67,7 +67,7 @@ extension SchemaEditor {
         }
     }
 
-    /// What clocks and peers have to know of a changed table.
+    /// Updates the guards and the bookkeeping of an altered table.
     private func noteChange(_ shape: TableShape, _ change: TableChange, hasMoved: Bool) throws(StoreError) {
         let id = try tableID(shape.name)
         if hasMoved {

@@ -1,9 +1,9 @@
 import CSQLite
 import PatinaCore
 
-/// What a replicated table has beside itself: clock records, tombstones, and guards against writers that are not us.
+/// The auxiliary objects of a replicated table: its clock table, its tombstone table and its guard triggers.
 extension SchemaEditor {
-    /// Makes all of it, and registers the table.
+    /// Creates the auxiliary objects, and registers the table.
     func makeReplicated(_ shape: TableShape) throws(StoreError) {
         let clock = quoted(Table.clockTable(of: shape.name))
         if shape.keying == .packedKey {
@@ -28,7 +28,7 @@ extension SchemaEditor {
         try registerColumns(shape, table: id)
     }
 
-    /// Gives numbers to new columns and retires those that are gone.
+    /// Assigns numbers to new columns, and retires those of dropped ones.
     func registerColumns(_ shape: TableShape, table id: Int64) throws(StoreError) {
         let names = shape.replicatedColumns.map(\.name)
         try SchemaBookkeeping.registerColumns(connection, table: id, names)
@@ -36,8 +36,8 @@ extension SchemaEditor {
         if shape.isKeyBehindVirtual { try UnsentRows.areNone(in: id, connection) }
     }
 
-    /// Makes the guards of tables that lack them, or have those of an earlier build: an index, which kept other programs from checking and
-    /// copying the database too.
+    /// Creates missing guard triggers, and replaces the guard index of older releases, which also kept other programs from checking and
+    /// copying the database.
     func restoreGuards(_ owner: some TransactionOwner) throws(StoreError) {
         guard replica.options.guardsTables else { return }
         let listed = try connection.prepareUncached(
@@ -73,7 +73,7 @@ extension SchemaEditor {
 
     func makeGuards(_ shape: TableShape) throws(StoreError) { try connection.makeGuards(shape.name) }
 
-    /// A sentence for each trigger that another program has made on a replicated table.
+    /// A warning for each trigger that another program has created on a replicated table.
     func triggersOfOthers() throws(StoreError) -> [String] {
         guard replica.options.guardsTables else { return [] }
         let triggers = try connection.prepareUncached(
@@ -82,8 +82,8 @@ extension SchemaEditor {
         while try triggers.step() {
             guard let table = catalog.table(named: triggers.text(1)) else { continue }
             sentences.append(
-                "the table \(table.name) has the trigger \(triggers.text(0)), which another program has made: it does not run when rows "
-                    + "come from other nodes, so what it writes is not the same everywhere. Drop it with sqlite3, and start again")
+                "the table \(table.name) has the trigger \(triggers.text(0)), which another program created: it does not fire "
+                    + "for rows from other nodes, so its effects differ between nodes. Drop it with sqlite3, and restart the agent")
         }
         return sentences
     }

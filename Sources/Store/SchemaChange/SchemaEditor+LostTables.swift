@@ -1,16 +1,16 @@
 import PatinaCore
 
-/// Replicated tables that another program has renamed or dropped: SQLite lets nobody forbid that.
+/// Recovery of replicated tables that another program has renamed or dropped, which SQLite cannot prevent.
 extension SchemaEditor {
     private struct LostTable {
         var id: Int64
         var name: String
-        /// What it is called now; nil when it is gone.
+        /// Its current name; nil when it was dropped.
         var present: String?
     }
 
-    /// Gives tables that the files declare their names back, and lets go of what was known of those that are gone, so that they can be made
-    /// anew. Returns what the owner of the database should know.
+    /// Restores the names of renamed tables that the files declare, and discards the metadata of dropped ones so that they can be created
+    /// again. Returns messages for the operator.
     func recoverLostTables(_ script: SchemaScript, _ owner: some TransactionOwner) throws(StoreError) -> [String] {
         func isDeclared(_ name: String) -> Bool { script.tables.contains { folded($0.shape.name) == folded(name) } }
         let lost = try lostTables().filter { isDeclared($0.name) }
@@ -20,7 +20,7 @@ extension SchemaEditor {
                 "SELECT count(*) FROM sqlite_schema WHERE type = 'view' AND name = "
                 + "\(Value.text(Array(table.shape.name.utf8)).literal) COLLATE NOCASE"
             guard try connection.integer(view) == 0 else {
-                throw table.error("another program has put a view in the place of table '\(table.shape.name)': drop the view with sqlite3")
+                throw table.error("another program has replaced table '\(table.shape.name)' with a view: drop the view with sqlite3")
             }
         }
         return try owner.write(changesMemory: true) { () throws(StoreError) in
@@ -30,12 +30,13 @@ extension SchemaEditor {
             for table in lost {
                 if let present = table.present, !isDeclared(present) {
                     try connection.execute("ALTER TABLE \(quoted(present)) RENAME TO \(quoted(table.name))")
-                    notes.append("another program had renamed the table \(table.name) to \(present): it has its name and its rows again")
+                    notes.append("another program had renamed the table \(table.name) to \(present): its name has been restored, and its "
+                        + "rows are intact")
                 } else {
                     try forget(table)
                     notes.append(
-                        "another program had dropped the table \(table.name): it is made anew, and what other nodes have of it comes back "
-                            + "with the next audits")
+                        "another program had dropped the table \(table.name): it has been recreated, and the next audits "
+                            + "restore its rows from other nodes")
                 }
             }
             try replica.reloadCatalog()
@@ -43,7 +44,7 @@ extension SchemaEditor {
         }
     }
 
-    /// Lets go of what was known of a table of Patina's own, if it is gone. Within a transaction.
+    /// Discards the metadata of one of Patina's own replicated tables if it was dropped. It runs inside a transaction.
     func forgetIfLost(_ name: String) throws(StoreError) {
         for table in try lostTables() where table.name == name { try forget(table) }
     }
@@ -62,7 +63,7 @@ extension SchemaEditor {
         return tables
     }
 
-    /// As if the table had been dropped by a schema file, but for the changes of peers that have waited for it since: these are wanted.
+    /// Like dropping the table through a schema file, except that deferred and future changes to it are still merged.
     private func forget(_ table: LostTable) throws(StoreError) {
         let columns = try SchemaBookkeeping.readColumns(connection, table: table.id)
         try dropGuards(table.name)
@@ -73,7 +74,7 @@ extension SchemaEditor {
             _ = try putAside(part)
         }
         try connection.execute("UPDATE __patina_tables SET name = NULL WHERE id = \(table.id)")
-        // Nobody wanted it dropped: audits may bring it back, and what peers write to it is wanted.
+        // The drop was unintended, so audits may restore the rows and peers' writes are still accepted.
         let dropped = try SchemaBookkeeping.noteDropped(connection, DroppedName(table: table.name), active: false)
         for (site, actor) in replica.sites.actors.enumerated() {
             for range in replica.ledger[actor]?.complete.ranges ?? [] {

@@ -17,13 +17,13 @@ struct SchemaEditor {
         let id = try tableID(name)
         for part in [name, Table.clockTable(of: name), Table.tombstoneTable(of: name)] { try dropGuards(part) }
         for part in [name, Table.clockTable(of: name), Table.tombstoneTable(of: name)] { _ = try putAside(part) }
-        // Its number stays, so that key lists can still be read.
+        // Its id stays registered, so that key lists can still be decoded.
         try connection.execute("UPDATE __patina_tables SET name = NULL WHERE id = \(id)")
-        // What waits for it is not for a table that gets its name next.
+        // Its held rows must not be merged into a later table of the same name.
         try connection.execute(
             "DELETE FROM __patina_held_rows WHERE table_name = \(Value.text(Array(name.utf8)).literal) COLLATE NOCASE")
         try noteDropped(DroppedName(table: name), table: id)
-        // Should the table come back without some of its columns, peers may still send what they held.
+        // If the table is recreated without some of its columns, peers may still send cells of those.
         for column in catalog.table(named: name)?.columns ?? [] {
             _ = try SchemaBookkeeping.noteDropped(connection, DroppedName(table: name, column: column.name))
         }
@@ -35,13 +35,12 @@ struct SchemaEditor {
         return table.id
     }
 
-    /// That of the next job of `upkeep`: no name has it yet.
+    /// The id of the next clean-up job, which makes a unique table name.
     func nextCleanupNumber() throws(StoreError) -> Int64 {
         try connection.integer("SELECT coalesce(max(seq), 0) + 1 FROM sqlite_sequence WHERE name = '__patina_cleanup'")
     }
 
-    /// Renames a table to a name of ours and has `upkeep` clear it away. Drops its indexes and the triggers of other programs. Returns the
-    /// new name.
+    /// Renames a table to a reserved name and schedules its removal. Its indexes and foreign triggers are dropped. Returns the new name.
     func putAside(_ name: String) throws(StoreError) -> String {
         if let shape = try connection.shape(of: name) {
             for index in shape.createdIndexes { try connection.execute("DROP INDEX \(quoted(index.name))") }
@@ -55,7 +54,7 @@ struct SchemaEditor {
             if !editor.isUnchanged { try redefine(shape.name, String(decoding: editor.result(), as: UTF8.self)) }
         }
         let aside = "\(Table.discardedPrefix)\(try nextCleanupNumber())"
-        // Views of other programs are not to follow the table to its new name.
+        // Other programs' views must not be rewritten to the new name.
         try connection.execute("PRAGMA legacy_alter_table = ON")
         defer { try? connection.execute("PRAGMA legacy_alter_table = OFF") }
         try connection.execute("ALTER TABLE \(quoted(name)) RENAME TO \(quoted(aside))")
@@ -63,7 +62,7 @@ struct SchemaEditor {
         return aside
     }
 
-    /// From now on changes of peers for it are left out, and every version that is here may lack cells of it.
+    /// Records a dropped name. Incoming changes to it are discarded from now on, and every stored version counts as thin.
     func noteDropped(_ name: DroppedName, table: Int64) throws(StoreError) {
         let dropped = try SchemaBookkeeping.noteDropped(connection, name)
         for (site, actor) in replica.sites.actors.enumerated() {
@@ -73,13 +72,13 @@ struct SchemaEditor {
         }
     }
 
-    /// Rows without a cell of a column hold its default, on every node, whenever it got the column: so also after the default changed.
-    /// Returns how many values it wrote.
+    /// Writes the current default into rows that have no cell for these columns. All nodes then show the same value, regardless of when
+    /// they added the column. Returns the number of values written.
     ///
-    /// - Parameter condition: SQL that a row has to satisfy as well.
+    /// - Parameter condition: an SQL condition that a row must also satisfy.
     @discardableResult
     func applyDefaults(of names: [String], _ shape: TableShape, where condition: String = "1") throws(StoreError) -> Int {
-        // The catalog as it was tells which numbers the columns have in the records.
+        // The old catalog has the columns' numbers in the clock records.
         guard let before = catalog.table(named: shape.name) else { preconditionFailure("only replicated tables are changed") }
         let defaults = DefaultValues()
         var count = 0
@@ -140,7 +139,7 @@ struct SchemaEditor {
         for index in indexes { try run(index.sql ?? "", at: script.indexPlaces[index.name] ?? (table.file, table.line)) }
     }
 
-    /// Runs a statement of a schema file. What SQLite has against it is an error of that place.
+    /// Runs a statement of a schema file, and reports SQLite's error at that file and line.
     func run(_ sql: String, at place: (file: String, line: Int)) throws(StoreError) {
         do throws(StoreError) {
             try connection.execute(sql)

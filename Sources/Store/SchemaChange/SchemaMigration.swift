@@ -15,8 +15,9 @@ struct SchemaMigration {
         self.writer = writer
     }
 
-    /// - Throws: what is against the files, and which declaration is accepted where an agent may have made the table; nothing has changed
-    ///   then.
+    /// Plans the changes, without making any.
+    ///
+    /// - Throws: the reason why the files cannot be applied, with advice if it concerns a built-in table.
     func plan(allowDestructive: Bool) throws(StoreError) -> SchemaPlan {
         var current = ""
         do throws(StoreError) {
@@ -56,19 +57,20 @@ struct SchemaMigration {
                 report.notes += notes
                 return report
             } catch {
-                // This frees the disk space that the failed transaction took in the log.
+                // This frees the disk space that the failed transaction took in the WAL.
                 if error.isOutOfSpace { checkpoint() }
                 let moved = error.isOutOfSpace ? plan.tables.filter { $0.movesColumnsAlone } : []
                 if !moved.isEmpty {
                     // The other changes can still be applied, and the rows are complete in the old order.
                     plan.tables.removeAll { $0.movesColumnsAlone }
                     notes += moved.map { table in
-                        "the columns of table \(table.table.shape.name) are not in their declared order, and there is no room to copy its "
-                            + "rows: name the columns in INSERT, make room, and reload the schema"
+                        "the columns of table \(table.table.shape.name) are not in their declared order, and there is not "
+                            + "enough disk space to copy its rows: name the columns in INSERT statements, free up space, and reload "
+                            + "the schema"
                     }
                     continue
                 }
-                // The definitions were tried out, so most likely it is a row: looking at each tells.
+                // The definitions were validated, so a row is the likely cause. Copying row by row identifies it.
                 guard error.isRefusedValue || error.isOfSchema, current < plan.tables.endIndex, plan.tables[current].change != nil,
                     !plan.tables[current].movesRowByRow
                 else { throw error }
@@ -77,15 +79,15 @@ struct SchemaMigration {
         }
     }
 
-    /// - Parameter current: the table that is being changed, for whoever catches an error.
+    /// - Parameter current: the index of the table that is being changed, for the caller's error handling.
     private func apply(_ plan: SchemaPlan, _ owner: some TransactionOwner, _ current: inout Int) throws(StoreError) -> SchemaReport {
         var report = SchemaReport()
         let editor = SchemaEditor(replica)
         let adopted = plan.tables.filter(\.isAdopted)
-        // ALTER TABLE looks at the rows with expressions that it compiles while it runs.
+        // ALTER TABLE validates the rows with expressions that it compiles while it runs.
         if plan.tables.contains(where: { $0.change != nil }) { connection.addBackportedFunctions() }
         report.adoption = try owner.write(changesMemory: true) { () throws(StoreError) in
-            // Records are about the columns as they were, and so are triggers.
+            // Unflushed clocks and temporary triggers refer to the old columns.
             try replica.clocks.fold()
             try ExactValues.unwatch(connection)
             if !adopted.isEmpty, let note = try CorrosionTables.remove(from: connection) { report.notes.append(note) }

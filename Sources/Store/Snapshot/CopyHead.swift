@@ -1,26 +1,26 @@
 import PatinaCore
 
-/// The first block of a copy: what the numbers in the others stand for.
+/// The first block of a snapshot. It lists the sender's sites, tables and columns, which the other blocks refer to by number.
 struct CopyHead {
     struct TableHead {
-        /// As key lists have it.
+        /// The table's id in the sender's key lists.
         var id: Int64
         var name: String
-        /// By the numbers that clock records know them by; empty for one that was dropped. Rows have their values in this order.
+        /// The column names by their numbers in clock records, empty for a dropped column. Rows have their values in this order.
         var columns: [String]
         /// As `CollectedTombstones`.
         var collected: (length: UInt64, newest: Int64)
     }
 
-    /// Of the blocks. It goes into `Catalog.copyShape`, so that builds which differ in it never begin a copy.
+    /// The format of the blocks. It is part of `Catalog.copyShape`, so releases with different formats never start a transfer.
     static let format: UInt64 = 1
 
     var shape: UInt64
-    /// By the giver's site numbers.
+    /// By the sender's site numbers.
     var sites: [(actor: ActorID, complete: IntervalSet)] = []
     var tables: [TableHead] = []
 
-    /// Of the snapshot that is open.
+    /// Describes the database as the open read transaction sees it.
     init(_ clocks: ClockTables) throws(StoreError) {
         shape = clocks.catalog.copyShape
         for (site, actor) in clocks.sites.actors.enumerated() {
@@ -55,7 +55,7 @@ struct CopyHead {
         return writer.bytes
     }
 
-    /// Tables, and columns of one, that a head may name: more than SQLite has.
+    /// The most tables, and columns per table, that a header may name. It exceeds SQLite's own limits.
     private static let nameLimit = 1 << 16
 
     init(block: [UInt8]) throws(MalformedInput) {
@@ -67,7 +67,7 @@ struct CopyHead {
             for _ in 0..<(try reader.readCount(limit: reader.remaining, of: "ranges of versions")) {
                 let (first, last) = (try reader.readVarint(), try reader.readVarint())
                 guard first > complete.max ?? 0, first <= last, last <= Bookkeeping.lastVersion else {
-                    throw MalformedInput("versions \(first) to \(last) are no range behind the one before")
+                    throw MalformedInput("versions \(first) to \(last) are not a range after the previous one")
                 }
                 complete.insert(first...last)
             }
@@ -79,26 +79,26 @@ struct CopyHead {
             for _ in 0..<(try reader.readCount(limit: Self.nameLimit, of: "columns")) { table.columns.append(try reader.readString()) }
             table.collected = (try reader.readVarint(), try reader.readSignedVarint())
             guard table.collected.length <= CellRun.versionLimit, (0...(.max / 2)).contains(table.collected.newest) else {
-                throw MalformedInput("what was forgotten of table \(table.name) is out of all bounds")
+                throw MalformedInput("the summary of collected tombstones of table \(table.name) is out of range")
             }
             tables.append(table)
         }
     }
 
-    /// Of a block of rows or tombstones: the place of its table here, and where its records begin.
+    /// For a block of rows or tombstones, the index of its table in `tables` and the offset of its records.
     func table(of block: [UInt8]) throws(StoreError) -> (place: Int, first: Int) {
         var reader = ByteReader(block.dropFirst())
-        guard let place = try? reader.readVarint(), place < UInt64(tables.count) else { throw .damagedCopy("a block is of no table") }
+        guard let place = try? reader.readVarint(), place < UInt64(tables.count) else { throw .damagedCopy("a block names an unknown table") }
         return (Int(place), block.count - reader.remaining)
     }
 }
 
 extension Catalog {
-    /// Equal where rows and clocks of one database mean the same in another: the same tables, keys, columns, affinities and defaults, in
-    /// whatever order they came and however they are spelled. Indexes and constraints are each node's own.
+    /// A hash that is equal for two databases if rows and clocks mean the same in both. It covers tables, keys, columns, affinities and
+    /// defaults, regardless of order and letter case. Indexes and constraints may differ between nodes.
     var copyShape: UInt64 {
         var sum = Fingerprint(high: 0, low: CopyHead.format)
-        // A database gets the table of pauses when it needs it.
+        // The pause table is created on demand.
         for table in tables where table.name != PauseSwitches.table {
             var hasher = Fingerprint.Hasher(seed: UInt64(table.keying.rawValue))
             hasher.combine(folded(table.name))
@@ -117,15 +117,15 @@ extension Catalog {
 }
 
 extension ClockTables {
-    /// Throws unless the tables and their clocks are all that the complete versions have left. A copy has nothing else, and would take
-    /// the place of nothing else.
+    /// Throws unless the tables and their clocks hold the entire effect of the complete versions. A snapshot carries nothing else, and
+    /// replaces nothing else.
     func checkPlainForCopy() throws(StoreError) {
         guard catalog.lost.isEmpty else { throw .noCopy("another program has dropped or renamed a replicated table") }
         guard try PauseSwitches.read(connection, catalog).isEmpty else { throw .noCopy("a table is paused") }
         for (rows, reason) in [
-            ("__patina_thin", "versions lack what was dropped from the schema"),
-            ("__patina_cleanup WHERE instr(name, '\(Table.stagedPrefix)') <> 1", "what was dropped from the schema is being cleared away"),
-            ("__patina_held", "values are held beside their tables"), ("__patina_held_rows", "rows are held beside their tables"),
+            ("__patina_thin", "versions lack cells of dropped tables or columns"),
+            ("__patina_cleanup WHERE instr(name, '\(Table.stagedPrefix)') <> 1", "dropped tables or columns are still being removed"),
+            ("__patina_held", "the database has held values"), ("__patina_held_rows", "the database has held rows"),
         ] where try connection.integer("SELECT EXISTS (SELECT 1 FROM \(rows))") != 0 {
             throw .noCopy(reason)
         }

@@ -1,16 +1,16 @@
 import PatinaCore
 
-/// Writes the records of a copy into their tables, within the open transaction, with the numbers that sites, tables and columns have
-/// here. The copy is a stranger's word: every record is read, and none is stored that the store would take for damage later.
+/// Writes the records of a snapshot into the tables inside the open transaction, translating the sender's site, table and column numbers.
+/// The snapshot is untrusted: every record is validated, so that nothing is stored that would later look like corruption.
 struct CopyInstaller {
     private struct Target {
         var table: Table
-        /// For each of the giver's numbers of columns the one here; -1 for one that it has dropped.
+        /// The local number of each of the sender's columns; -1 for one that it has dropped.
         let recordNumbers: [Int]
-        /// Of a row: rowid, where it is not the key; key; values in the giver's order.
+        /// The columns of a row: the rowid unless it is the key, the key, and the values in the sender's order.
         let names: [String]
 
-        /// The first failure ends the whole transaction. With ABORT, SQLite would keep a journal to take back the rows before it.
+        /// Any failure ends the whole transaction, so OR FAIL is used. OR ABORT would make SQLite keep a statement journal.
         func insert(rows: Int) -> String {
             let row = "(\(names.map { _ in "?" }.joined(separator: ", ")))"
             return "INSERT OR FAIL INTO \(quoted(table.name)) (\(names.map(quoted).joined(separator: ", "))) "
@@ -18,25 +18,25 @@ struct CopyInstaller {
         }
     }
 
-    /// The statements of the table whose rows come at present.
+    /// The statements for the current table.
     private struct Inserts {
         let table: Table
         let one: PreparedStatement
         let many: PreparedStatement
-        /// Rows that `many` takes.
+        /// The number of rows that `many` inserts.
         let rows: Int
     }
 
-    /// Rows in one statement at most, and their parameters: starting it and finding the end of the table costs more than a row does.
+    /// The most rows and parameters in one statement. Starting a statement and seeking to the table's end costs more than a row.
     private static let rowsTogether = 32
     private static let parametersTogether = 512
-    /// The first block of a table that is worth compiling such a statement.
+    /// A table's first block must have this size to justify compiling such a statement.
     private static let manyRowsBytes = 16 << 10
 
     private let replica: ReplicaState
     private let head: CopyHead
     private let spool: CopySpool
-    /// By the giver's site numbers, by the places of tables in the head, and by the giver's ids of tables.
+    /// The local sites by the sender's site numbers. The next two map the header's table positions and the sender's table ids.
     private(set) var sites: [Int] = []
     private var targets: [Target] = []
     private var tablesByID: [Int64: Table] = [:]
@@ -46,8 +46,8 @@ struct CopyInstaller {
     private var hasHashedKeys = false
 
     /// - Parameters:
-    ///   - spool: of blocks behind the head.
-    ///   - known: `sites` of an earlier one.
+    ///   - spool: the blocks that follow the header.
+    ///   - known: the `sites` of an earlier installer for the same snapshot.
     init(_ head: CopyHead, _ spool: CopySpool, sites known: [Int]? = nil, into replica: ReplicaState) throws(StoreError) {
         (self.replica, self.head, self.spool, sites) = (replica, head, spool, known ?? [])
         for (actor, complete) in head.sites.dropFirst(sites.count) {
@@ -56,12 +56,12 @@ struct CopyInstaller {
         }
         for given in head.tables {
             guard let table = replica.catalog.table(named: given.name), tablesByID.updateValue(table, forKey: given.id) == nil else {
-                throw .damagedCopy("it has a table \(given.name) that its shape has not")
+                throw .damagedCopy("its table \(given.name) does not match its schema hash")
             }
             let names = given.columns.filter { !$0.isEmpty }
             let columns = names.compactMap { table.columnNumbers[$0] }
             guard columns.count == names.count, columns.sorted().elementsEqual(table.columns.indices) else {
-                throw .damagedCopy("its table \(table.name) has other columns than its shape")
+                throw .damagedCopy("the columns of its table \(table.name) do not match its schema hash")
             }
             let numbers = given.columns.map { name in
                 name.isEmpty ? -1 : table.columnNumbers[name].map { table.recordNumbers?[$0] ?? $0 } ?? -1
@@ -72,7 +72,7 @@ struct CopyInstaller {
         }
         let named = Set(targets.map(\.table.id))
         guard named.count == targets.count, replica.catalog.tables.allSatisfy({ named.contains($0.id) || $0.name == PauseSwitches.table })
-        else { throw .damagedCopy("it has other tables than its shape") }
+        else { throw .damagedCopy("its tables do not match its schema hash") }
     }
 
     /// Calls `body` until it has read all records of a block.
@@ -93,10 +93,10 @@ struct CopyInstaller {
 
     // MARK: Versions
 
-    /// By the sites here: the versions for which the copy stands.
+    /// By local site, the versions that the snapshot covers.
     ///
-    /// A twin of this database may have given our numbers to other writes. So an own version of which something is left here counts only
-    /// if the copy has the same one; where the copy has nothing of it, it is merged once more, and loses if it was overwritten.
+    /// A clone may have used this actor's numbers for other writes. So a local version that still has rows counts only if the snapshot has
+    /// the same version. If the snapshot has nothing of it, it is merged again, and loses if it was overwritten.
     func versionsToTake() throws(StoreError) -> [IntervalSet] {
         var given = [IntervalSet](repeating: IntervalSet(), count: replica.sites.count)
         for (site, entry) in zip(sites, head.sites) { given[site] = entry.complete }
@@ -110,7 +110,7 @@ struct CopyInstaller {
                     let ours = try Bookkeeping.readVersion(replica.connection, site: own, theirs.version, actor: replica.actor)
                 else { return }
                 guard ours.timestamp == theirs.timestamp, ours.lastSequence == theirs.lastSequence else {
-                    throw StoreError.noCopy("version \(ours.version) of this node is another one in the copy")
+                    throw StoreError.noCopy("version \(ours.version) of this node differs from the one in the snapshot")
                 }
                 same.insert(ours.version)
             }
@@ -124,10 +124,10 @@ struct CopyInstaller {
         return given
     }
 
-    /// The site here of a version that the copy must have complete.
+    /// The local site of a version, which must be complete in the snapshot.
     private func site(_ site: UInt64, of version: UInt64) throws(MalformedInput) -> Int {
         guard site < UInt64(sites.count), head.sites[Int(site)].complete.contains(version) else {
-            throw MalformedInput("it names version \(version) of site \(site), which it has not")
+            throw MalformedInput("it refers to version \(version) of site \(site), which it does not contain")
         }
         return sites[Int(site)]
     }
@@ -169,7 +169,7 @@ struct CopyInstaller {
         return table
     }
 
-    /// The same list with the ids that its tables have here.
+    /// Translates a key list to local table ids.
     private func keyList(_ bytes: UnsafeRawBufferPointer) throws(MalformedInput) -> [UInt8] {
         var (reader, list) = (RecordReader(bytes), [UInt8]())
         list.reserveCapacity(bytes.count + 2)
@@ -211,7 +211,7 @@ struct CopyInstaller {
         var (place, hasLeftVersions) = (CopySpool.Place(), false)
         while true {
             let (kind, block) = try spool.block(at: &place)
-            // Those behind others were not looked at by `versionsToTake`.
+            // `versionsToTake` has checked only the leading blocks of versions.
             guard kind != .head, kind != .versions || !hasLeftVersions else { throw .damagedCopy("a block is out of place") }
             hasLeftVersions = kind != .versions
             switch kind {
@@ -237,7 +237,8 @@ struct CopyInstaller {
             try Bookkeeping.writeMeta(connection, CollectedTombstones.key(table, "newest"), given.collected.newest)
             table.collected = nil
         }
-        // The giver has looked for their rows already. Keys that come later have to be compared, those that are merged again first.
+        // The sender has already searched for their rows. Later keys must be compared with them, starting with the versions that are merged
+        // again.
         if hasHashedKeys {
             try Bookkeeping.writeMeta(replica.connection, HashedKey.metaKey, 1)
             replica.catalog.mayHaveHashedKeys = true
@@ -247,10 +248,10 @@ struct CopyInstaller {
 
     // MARK: Rows
 
-    /// The table here for a place in the head.
+    /// The local table for a position in the header.
     func table(at place: Int) -> Table { targets[place].table }
 
-    /// Writes blocks of rows to the one that stands in for their table.
+    /// Writes blocks of rows to their staging table.
     mutating func write(rows blocks: [[UInt8]], to stage: StagedTable) throws(StoreError) {
         let table = Table(stage.description, mayHaveTombstones: false, connection: replica.connection)
         for block in blocks {
@@ -280,7 +281,7 @@ struct CopyInstaller {
             var again = reader
             for index in 0..<Int32(inserts.rows) {
                 guard !reader.isAtEnd else {
-                    // Too few are left. Their clocks are on their way already.
+                    // Too few rows are left for the multi-row statement. Their clocks are already in the batch.
                     while !again.isAtEnd {
                         _ = try Self.bind(rowAt: &again, of: table, to: inserts.one, 1..<width + 1)
                         try inserts.one.run()
@@ -309,7 +310,7 @@ struct CopyInstaller {
         let (key, clock) = (try reader.readBytes(), try reader.readBytes())
         if table.isPlainKey(key) {
             next = try insert.bindBorrowed(next, plainKey: key)
-            // Behind the number of columns and the type.
+            // The integer follows the column count and the type byte.
             if table.keying == .rowidAlias { for index in 2..<key.count { rowid = rowid << 8 | Int64(key[index]) } }
         } else {
             let values = try PackedKey.decode(Array(key))
@@ -337,12 +338,12 @@ struct CopyInstaller {
         }
     }
 
-    /// Leaves in `record` what the giver's record says, with the numbers of this database.
+    /// Translates the sender's clock record to local numbers, into `record`.
     private mutating func translate(
         clock: UnsafeRawBufferPointer, of key: UnsafeRawBufferPointer, _ target: Target, _ cells: UnsafeMutableBufferPointer<CellClock>
     ) throws(MalformedInput) {
         let (given, count) = try ClockRecord.decode(clock, keying: target.table.keying, sites: sites.count, into: cells)
-        if let hash = given.hash, hash != UInt32(truncatingIfNeeded: keyHash(key)) { throw MalformedInput("a clock is of another row") }
+        if let hash = given.hash, hash != UInt32(truncatingIfNeeded: keyHash(key)) { throw MalformedInput("a clock belongs to another row") }
         var sentinel = given.sentinel
         if let found = sentinel { sentinel?.site = found.isDerived ? sites[found.site] : try site(UInt64(found.site), of: found.version) }
         var (last, isSorted) = ((site: -1, version: UInt64(0), here: 0), true)

@@ -1,7 +1,7 @@
 import PatinaCore
 
-/// Writes what the complete versions of a database have left, as of one snapshot, to a spool: step by step, in memory that does not grow
-/// with the database. What is local to the node is never read.
+/// Produces a snapshot: it writes the rows, clocks and versions of one read transaction to a spool, step by step and in constant memory.
+/// Node-local data is never read.
 final class CopyMaker {
     /// Records of one kind.
     private struct Part {
@@ -19,7 +19,7 @@ final class CopyMaker {
     @exclusivity(unchecked) private var block: [UInt8] = []
     @exclusivity(unchecked) private var key: [UInt8] = []
 
-    /// - Parameter clocks: of a snapshot that stays open until the last step.
+    /// - Parameter clocks: their read transaction must stay open until the last step.
     init(_ clocks: ClockTables, into spool: CopySpool, blockBytes: Int) throws(StoreError) {
         try clocks.checkPlainForCopy()
         try spool.append(block: try CopyHead(clocks).block)
@@ -103,7 +103,7 @@ final class CopyMaker {
         }
     }
 
-    /// False when the row has none.
+    /// Returns false when the row has no clock.
     private func appendClock(
         _ row: PreparedStatement, of table: Table, rowid: Int64, _ key: UnsafeRawBufferPointer
     ) throws(StoreError) -> Bool {

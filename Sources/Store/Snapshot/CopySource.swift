@@ -1,17 +1,18 @@
 import CSQLite
 import PatinaCore
 
-/// Carries out the tasks of a node that gives copies. Not sendable: one thread at a time owns it.
+/// Performs the storage tasks of a snapshot's sender: estimating, producing and reading it. It is not `Sendable`: one thread at a time may
+/// use it.
 package final class CopySource {
     private let location: StoreLocation
     private let scale: StoreScale
-    /// Bytes of a write-ahead log that is not held back any longer than must be: the agent warns of one so long.
+    /// The WAL size at which the agent warns. Beyond it, the snapshot should be finished as fast as possible.
     private let longLog: Int64
     private var spool: CopySpool?
-    /// While the copy is not whole.
+    /// Set while the snapshot is being produced.
     private var making: (maker: CopyMaker, reader: ReaderClocks)?
 
-    /// With connections of its own, beside the writer.
+    /// Creates one that reads on its own connections.
     package convenience init(_ source: ReaderSource) { self.init(source.location, source.options) }
 
     init(_ location: StoreLocation, _ options: StoreOptions) {
@@ -22,13 +23,14 @@ package final class CopySource {
 
     deinit { endMaking() }
 
-    /// It keeps no copy, so nothing is lost with it.
+    /// It holds no snapshot, so it can be discarded.
     package var isIdle: Bool { spool == nil }
 
     /// Never fails: whether the storage is broken is for the writer to find out.
     package func perform(_ task: CopyTask) -> CopyResult { perform(task, writer: nil) }
 
-    /// - Parameter writer: reads in place of a connection of its own. It has other things to do, so a copy is made in one step then.
+    /// - Parameter writer: reads on the writer's connection instead. That cannot keep a transaction open, so the snapshot is produced in
+    ///   one step.
     func perform(_ task: CopyTask, writer: ClockTables?) -> CopyResult {
         do throws(StoreError) {
             switch task {
@@ -40,7 +42,7 @@ package final class CopySource {
                     throw error
                 }
             case .read(let offset, let count, let kept):
-                guard let spool else { throw .noCopy("no copy was made") }
+                guard let spool else { throw .noCopy("no snapshot was produced") }
                 spool.bytes.forget(before: kept)
                 return .piece(try spool.bytes.read(at: offset, count: count))
             case .dropMade:
@@ -71,12 +73,13 @@ package final class CopySource {
                 throw error
             }
         }
-        guard let spool, let isWhole = try making?.maker.step() else { throw .noCopy("no copy is being made") }
+        guard let spool, let isWhole = try making?.maker.step() else { throw .noCopy("no snapshot is being produced") }
         if isWhole { endMaking() }
         return .made(bytes: spool.bytes.count, isWhole: isWhole, isUrgent: heldLogBytes > longLog)
     }
 
-    /// Not the size of its file, which stays large for a while after a bulk load; and none of a log that is all checkpointed.
+    /// The size of the WAL that the read transaction holds back. The file's size would be misleading, since it stays large after a bulk
+    /// load.
     private var heldLogBytes: Int64 {
         guard let making, let index = WALIndex(making.reader.connection), index.backfilled != index.frames else { return 0 }
         return index.bytes
@@ -88,7 +91,7 @@ package final class CopySource {
         var facts = CopyFacts(shape: clocks.catalog.copyShape, room: SpoolBytes.room(beside: location))
         let pages = try connection.integer("PRAGMA page_count") - connection.integer("PRAGMA freelist_count")
         facts.databaseBytes = UInt64(clamping: pages * (try connection.integer("PRAGMA page_size")))
-        // By their ids, so that no version is looked at twice, whatever is asked.
+        // The versions are collected by id, so that overlapping requests count each only once.
         var ids = IntervalSet()
         var parts: [UInt64: UInt64] = [:]
         for want in wants {
@@ -102,7 +105,7 @@ package final class CopySource {
                 ids.insert(UInt64(Bookkeeping.versionID(site, versions.lowerBound))...UInt64(Bookkeeping.versionID(site, last)))
             }
         }
-        // Where a version of Corrosion ends is not known: a byte of its key list stands for a cell.
+        // The length of a version imported from Corrosion is unknown, so each byte of its key list counts as one cell.
         let sum = try connection.prepareUncached(
             """
             SELECT coalesce(sum(CASE last_sequence WHEN \(ImportedVersions.lastSequence)
@@ -123,7 +126,7 @@ package final class CopySource {
         return facts
     }
 
-    /// Cells that one version counts at most, so that no sum overflows.
+    /// The most cells that one version counts for, so that no sum overflows.
     private static let cellLimit: UInt64 = 1 << 30
 
     // MARK: Snapshots
@@ -141,7 +144,7 @@ package final class CopySource {
         return try body(writer)
     }
 
-    /// Nothing is mapped into memory: each page is read once.
+    /// Opens a reader without memory mapping, since each page is read once.
     private func beginReading() throws(StoreError) -> (ReaderClocks, ClockTables) {
         let reader = ReaderClocks(try Connection(location, readOnly: true, userStatementLimit: 0))
         do throws(StoreError) {

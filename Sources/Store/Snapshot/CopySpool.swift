@@ -1,26 +1,26 @@
 import PatinaCore
 
-/// A copy that is given or taken, as *blocks*: a length, a kind with its records, and a fingerprint of all blocks so far
-/// (`docs/internals/snapshot-transfer.md`).
+/// Stores a snapshot that is being sent or received as *blocks*. Each has a length, a kind, its records, and a running checksum of all
+/// blocks so far (`docs/internals/snapshot-transfer.md`).
 final class CopySpool {
     enum Kind: UInt8 {
         case head = 1
         case versions, pages, rows, tombstones, end
     }
 
-    /// Where the next block is, and the fingerprint of those before it.
+    /// The offset of the next block, and the checksum of the earlier ones.
     struct Place {
         fileprivate var offset: UInt64 = 0
         fileprivate var sum = Fingerprint.zero
     }
 
-    /// Bytes of a block: a larger row ends the copy.
+    /// The maximum size of a block. A larger row makes the snapshot fail.
     static let blockLimit = 64 << 20
 
     let bytes: SpoolBytes
     private var sum = Fingerprint.zero
 
-    /// - Parameter memory: so many of the latest bytes are not written to a file.
+    /// - Parameter memory: this many of the newest bytes are kept in memory instead of a file.
     init(beside location: StoreLocation, memory: Int = 0) { bytes = SpoolBytes(beside: location, memory: memory) }
 
     private static func fingerprint(_ block: [UInt8], behind sum: Fingerprint) -> Fingerprint {
@@ -40,14 +40,14 @@ final class CopySpool {
         for part in [before.bytes, block, behind.bytes] { try bytes.append(part) }
     }
 
-    /// The block at a place, kind first, if it is as it was made. Moves the place behind it.
+    /// Reads and verifies the block at `place`, and advances past it. The bytes start with the kind.
     func block(at place: inout Place) throws(StoreError) -> (kind: Kind, bytes: [UInt8]) {
         let length = try Self.length(try bytes.read(at: place.offset, count: 4)[...], at: place)
         let block = try bytes.read(at: place.offset + 4, count: length)
         return try Self.check(block, against: try bytes.read(at: place.offset + 4 + UInt64(length), count: 16)[...], at: &place)
     }
 
-    /// Of the block that the bytes begin with.
+    /// The length of the block at the start of `bytes`.
     private static func length(_ bytes: ArraySlice<UInt8>, at place: Place) throws(StoreError) -> Int {
         var reader = ByteReader(bytes)
         guard let length = try? Int(reader.readUInt32()), (1...blockLimit).contains(length) else {
@@ -62,20 +62,20 @@ final class CopySpool {
         var reader = ByteReader(behind)
         let sum = fingerprint(block, behind: place.sum)
         guard (try? reader.readFingerprint()) == sum else {
-            throw .damagedCopy("the block at byte \(place.offset) is not the one that was made")
+            throw .damagedCopy("the checksum of the block at byte \(place.offset) does not match")
         }
         guard let kind = Kind(rawValue: block[0]) else { throw .damagedCopy("a block is of the unknown kind \(block[0])") }
         place = Place(offset: place.offset + 20 + UInt64(block.count), sum: sum)
         return (kind, block)
     }
 
-    /// Finds the blocks in bytes that come in any pieces.
+    /// Splits a byte stream into blocks.
     struct Decoder {
         private var place = Place()
         /// Less than one block.
         private var buffer: [UInt8] = []
 
-        /// Those that are whole now, and as they were made.
+        /// Returns the blocks that are now complete, after verifying them.
         mutating func take(_ bytes: [UInt8]) throws(StoreError) -> [(kind: Kind, bytes: [UInt8])] {
             buffer += bytes
             var (blocks, start): ([(kind: Kind, bytes: [UInt8])], Int) = ([], 0)
@@ -91,8 +91,8 @@ final class CopySpool {
 }
 
 extension StoreError {
-    /// Why there is no copy. Never fatal: versions do the same.
+    /// The reason why a snapshot is refused. It is never fatal, because sync can transfer the same data as versions.
     static func noCopy(_ reason: String) -> StoreError { .statementRefused(message: reason, sql: "") }
 
-    static func damagedCopy(_ reason: String) -> StoreError { .noCopy("the copy is damaged: \(reason)") }
+    static func damagedCopy(_ reason: String) -> StoreError { .noCopy("the snapshot is damaged: \(reason)") }
 }

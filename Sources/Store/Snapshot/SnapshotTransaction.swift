@@ -15,10 +15,10 @@ struct SnapshotTransaction {
         self.owner = owner
     }
 
-    /// Bound of the page cache, and of a sort, while a copy is written: that is hardly read again.
+    /// The limit on the page cache and on sorts while a snapshot is written. Those pages are rarely read again.
     private static let copyCacheKiB: Int64 = 16 << 10
 
-    /// Runs a transaction that writes a copy, or a part of it, in memory that does not grow with that.
+    /// Runs a transaction that writes all or a part of a snapshot, in bounded memory.
     func writeCopy<Result>(_ head: CopyHead, _ body: () throws(StoreError) -> Result) throws(StoreError) -> Result {
         if head.tables.contains(where: { $0.name == PauseSwitches.table }) { try SchemaEditor(replica).makePauseTable(owner) }
         let cache = try connection.integer("PRAGMA cache_size")
@@ -32,7 +32,7 @@ struct SnapshotTransaction {
         }
     }
 
-    /// Throws where replacing the rows would lose something, or do something else besides.
+    /// Throws if replacing the rows would lose data or have side effects.
     func checkFitForCopy() throws(StoreError) {
         try clocks.checkPlainForCopy()
         guard replica.crashGuard.policy.takesSnapshots else { throw .noCopy("replicated rows have crashed this agent") }
@@ -42,9 +42,9 @@ struct SnapshotTransaction {
             guard let shape = try listing.shape(of: table.name), shape.replicatedColumns.count == table.columns.count,
                 shape.triggers.isEmpty
             else { throw .noCopy("another program has added a column or a trigger to table \(table.name)") }
-            // Should the giver lack such a deletion, nothing here could tell it any more.
+            // If the sender lacked such a deletion, this node could no longer detect that.
             guard try CollectedTombstones(of: table, connection).length == 0 else {
-                throw .noCopy("deletions of table \(table.name) were forgotten here")
+                throw .noCopy("tombstones of table \(table.name) were collected here")
             }
         }
     }
@@ -52,7 +52,7 @@ struct SnapshotTransaction {
     /// Replaces all rows with the snapshot's, then merges the local versions that the snapshot lacks. It runs inside `writeCopy`.
     func replaceRows(by copy: TakenCopy, _ head: CopyHead) throws(StoreError) {
         try checkFitForCopy()
-        guard head.shape == catalog.copyShape else { throw .noCopy("the copy has other tables or columns") }
+        guard head.shape == catalog.copyShape else { throw .noCopy("the snapshot has different tables or columns") }
         var installer = try CopyInstaller(head, copy.spool, into: replica)
         let given = try installer.versionsToTake()
         let kept = try readVersions(notAmong: given)
@@ -69,10 +69,10 @@ struct SnapshotTransaction {
         try merge(kept: kept.chunks, kept.empties)
     }
 
-    /// What is left of the complete versions that a copy lacks, as a peer would be sent it. What has overwritten the rest of them is among
-    /// them, or in the copy.
+    /// Reads the complete versions that the snapshot lacks, as they would be served to a peer. Whatever has overwritten parts of them is
+    /// among them or in the snapshot.
     ///
-    /// - Parameter given: by site.
+    /// - Parameter given: the snapshot's versions, by site.
     private func readVersions(notAmong given: [IntervalSet]) throws(StoreError) -> (chunks: [Chunk], empties: [EmptyVersions]) {
         var wants: [ReadRequest.Want] = []
         for (site, actor) in replica.sites.actors.enumerated() {
@@ -88,10 +88,10 @@ struct SnapshotTransaction {
             wants = remaining
             bytes += more.reduce(0) { $0 + $1.body.count + MemoryLayout<Chunk>.size }
             guard bytes <= replica.options.limits.heldBytes else {
-                throw .noCopy("this node has more than \(replica.options.limits.heldBytes) bytes of versions that the copy lacks")
+                throw .noCopy("this node has more than \(replica.options.limits.heldBytes) bytes of versions that the snapshot lacks")
             }
         }
-        // They are served newest first. Where deletions were forgotten, a change is refused before the insertion of its row.
+        // They are served newest first, but with tombstone collection an update that precedes its row's insertion is refused.
         chunks.sort { (one: Chunk, other: Chunk) -> Bool in
             if one.timestamp != other.timestamp { return one.timestamp < other.timestamp }
             if one.id.actor != other.id.actor { return one.id.actor < other.id.actor }
@@ -101,7 +101,7 @@ struct SnapshotTransaction {
         return (chunks, empties)
     }
 
-    /// Takes away what complete versions have left, and notes those of the copy in their place. Parts of other versions stay.
+    /// Deletes all rows, clocks and complete versions, and records the snapshot's versions instead. Chunks of other versions are kept.
     private func forgetRows(for given: [IntervalSet]) throws(StoreError) {
         let names = catalog.tables.flatMap { [$0.name, $0.clockTable, $0.tombstoneTable] }
         for name in names + ["__patina_versions", "__patina_key_pages", "__patina_ledger"] {
@@ -116,7 +116,7 @@ struct SnapshotTransaction {
                 try backlog.stopWaiting(site, range)
             }
         }
-        // Readers let go of the clocks that were not folded when they see this move.
+        // Readers drop their overlays when they see this value change.
         let folded = Bookkeeping.versionID(replica.ownSite, max(replica.ledger.head(of: replica.actor), given[replica.ownSite].max ?? 0))
         try Bookkeeping.writeMeta(connection, "folded", folded)
         replica.overlay.restart(at: folded)
@@ -133,7 +133,7 @@ struct SnapshotTransaction {
         }
         for empty in empties { try batch.apply(empty) }
         try batch.applyRefusedAgain(chunks)
-        if let refused = batch.refused.first { throw .noCopy("version \(refused.id) does not go with the copy: \(refused.reason)") }
+        if let refused = batch.refused.first { throw .noCopy("version \(refused.id) cannot be merged with the snapshot: \(refused.reason)") }
         try batch.writeRanges()
     }
 }

@@ -1,29 +1,29 @@
 import Glibc
 import PatinaCore
 
-/// Bytes that grow at the end and may be forgotten at the beginning. The latest are in memory; the others are in a file beside the database
-/// that has no name, so that nothing is left of it however the process ends. No error is fatal: nothing is wrong with the database then.
+/// A byte queue that is appended at the end and may be trimmed at the start. The newest bytes are in memory, and the others in an unlinked
+/// file beside the database, which disappears with the process. Its errors are never fatal, since they do not affect the database.
 final class SpoolBytes {
     private(set) var count: UInt64 = 0
     private let directory: String
     private let memoryLimit: UInt64
-    /// The bytes before it are forgotten.
+    /// The bytes before this offset have been discarded.
     private var first: UInt64 = 0
-    /// Has those from its start to `memoryStart`.
+    /// Holds the bytes from its `start` to `memoryStart`.
     private var file: (descriptor: CInt, start: UInt64)?
     private var parts = Queue<(offset: UInt64, bytes: [UInt8])>()
 
     private var memoryStart: UInt64 { parts.first?.offset ?? count }
     var bytesInFile: UInt64 { file.map { memoryStart - $0.start } ?? 0 }
 
-    /// - Parameter memory: bytes at most. There is no bound for a database that is no file of the system.
+    /// - Parameter memory: the most bytes to keep in memory. There is no limit for a database without a real file.
     init(beside location: StoreLocation, memory: Int) {
         (directory, memoryLimit) = if case .file(let path) = location { (CopyFile.directory(of: path), UInt64(memory)) } else { ("", .max) }
     }
 
     deinit { closeFile() }
 
-    /// Bytes that are free where the file would be.
+    /// The free space on the file system that would hold the file.
     static func room(beside location: StoreLocation) -> UInt64 {
         guard case .file(let path) = location else { return UInt64(UInt32.max) }
         var status = statvfs()
@@ -39,7 +39,7 @@ final class SpoolBytes {
         }
     }
 
-    /// The file goes as a whole: most file systems write to the disk what they are to cut a hole in.
+    /// Discards bytes. The file is only dropped as a whole, because most file systems write data to disk before they punch a hole in it.
     func forget(before offset: UInt64) {
         first = max(first, min(offset, count))
         guard first >= memoryStart else { return }
@@ -49,7 +49,7 @@ final class SpoolBytes {
 
     func read(at offset: UInt64, count wanted: Int) throws(StoreError) -> [UInt8] {
         guard offset <= count, UInt64(wanted) <= count - offset else { throw .damagedCopy("it ends after \(count) bytes") }
-        guard offset >= first else { throw .noCopy("the first \(first) bytes of the copy are there no more") }
+        guard offset >= first else { throw .noCopy("the first \(first) bytes of the snapshot have been discarded") }
         let stored = Int(min(UInt64(wanted), memoryStart - min(offset, memoryStart)))
         var bytes = [UInt8](unsafeUninitializedCapacity: wanted) { buffer, filled in
             while let file, filled < stored {
@@ -99,5 +99,5 @@ final class SpoolBytes {
         file = nil
     }
 
-    private static func failure() -> StoreError { .noCopy("the file of the copy: \(String(cString: strerror(errno)))") }
+    private static func failure() -> StoreError { .noCopy("the snapshot's temporary file: \(String(cString: strerror(errno)))") }
 }

@@ -1,22 +1,22 @@
 import PatinaCore
 
-/// A table out of sight that takes the rows and clocks of a copy while the rest is still on its way, and gives its pages to the replicated
-/// table in the end (`docs/internals/snapshot-transfer.md`).
+/// A hidden staging table that receives a snapshot's rows and clocks during the transfer, and finally hands its pages to the replicated
+/// table (`docs/internals/snapshot-transfer.md`).
 ///
-/// It stores rows exactly as that one does, but has none of its indexes: keys come in any order, and each commit would write pages all
-/// over them. It is listed for clean-up from the start, so whichever build opens what a crash or a backup has of it clears it away.
+/// It stores rows exactly as that table does, but has none of its indexes, because random keys would dirty index pages in every commit. It
+/// is registered for clean-up from the start, so any release removes what a crash or a backup leaves of it.
 struct StagedTable {
-    /// Of the replicated table, under the name of this one.
+    /// The replicated table's description, under the staging table's name.
     let description: TableDescription
-    /// The replicated table as it was.
+    /// The replicated table's name and definition when staging began.
     private let original: (name: String, sql: String)
-    /// Transactions that have written to it. The database counts them, too: another program may put back a backup that has fewer.
+    /// The number of transactions that have written to it. The database counts them too, to detect a restored backup that has fewer.
     private var steps: Int64 = 0
 
-    /// Of a table whose definition has no such twin. Its rows have to wait for the end.
-    static let impossible = StoreError.noCopy("no table can be made that stores rows in the same way")
+    /// The error for a table whose definition allows no staging table. Its rows are spooled instead.
+    static let impossible = StoreError.noCopy("no staging table can store rows in the same way")
 
-    /// Makes it, within the open transaction.
+    /// Creates the staging table inside the open transaction.
     init(named name: String, for table: Table, _ connection: Connection) throws(StoreError) {
         original = (table.name, try Self.make(name, like: table.name, connection).sql)
         _ = try Self.make(Table.clockTable(of: name), like: table.clockTable, connection)
@@ -42,7 +42,7 @@ struct StagedTable {
         guard try connection.shape(of: name)?.storesRows(as: shape) == true,
             try keyOrder(of: name, connection) == keyOrder(of: model, connection)
         else { throw impossible }
-        // VACUUM numbers the rows of a table anew that has no index at all.
+        // VACUUM would renumber the rows of a table without any index.
         if shape.keying == .rowid {
             try connection.execute(
                 "CREATE INDEX \(quoted(name + "_none")) ON \(quoted(name)) (\(quoted(shape.keyColumns[0].name))) WHERE 0")
@@ -52,7 +52,7 @@ struct StagedTable {
         return shape
     }
 
-    /// The columns of a table WITHOUT ROWID as its records have them, and how those are sorted. Empty for another table.
+    /// The stored columns of a WITHOUT ROWID table, with their sort order. It is empty for other tables.
     private static func keyOrder(of table: String, _ connection: Connection) throws(StoreError) -> [String] {
         try texts("SELECT cid || ' ' || coll || ' ' || \"desc\" FROM pragma_index_xinfo(?1) ORDER BY seqno", table, connection)
     }
@@ -65,14 +65,14 @@ struct StagedTable {
         return texts
     }
 
-    /// Throws when its rows and clocks do not fit the replicated table any more. Indexes may have come and gone.
+    /// Throws when the staged rows and clocks no longer fit the replicated table. Changed indexes do not matter.
     func checkFit(_ catalog: Catalog, _ connection: Connection) throws(StoreError) {
         let definition = "SELECT sql FROM sqlite_schema WHERE type = 'table' AND name = ?1"
         guard catalog.table(withID: description.id)?.columnsByRecordNumber == description.columnsByRecordNumber,
             try Self.texts(definition, original.name, connection) == [original.sql]
-        else { throw .noCopy("table \(original.name) was changed while the copy came") }
+        else { throw .noCopy("table \(original.name) was altered during the snapshot transfer") }
         guard try Self.texts("SELECT cursor FROM __patina_cleanup WHERE name = ?1", description.name, connection) == ["\(steps)"] else {
-            throw .noCopy("the database was put back while the copy came")
+            throw .noCopy("the database was rolled back during the snapshot transfer")
         }
     }
 
@@ -84,15 +84,15 @@ struct StagedTable {
 
     // MARK: The exchange
 
-    /// Of rows and of clocks.
+    /// The row tables and the clock tables.
     private var pairs: [(staged: String, replicated: String)] {
         [(description.name, original.name), (Table.clockTable(of: description.name), Table.clockTable(of: original.name))]
     }
 
-    /// Gives their pages to the replicated tables, which must be empty, and fills the indexes of those. Within the open transaction; the
-    /// catalog has to be loaded anew.
+    /// Swaps the root pages with those of the replicated tables, which must be empty, and rebuilds their indexes. It runs inside the open
+    /// transaction, and the catalog must be reloaded afterwards.
     ///
-    /// Renaming would do, too, but would lose the definitions as people wrote them, with their indexes and triggers.
+    /// Renaming would lose the original definitions, with their indexes and triggers.
     static func handOver(_ tables: [StagedTable], _ connection: Connection) throws(StoreError) {
         let pairs = tables.flatMap(\.pairs)
         try connection.editSchema { () throws(StoreError) in
@@ -100,14 +100,15 @@ struct StagedTable {
         }
         for pair in pairs {
             let (staged, replicated) = (quotedText(pair.staged), quotedText(pair.replicated))
-            // AUTOINCREMENT goes on from the greater of both.
+            // AUTOINCREMENT continues from the greater of the two counters.
             let counter = "SELECT seq FROM sqlite_sequence WHERE name ="
             try connection.execute("DELETE FROM sqlite_sequence WHERE name = \(replicated) AND seq < (\(counter) \(staged))")
             try connection.execute(
                 "UPDATE sqlite_sequence SET name = \(replicated) WHERE name = \(staged) AND NOT EXISTS (\(counter) \(replicated))")
             try connection.execute("DROP TABLE \(quoted(pair.staged))")
             try connection.execute("DELETE FROM __patina_cleanup WHERE name = \(staged)")
-            // One by one: by the name of a table WITHOUT ROWID its rows would be sorted, too. A key that comes twice fails here.
+            // Indexes are rebuilt one by one, because REINDEX of a WITHOUT ROWID table would also sort its rows. A duplicate key fails
+            // here.
             let indexes = "SELECT name FROM sqlite_schema WHERE type = 'index' AND tbl_name = ?1 COLLATE NOCASE ORDER BY name"
             for index in try texts(indexes, pair.replicated, connection) { try connection.execute("REINDEX main.\(quoted(index))") }
         }
@@ -116,7 +117,7 @@ struct StagedTable {
     private static func exchangeRoots(_ one: String, _ other: String, _ connection: Connection) throws(StoreError) {
         let both = "WHERE type = 'table' AND name COLLATE NOCASE IN (\(quotedText(one)), \(quotedText(other)))"
         guard try connection.integer("SELECT count(*) FROM sqlite_schema \(both)") == 2 else {
-            throw .noCopy("another program has dropped what had come of the copy")
+            throw .noCopy("another program has dropped the snapshot's staging tables")
         }
         let sum = try connection.integer("SELECT sum(rootpage) FROM sqlite_schema \(both)")
         try connection.execute("UPDATE sqlite_schema SET rootpage = \(sum) - rootpage \(both)")
@@ -124,7 +125,7 @@ struct StagedTable {
 }
 
 extension TableShape {
-    /// The same columns, and the same key unless that of the other is an index beside its rows.
+    /// True for the same columns and the same key. A key that is only an index on a rowid table is ignored.
     fileprivate func storesRows(as other: TableShape) -> Bool {
         isWithoutRowid == other.isWithoutRowid && isStrict == other.isStrict
             && columns.elementsEqual(other.columns) {

@@ -1,31 +1,31 @@
 import PatinaCore
 
-/// A copy while it comes. The rows of its large tables go to `StagedTable`s, a short transaction at a time, so that the link does not rest
-/// while they are written and local transactions wait for neither. All other blocks wait in a spool for the transaction that installs it.
+/// A snapshot that is being received. The rows of large tables go to `StagedTable`s in short transactions, so the transfer continues
+/// meanwhile and local writes are not blocked for long. All other blocks are spooled until the installing transaction.
 final class TakenCopy {
-    /// Bytes that have come.
+    /// The number of bytes received.
     private(set) var count: UInt64 = 0
     private(set) var head: CopyHead?
-    /// The blocks behind the head that are not staged.
+    /// The blocks after the header that are not staged.
     let spool: CopySpool
     var staged: [StagedTable] { stages.values }
-    /// How the names of those begin, and of no others.
+    /// The name prefix that only this snapshot's staging tables have.
     private(set) var prefix: String?
 
     private let location: StoreLocation
     private var blocks = CopySpool.Decoder()
-    /// Blocks of rows of the table at this place in the head: less than `StoreScale.copyStepBytes`.
+    /// Buffered row blocks of one table, identified by its position in the header. They stay below `StoreScale.copyStepBytes`.
     private var waiting: (table: Int, blocks: [[UInt8]], bytes: Int) = (0, [], 0)
-    /// By places in the head.
+    /// By position in the header.
     private var stages = SortedDictionary<Int, StagedTable>()
-    /// The last table that could not be staged, or not any further.
+    /// The last table for which staging failed.
     private var unstaged: Int?
     /// `CopyInstaller.sites`, once they are committed.
     private var sites: [Int]?
-    /// With which all stages were last seen to fit.
+    /// The schema version against which the staging tables were last checked.
     private var schemaVersion: Int64?
 
-    /// Steps that must fit on the disk for one to be taken: to clear staged rows away takes room, too.
+    /// A step is taken only if this many would fit on the disk, because deleting staged rows needs space too.
     private static let spareSteps = 8
 
     init(beside location: StoreLocation) {
@@ -33,17 +33,17 @@ final class TakenCopy {
         spool = CopySpool(beside: location)
     }
 
-    /// Takes the next bytes. After an error the copy is of no more use.
+    /// Receives the next bytes. After an error, the snapshot must be abandoned.
     func append(_ bytes: [UInt8], to target: SnapshotTransaction) throws(StoreError) {
         count += UInt64(bytes.count)
         if schemaVersion != target.replica.catalog.schemaVersion {
-            // Or the rest would come in vain.
+            // Fail early rather than receive the rest in vain.
             for stage in staged { try stage.checkFit(target.replica.catalog, target.replica.connection) }
             schemaVersion = target.replica.catalog.schemaVersion
         }
         for (kind, block) in try blocks.take(bytes) {
             guard let head else {
-                guard kind == .head else { throw .damagedCopy("it has no head") }
+                guard kind == .head else { throw .damagedCopy("it has no header") }
                 do throws(MalformedInput) { head = try CopyHead(block: block) } catch { throw .damagedCopy(error.reason) }
                 continue
             }
@@ -63,7 +63,7 @@ final class TakenCopy {
         let isLarge = stages[waiting.table] != nil || waiting.bytes >= target.replica.options.scale.copyStepBytes
         if isLarge, unstaged != waiting.table, !waiting.blocks.isEmpty {
             do throws(StoreError) { return try stageRows(head, target) } catch {
-                // Another program may keep the lock for long: the link is not to wait for it again and again.
+                // Another program may hold the lock for long, and the transfer should not wait for it repeatedly.
                 guard error == StagedTable.impossible || error.isLocked else { throw error }
                 unstaged = waiting.table
             }

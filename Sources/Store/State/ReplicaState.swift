@@ -78,7 +78,7 @@ final class ReplicaState {
         if pauses.isPausing { markPausedTables() }
         try ExactValues.watch(catalog.tables, connection, isFresh: false)
         try settleTriggers()
-        // Now, should the pages have been replaced under the readers; and again after a commit.
+        // It advances now in case the pages were replaced under the readers, and again after the commit.
         schemaEpoch.advance()
         hasNewSchema = true
         context.recorder?.isReshaped = true
@@ -86,7 +86,7 @@ final class ReplicaState {
         tally?.follow(catalog)
     }
 
-    /// Guards are triggers, and this connection runs none: they cost it nothing. Where somebody has made other triggers, it runs them all.
+    /// Disables triggers on this connection, so that the guards cost nothing. If another program has created triggers, all stay enabled.
     func settleTriggers() throws(StoreError) {
         guard options.guardsTables else { return }
         let others = try connection.integer(
@@ -95,14 +95,14 @@ final class ReplicaState {
         connection.hasForeignTriggersOrStatistics = try connection.hasStatisticsOfOthers() || others != 0
     }
 
-    /// To be called when something was taken back. Reads the overlay again, if it has changed since it had made that many changes, and
-    /// forgets what is known of tombstones that were removed.
+    /// Called after a rollback. It reloads the overlay if its change count differs from `changes`, and clears the cached summaries of
+    /// collected tombstones.
     func restoreClocks(changes: Int) throws(StoreError) {
         for table in catalog.tables { table.collected = nil }
         if overlay.changes != changes { try clocks.refresh(fromStart: true) }
     }
 
-    /// Timestamps never fall behind our own last transaction, even when the system's clock was set back while we were away.
+    /// Advances the hybrid clock to the last local transaction, in case the system clock was set back while the store was closed.
     func restoreClock() throws(StoreError) {
         guard let last = try Bookkeeping.readNewestTimestamp(connection, site: ownSite) else { return }
         clock.observe(last, wall: last.unixNanoseconds)
@@ -112,18 +112,18 @@ final class ReplicaState {
 
     func nextVersion() throws(StoreError) -> UInt64 { try numbers.next(heard: ledger.head(of: actor), wall: options.wallClock()) }
 
-    /// Lets transactions ask which version they become.
+    /// Lets SQL ask which version the current transaction will get.
     func showNextVersion() {
         connection.nextVersion = { [unowned self] () throws(StoreError) in
             try numbers.upcoming(heard: ledger.head(of: actor), wall: options.wallClock())
         }
-        // The schema may have asked for the others.
+        // The schema may already have caused the other functions to be registered.
         if connection.hasBackportedFunctions { _ = NextVersionFunctions.install(on: connection) }
     }
 
     // MARK: Paused tables
 
-    /// Not within a transaction: what is taken back must not look like a resumption.
+    /// Reloads the pauses. It must not run inside a transaction, because a rollback would look like a resumption.
     func readPauses() throws(StoreError) {
         let thrown = try PauseSwitches.read(connection, catalog)
         guard thrown != pauses.thrown else { return }
@@ -131,16 +131,16 @@ final class ReplicaState {
         markPausedTables()
     }
 
-    /// Lets merges know which tables to leave alone.
+    /// Sets `Table.isPaused` from the pause state.
     func markPausedTables() {
         for table in catalog.tables where table.isPaused != pauses.holds(folded(table.name)) {
             table.isPaused.toggle()
-            // Pieces that were found to fit would not be looked at again.
+            // Chunks that were known to fit would otherwise not be checked again.
             separatePieces = SeparatePieces()
         }
     }
 
-    /// Runs a step of a pass over the waiting versions, which takes the oldest first and so must not take those of resumed tables.
+    /// Runs a step of the general pass over deferred versions with resuming tables still paused, because that pass merges oldest first.
     func sparingResumed(_ step: () throws(StoreError) -> [LedgerChange]) throws(StoreError) -> [LedgerChange] {
         guard pauses.isResuming else { return try step() }
         pauses.sparesResumed = true

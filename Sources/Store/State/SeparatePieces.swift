@@ -1,9 +1,9 @@
 import PatinaCore
 
-/// Which buffered pieces fit the schema and have their rows in order, so that they can be merged one after the other. It is found out when
-/// a piece comes, because nobody can write while the last one has all of them merged.
+/// Remembers which buffered chunks fit the schema and have their rows in order, so that they can be merged one by one. Each is checked on
+/// arrival, because the final merge blocks all writes and should not read every chunk twice.
 struct SeparatePieces {
-    /// Versions that are remembered; of others the pieces are looked at again.
+    /// The most versions that are remembered. The chunks of others are checked again.
     private static let limit = 64
 
     private struct Version: Hashable {
@@ -12,14 +12,14 @@ struct SeparatePieces {
     }
 
     private var schemaVersion: Int64 = -1
-    /// The sequence numbers of the pieces.
+    /// The sequence ranges of the chunks.
     private var known: [Version: Set<ClosedRange<UInt64>>] = [:]
 
-    /// - Parameter isSeparate: what has been found out about a piece that is about to be buffered.
+    /// - Parameter isSeparate: the result of checking a chunk that is about to be buffered.
     mutating func note(_ id: ChunkID, site: Int, _ catalog: Catalog, isSeparate: Bool) {
         if catalog.schemaVersion != schemaVersion { (schemaVersion, known) = (catalog.schemaVersion, [:]) }
         let version = Version(site: site, version: id.version)
-        // One with the same numbers may have come before, and been taken back.
+        // A chunk with the same range may have been noted before and rolled back.
         guard isSeparate else {
             known[version]?.remove(id.sequences)
             return

@@ -1,41 +1,41 @@
 import PatinaCore
 
-/// Where a pass over the waiting versions stands. They are tried in the order in which they were written: where deletions are forgotten, a
-/// row that was deleted and inserted anew is told from its former self by that alone.
+/// A position in a pass over the deferred versions. They are retried in timestamp order, because with tombstone collection only that order
+/// distinguishes the incarnations of a row.
 struct WaitingPlace: Hashable {
     static let start = WaitingPlace(written: .min, site: -1, version: 0)
 
-    /// As a database has it.
+    /// The timestamp, as it is stored.
     var written: Int64
     var site: Int
     var version: UInt64
 }
 
-/// What there is to do for `Store.upkeep`. After opening a database it is assumed that there is something.
+/// The background schema work that is due (`Store.upkeep`). After opening a database, all kinds are assumed to be due.
 struct UpkeepState {
     /// In the order in which they are done.
     enum Work: CaseIterable { case waiting, held, cleanup }
 
-    /// What comes first, if there is any of it. Behind a step that failed it is the turn of the others: a full disk may get room by them.
+    /// The kind of work to try first. After a failed step the others get their turn, since they may free space on a full disk.
     var turn = Work.waiting
-    /// The waiting version that was tried last; nil when all of them were tried with the present schema.
+    /// The deferred version that was retried last; nil when all were retried with the current schema.
     var retried: WaitingPlace? = .start
-    /// In this pass over them, some fitted the schema and were not merged all the same; and others were merged.
+    /// In this pass, some versions fitted the schema but still failed, and others were merged.
     var hasFailed = false
     var hasMerged = false
-    /// The step of some has failed, as on a full disk. They are tried again when the others were.
+    /// A step has failed, for example on a full disk. Its versions are retried after the others.
     var hasPassedOver = false
-    /// Where the pass over what no table takes stands; nil when all of it was tried with the present schema.
+    /// The position of the pass over held values and rows; nil when all were retried with the current schema.
     var held: HeldCursor? = HeldCursor()
     var mayHaveCleanup = true
-    /// Versions were refused for want of a table or column, and peers can bring them again.
+    /// Versions that need a missing table or column were refused, and peers can send them again.
     var hasRefused = false
-    /// The schema has changed since.
+    /// The schema has changed since then.
     var mayTakeRefused = false
 
     static let nothing = UpkeepState(retried: nil, held: nil, mayHaveCleanup: false)
 
-    /// All work, beginning with what has its turn.
+    /// All kinds of work, starting with `turn`.
     var turns: [Work] {
         let start = Work.allCases.firstIndex(of: turn) ?? 0
         return Array(Work.allCases[start...] + Work.allCases[..<start])
@@ -50,12 +50,12 @@ struct UpkeepState {
     }
 }
 
-/// Where a pass over what no table takes as it is stands.
+/// A position in a pass over the held rows and values.
 struct HeldCursor {
-    /// The version and sequence number behind which rows have not been tried; nil when all were.
+    /// The last held row that was retried; nil when all were.
     var row: (site: Int, version: UInt64, sequence: Int64)? = (-1, 0, 0)
-    /// The table and key behind which values have not been tried.
+    /// The table and key of the last held values that were retried.
     var value: (table: Int64, key: [UInt8]) = (-1, [])
-    /// Conversions are looked at as well: those that were overwritten go.
+    /// The pass also visits converted values, and deletes the overwritten ones.
     var isThorough = false
 }

@@ -1,9 +1,9 @@
 import PatinaCore
 
-/// Cuts the rows of one version into chunks of about `Limits.chunkBytes`, at cells where a row is larger.
+/// Splits the rows of one version into chunks of about `Limits.chunkBytes`. A larger row is split between cells.
 ///
-/// Rows come in ascending order of sequence number and do not overlap: whoever has rows that do hands them over in pieces. Each chunk
-/// claims all sequence numbers from the end of the one before it up to its own last cell, overwritten ones included.
+/// Rows must be added in sequence order without overlap, so interleaved rows are added in pieces. Each chunk covers all sequence numbers
+/// from the end of the previous chunk to its own last cell, including overwritten ones.
 struct ChunkCutter {
     let actor: ActorID
     let version: UInt64
@@ -12,13 +12,13 @@ struct ChunkCutter {
     let chunkBytes: Int
     private(set) var chunks: [Chunk] = []
 
-    /// What may be missing in the version, because it was dropped here.
+    /// The dropped tables and columns that the version may lack.
     var omitted: [Changeset.Table] = []
-    /// What the rows that are added from now on have to do with other versions.
+    /// How the rows that are added from now on depend on other versions.
     var ties = ChunkTies.none {
         didSet { if ties.rawValue > chunkTies.rawValue { chunkTies = ties } }
     }
-    /// The closest ties of any row in the present chunk.
+    /// The strongest dependency of any row in the current chunk.
     private var chunkTies = ChunkTies.none
 
     private var writer = ChangesetWriter()
@@ -31,7 +31,7 @@ struct ChunkCutter {
     private struct WireTable {
         /// Index in the catalog.
         let table: Int
-        /// The index of each column in the chunk; -1: not there yet.
+        /// The index of each column in the chunk, or -1 if it is not there yet.
         var columns: [Int]
         /// True when all columns are there, under their own numbers.
         var isInOrder = false
@@ -46,7 +46,7 @@ struct ChunkCutter {
         self.chunkBytes = chunkBytes
     }
 
-    /// The chunks of a version of which it was not known where it ends: at `last`.
+    /// The chunks of a version whose end, `last`, was not known in advance.
     func chunks(endingAt last: UInt64) -> [Chunk] {
         chunks.map { chunk in
             guard let id = ChunkID(actor: actor, version: version, sequences: chunk.id.sequences, lastSequence: last) else {
@@ -126,7 +126,8 @@ struct ChunkCutter {
         }
     }
 
-    /// The body that a cutter makes of one inserted or deleted row alone, for a fifth of the work. Nil where it would cut the row.
+    /// A shortcut that builds the body for a single inserted or deleted row, for a fifth of the work. Returns nil if the row needs
+    /// splitting.
     ///
     /// - Parameter sequence: as for `addInserted`; nil for a deletion, which has no values.
     static func bodyOfOneRow(
@@ -136,7 +137,7 @@ struct ChunkCutter {
         let columns = sequence == nil ? 0 : table.capture.count
         guard columns < 2 || rowBytes + key.count + 3 * columns + values.count <= chunkBytes else { return nil }
         let (name, names, keyField) = (table.wireName, columns > 0 ? table.allWireColumns : [], table.wireKeyField)
-        // Six single bytes and six numbers beside the names, the key and the values.
+        // Six single bytes and six varints, in addition to the names, the key and the values.
         let limit = 6 + 6 * HookValue.longestVarint + name.count + names.count + key.count + values.count + keyField.count
         return withUnsafeTemporaryAllocation(byteCount: limit, alignment: 1) { memory in
             var body = EncodedValues(memory)
@@ -145,7 +146,7 @@ struct ChunkCutter {
             name.withUnsafeBytes { body.append($0) }
             body.appendVarint(UInt64(columns))
             names.withUnsafeBytes { body.append($0) }
-            // One row, of table 0, and which of the two numbers behind its key are there.
+            // One row of table 0, with flags for the two optional numbers after its key.
             body.append(1)
             body.append((causalLength != 1 ? 1 : 0) | (sentinel != nil ? 2 : 0))
             body.appendVarint(UInt64(key.count))
@@ -169,14 +170,14 @@ struct ChunkCutter {
         return min(sentinel, cell)
     }
 
-    /// The place of a table in the chunk.
+    /// The index of a table in the chunk.
     private mutating func wireIndex(_ table: Table, _ index: Int) -> Int {
         if let known = wireTables.lastIndex(where: { $0.table == index }) { return known }
         wireTables.append(WireTable(table: index, columns: Array(repeating: -1, count: table.columns.count)))
         return writer.addTable(encodedName: table.wireName, encodedKey: table.wireKey)
     }
 
-    /// The place of a table in the chunk, with all of its columns.
+    /// The index of a table in the chunk, after adding all of its columns.
     private mutating func wholeWireIndex(_ table: Table, _ index: Int) -> Int {
         if let known = wireTables.lastIndex(where: { $0.table == index }) {
             for column in table.columnOrder where !wireTables[known].isInOrder { addColumn(column, table, known) }
@@ -196,7 +197,7 @@ struct ChunkCutter {
         wireTables[wire].isInOrder = wireTables[wire].columns.indices.allSatisfy { wireTables[wire].columns[$0] == $0 }
     }
 
-    /// What a row costs beside its key and values, about.
+    /// The approximate overhead of a row beyond its key and values.
     private static let rowBytes = 12
 
     private mutating func append(
@@ -224,7 +225,7 @@ struct ChunkCutter {
         start = sequence
     }
 
-    /// Finishes the last chunk, which claims everything up to `end`.
+    /// Finishes the last chunk, which covers everything up to `end`.
     mutating func finish(at end: UInt64) {
         guard let id = ChunkID(actor: actor, version: version, sequences: start...end, lastSequence: lastSequence) else {
             preconditionFailure("a chunk lies within its version")

@@ -1,24 +1,23 @@
 import PatinaCore
 
-/// Serves versions to peers that lack them, from a consistent snapshot. Works on any connection to the database.
+/// Rebuilds the chunks of stored versions for peers that lack them. It works on any connection, inside one read transaction.
 struct VersionReader {
     let clocks: ClockTables
     let limits: Limits
-    /// True on a connection that does not write: what the writer has not folded yet is read from its versions first.
+    /// True on a reading connection, which must first load the writer's unflushed clocks.
     var refreshesClocks = false
-    /// Versions of which nothing won, and of which the database may not know yet. The node tells peers that it has them.
+    /// The `PostponedRanges`. The node advertises these versions although the database may not list them yet.
     var postponed: UnwrittenRanges.Versions = []
-    /// Rows of large versions whose clocks are looked at for one request, and one page more at most: so that overwritten rows cost a
-    /// bounded time too.
+    /// The most rows of large versions that one request examines, plus one page. This bounds the time spent on overwritten rows.
     var rowLimit = 65_536
 
     private var connection: Connection { clocks.connection }
     private var sites: SiteTable { clocks.sites }
 
-    /// Versions that are looked at for one request, so that a long history of overwritten versions costs a bounded time.
+    /// The most versions that one request examines. This bounds the time spent on a long history of overwritten versions.
     private static let versionLimit = 4_096
 
-    /// What has been gathered for the answer.
+    /// The response that is being built.
     private struct Answer {
         var chunks: [Chunk] = []
         var empties: [EmptyVersions] = []
@@ -26,7 +25,7 @@ struct VersionReader {
         let byteLimit: Int
         var versionsLeft = VersionReader.versionLimit
         var rowsLeft: Int
-        /// False when nothing was ever left out of any version: then none need be asked about.
+        /// False when the database has no thin version, so that no version needs that lookup.
         let hasThinVersions: Bool
 
         /// Takes a chunk if it fits, or if it is the first.
@@ -66,7 +65,7 @@ struct VersionReader {
         try clocks.catalog.readWhatIsHeld(connection)
     }
 
-    /// As `read`, within a snapshot that is open.
+    /// Like `read`, inside an open read transaction.
     func answer(_ request: ReadRequest) throws(StoreError) -> StoreReply {
         try refreshClocksIfNeeded()
         var answer = Answer(byteLimit: request.byteLimit, rowsLeft: rowLimit, hasThinVersions: try ThinVersions.areThere(connection))
@@ -102,7 +101,7 @@ struct VersionReader {
             for version in partials { unwritten.remove(version...version) }
             complete.insert(unwritten)
         }
-        // Both lists ascend and share no version; they are walked from their ends.
+        // Both lists are ascending and disjoint, and are walked from their ends.
         var (range, partial) = (complete.ranges.count - 1, partials.count - 1)
         while range >= 0 || partial >= 0 {
             if partial >= 0, range < 0 || partials[partial] > complete.ranges[range].upperBound {
@@ -141,7 +140,7 @@ struct VersionReader {
         try statement.bind(1, Bookkeeping.versionID(site, range.lowerBound))
         try statement.bind(2, Bookkeeping.versionID(site, range.upperBound))
         defer { statement.reset() }
-        // The lowest version that has been answered for.
+        // The lowest version that has been served.
         var done = range.upperBound + 1
         while try statement.step() {
             let version = Bookkeeping.version(ofID: statement.integer(0))
@@ -177,7 +176,7 @@ struct VersionReader {
         return try servePieces(actor, site, version, of: sequences, into: &answer)
     }
 
-    /// Serves the buffered chunks of a partial version as they came.
+    /// Serves the buffered chunks of a partial version unchanged.
     private func servePieces(
         _ actor: ActorID, _ site: Int, _ version: UInt64, of sequences: IntervalSet?, into answer: inout Answer
     ) throws(StoreError) -> [ReadRequest.Want] {
@@ -190,11 +189,11 @@ struct VersionReader {
         return rest.isEmpty ? [] : [.sequences(actor, version: version, rest)]
     }
 
-    /// Serves what is left of a complete version.
+    /// Serves the cells of a complete version that have not been overwritten.
     private func serve(_ stored: StoredVersion, only sequences: IntervalSet?, into answer: inout Answer) throws(StoreError) -> [ReadRequest
         .Want]
     {
-        // Others have it, and this node once the table is back.
+        // Other nodes can serve it, and this one can once the table is restored.
         if clocks.catalog.listsLost(stored.keys) { return [] }
         let thin = answer.hasThinVersions ? try ThinVersions(connection, site: stored.site, stored.version) : .none
         if KeyPages.isHead(stored.keys) { return try servePages(stored, only: sequences, thin, into: &answer) }
@@ -233,8 +232,7 @@ struct VersionReader {
         return cutter
     }
 
-    /// Serves what is left of a version of very many rows, page by page: what a request costs depends on what it returns, and on
-    /// the rows in between of which nothing is left.
+    /// Serves a paged version page by page. The cost depends only on the returned rows and on the overwritten rows between them.
     private func servePages(
         _ stored: StoredVersion, only sequences: IntervalSet?, _ thin: ThinVersions, into answer: inout Answer
     ) throws(StoreError) -> [ReadRequest.Want] {
@@ -246,7 +244,7 @@ struct VersionReader {
                 message: "\(connection.name): the key list of version \(stored.version) of \(stored.actor) is damaged: \(error.reason)")
         }
         var rest = IntervalSet()
-        // Until something is found, nothing is said: a version of which nothing is left is empty, whatever its extent.
+        // No chunk is produced until a row is found, because a fully overwritten version is served as empty.
         var isEmpty = omitted.isEmpty && wanted == all
         for range in wanted.ranges {
             guard rest.isEmpty else {

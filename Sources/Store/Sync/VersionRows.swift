@@ -1,9 +1,9 @@
 import PatinaCore
 
-/// The rows that still hold something of one version, in the order of its sequence numbers. Only their places and what their clocks say
-/// of the version are kept in memory; values are read when their chunk is built.
+/// The rows that still have cells of one version, in sequence order. Only their keys and clocks are kept in memory. Values are read when
+/// their chunk is built.
 struct VersionRows {
-    /// A row, and what it still holds of the version.
+    /// A row, and the cells that it still has of the version.
     private struct Row {
         let table: Int
         let row: ListedRow
@@ -12,11 +12,11 @@ struct VersionRows {
         let sentinel: UInt64?
         /// The cells that the version wrote, in ascending order of sequence number.
         let cells: [CellNumbers]
-        /// Which key the clock is of, where it says so.
+        /// The key hash in the clock record, if it has one.
         let hash: UInt32?
         /// Other versions have written the row too.
         var isShared = false
-        /// The change itself, of a row that cannot exist here.
+        /// The stored change, for a held row.
         var held: HeldRows.Kept?
 
         var first: UInt64 {
@@ -42,15 +42,15 @@ struct VersionRows {
     let omitted: [Changeset.Table]
     private var rows: [Row] = []
     private var pieces: [Piece] = []
-    /// What a chunk of these rows has to say of other versions.
+    /// How chunks of these rows depend on other versions.
     private(set) var ties = ChunkTies.none
 
-    /// True when nothing is left of the version, for whoever asks.
+    /// True when the version is empty for every peer.
     var isEmpty: Bool { pieces.isEmpty && omitted.isEmpty }
 
     /// - Parameters:
-    ///   - thin: what the version may lack; nil where that does not matter.
-    ///   - sequences: only rows and parts of rows with these sequence numbers; nil: all.
+    ///   - thin: the names that the version may lack; nil when they are irrelevant.
+    ///   - sequences: restricts the rows and cells to these sequence numbers; nil selects all.
     init(
         _ stored: StoredVersion, clocks: ClockTables, thin: ThinVersions?, within wanted: ClosedRange<UInt64>? = nil
     ) throws(StoreError) {
@@ -74,7 +74,7 @@ struct VersionRows {
         for held in try HeldRows(clocks: clocks).read(site: stored.site, version: stored.version) {
             if let row = row(of: held, within: wanted) { rows.append(row) }
         }
-        // A rowid may be listed twice, when pieces of a row met different causal lengths: both find the same cells.
+        // A rowid may be listed twice when pieces of a row met different causal lengths. Both entries find the same cells.
         if rows.count > 1 { rows.sort { $0.first < $1.first } }
         var (next, overlap): (UInt64, Bool) = (0, false)
         for row in rows {
@@ -94,8 +94,8 @@ struct VersionRows {
         }
     }
 
-    /// How many of the version's sequence numbers are left. A transaction may have used more than it wrote; that looks as if they were
-    /// overwritten, and costs a receiver that catches up some patience.
+    /// The number of the version's sequence numbers that remain. Unused numbers look overwritten, which only delays a receiver that is
+    /// catching up.
     private func countSequences(_ overlap: Bool) -> UInt64 {
         guard overlap else { return rows.reduce(0) { $0 + UInt64($1.cells.count) + ($1.sentinel == nil ? 0 : 1) } }
         var all = Set<UInt64>()
@@ -106,7 +106,7 @@ struct VersionRows {
         return UInt64(all.count)
     }
 
-    /// Cuts rows that were written alternately into pieces that follow each other.
+    /// Splits interleaved rows into consecutive pieces.
     private static func interleaved(_ rows: [Row]) -> [Piece] {
         var items: [(sequence: UInt64, row: Int)] = []
         for (index, row) in rows.enumerated() {
@@ -128,7 +128,7 @@ struct VersionRows {
 
     // MARK: Clocks
 
-    /// What a row still holds of the version; nil when nothing.
+    /// The cells that a row still has of the version; nil when there are none.
     private func read(_ row: ListedRow, _ index: Int, within wanted: ClosedRange<UInt64>?) throws(StoreError) -> Row? {
         let table = clocks.catalog.tables[index]
         let found: FoundClock?
@@ -157,7 +157,7 @@ struct VersionRows {
         return result
     }
 
-    /// A change that was kept for later, without what was dropped since.
+    /// A held row, without the cells of columns that were dropped since.
     private func row(of held: HeldRows.Kept, within wanted: ClosedRange<UInt64>?) -> Row? {
         guard let index = clocks.catalog.index(of: held.table.name) else { return nil }
         let table = clocks.catalog.tables[index]
@@ -193,7 +193,7 @@ struct VersionRows {
 
     // MARK: Pages
 
-    /// Cuts the rows into key lists of so many rows, in the order of their sequence numbers. Rows that cannot exist here are in none.
+    /// Splits the rows into key lists of a fixed number of rows, in sequence order. Held rows are not listed.
     func forEachPage(
         of count: Int, _ body: (_ first: UInt64, _ keys: [UInt8]) throws(StoreError) -> Void
     ) throws(StoreError) {
@@ -265,7 +265,7 @@ struct VersionRows {
         }
     }
 
-    /// Adds the part of a row that cannot exist here.
+    /// Adds a part of a held row.
     private func add(_ held: HeldRows.Kept, _ row: Row, within sequences: ClosedRange<UInt64>, to cutter: inout ChunkCutter) {
         let cells = row.cells.filter { sequences.contains($0.sequence) }
         var values: [UInt8] = []
@@ -284,7 +284,7 @@ struct VersionRows {
         }
     }
 
-    /// True when the cells are those of a row that was inserted and not touched since: the cutter need not look at each.
+    /// True when the cells are those of an insertion without later changes, which the cutter encodes faster.
     private static func isInserted(_ cells: [CellNumbers], columns: Int) -> Bool {
         guard cells.count == columns, let first = cells.first?.sequence else { return false }
         return cells.indices.allSatisfy {
@@ -305,9 +305,9 @@ struct VersionRows {
 }
 
 extension KeyPages {
-    /// Writes the pages of a version within the open transaction. Its clocks are there already.
+    /// Writes the key pages of a version whose clocks are already stored, inside the open transaction.
     ///
-    /// - Returns: what the version's row has in the place of the list.
+    /// - Returns: the head to store in the version's row.
     static func write(_ stored: StoredVersion, clocks: ClockTables) throws(StoreError) -> [UInt8] {
         let rows = try VersionRows(stored, clocks: clocks, thin: nil)
         let id = Bookkeeping.versionID(stored.site, stored.version)
@@ -315,7 +315,7 @@ extension KeyPages {
             try insert(clocks.connection, id: id, first: first, keys: keys)
         }
         do { return head(try KeyList.tables(stored.keys, in: clocks.catalog)) } catch {
-            throw .corrupt(message: "a key list that was made just now cannot be read: \(error.reason)")
+            throw .corrupt(message: "a key list that was just built cannot be read: \(error.reason)")
         }
     }
 }

@@ -6,9 +6,9 @@ extension Catalog {
     func contentFingerprint(_ connection: Connection) throws(StoreError) -> Fingerprint {
         var total = Fingerprint.zero
         for table in tables {
-            // By name, because nodes may have declared their columns in different orders, and names in different spellings.
+            // Columns are sorted by lower-case name, because their order and case may differ between nodes.
             let names = (table.keyColumns.map(\.name) + table.columns.map(\.name)).map(folded).sorted()
-            // Seldom asked for, and too large to be kept by each of thousands of stores.
+            // The statement is not cached: it is rarely needed, and a simulation has thousands of stores.
             let statement = try connection.prepareUncached("SELECT \(names.map(quoted).joined(separator: ", ")) FROM \(quoted(table.name))")
             let labels = names.map { Array($0.utf8) }
             var head = Fingerprint.Hasher(seed: 0x726F_7773)

@@ -2,9 +2,9 @@ import CSQLite
 import Glibc
 import PatinaCore
 
-/// Checks a database file that nobody has open: everything that `Store.verify` checks, and the reservation beside it. Writes nothing.
+/// Checks a closed database file without writing to it. It covers everything that `Store.verify` does, and the reservation file.
 public enum DatabaseCheck {
-    /// What a check found.
+    /// The result of a check.
     public struct Outcome: Hashable, Sendable {
         /// A sentence for each violation; none when the database is sound.
         public var violations: [String]
@@ -19,18 +19,18 @@ public enum DatabaseCheck {
 
     /// Checks the file.
     ///
-    /// - Parameter progress: called now and then with what is being looked at and how many rows of it are done.
-    /// - Throws: when the file cannot be judged: `StoreError.busy` when an agent has it open, `StoreError.sqlite` when it cannot be read,
-    ///   `StoreError.corrupt` when it is no database of ours, or damaged so that not even its tables can be read.
+    /// - Parameter progress: called periodically with the current object and the number of its rows that are done.
+    /// - Throws: `StoreError.busy` when an agent has the file open; `StoreError.sqlite` when it cannot be read; `StoreError.corrupt` when
+    ///   it is not a Patina database, or is too damaged to read its schema.
     public static func run(
         path: String, progress: @escaping (_ what: String, _ rows: Int64) -> Void = { _, _ in }
     ) throws(StoreError) -> Outcome {
         let path = DatabaseFiles.resolved(path)
         if let reason = DatabaseFiles.absence(of: path) { throw .sqlite(code: SQLITE_CANTOPEN, message: "\(path): \(reason)", sql: nil) }
-        // Kept until the end: nobody may begin to write meanwhile.
+        // The lock keeps an agent from starting during the check.
         let lock = try DatabaseLock(existing: path)
         defer { withExtendedLifetime(lock) {} }
-        // Without a log the file is all there is, and reading it leaves nothing beside it.
+        // Without a WAL the file is opened as immutable, so that reading creates no files beside it.
         let connection = try Connection(
             hasLog(path) ? .file(path) : .immutable(path), readOnly: true, userStatementLimit: 0, definesGuard: true)
         defer { connection.close() }
@@ -42,10 +42,10 @@ public enum DatabaseCheck {
             try connection.checkLogPageSize()
             isOurs = try connection.integer("SELECT count(*) FROM sqlite_schema WHERE type = 'table' AND name = '__patina_meta'") > 0
         } catch {
-            // A log that does not belong to it may have made it unreadable.
+            // A WAL of another database may have made it unreadable.
             throw try logDamage(path, connection).map { .corrupt(message: "\(path): \($0.description)") } ?? error
         }
-        guard isOurs else { throw .corrupt(message: "\(path): this is a SQLite database, but none of Patina's") }
+        guard isOurs else { throw .corrupt(message: "\(path): this is a SQLite database, but not a Patina database") }
         try DatabaseFormat.bridge(connection)
         try connection.execute("PRAGMA query_only = ON")
         let site = try Bookkeeping.readMeta(connection, "site")
@@ -80,8 +80,8 @@ public enum DatabaseCheck {
             }
         } catch {
             guard case .corrupt(let message) = error else { throw error }
-            // What was found before goes with it.
-            outcome.violations = verifier.violations + ["\(message); what lies behind could not be checked"]
+            // The earlier findings are reported too.
+            outcome.violations = verifier.violations + ["\(message); the rest could not be checked"]
         }
         if let damage = try logDamage(path, connection) { outcome.violations.insert(damage.description, at: 0) }
         outcome.violations += try rangeViolations(connection, sites)
@@ -118,7 +118,7 @@ public enum DatabaseCheck {
         return violations
     }
 
-    /// A copy has no reservation, and needs none. One that is there must cover what the database has given out.
+    /// A copied database needs no reservation. If there is one, it must cover the versions that the database has used.
     private static func reservationViolations(_ path: String, _ outcome: Outcome) throws(StoreError) -> [String] {
         guard access(ReservationFile.path(of: path), R_OK) == 0 else { return [] }
         let file = try ReservationFile(database: path, vfs: nil, readOnly: true)
@@ -127,6 +127,6 @@ public enum DatabaseCheck {
         guard let record = found.record, record.actor == outcome.actor, record.generation >= outcome.generation,
             record.versions < outcome.head
         else { return [] }
-        return ["own version \(outcome.head) is above the \(record.versions) that are reserved"]
+        return ["local version \(outcome.head) is above the \(record.versions) that are reserved"]
     }
 }

@@ -1,6 +1,6 @@
 import PatinaCore
 
-/// What is checked: what an open store knows of its database, or what was read from a file.
+/// The input of a `Verifier`: an open store's in-memory state, or the same state read from a file.
 struct CheckedDatabase {
     let connection: Connection
     let catalog: Catalog
@@ -12,18 +12,18 @@ struct CheckedDatabase {
     var clocks: ClockTables { ClockTables(sites: sites, overlay: overlay, connection: connection, catalog: catalog) }
 }
 
-/// One run of `Store.verify` or of `DatabaseCheck`.
+/// Checks the invariants between rows, clocks and bookkeeping, for `Store.verify` and `DatabaseCheck`.
 struct Verifier {
     let store: CheckedDatabase
     private(set) var violations: [String] = []
     /// Indexes and generated columns that raise an error for some row. The storage is intact.
     private(set) var failingExpressions: [String] = []
-    /// Versions with a row, by row id: their last sequence numbers.
+    /// The last sequence number of each version that has a row, by rowid.
     private var versions: [Int64: UInt64] = [:]
-    /// Every row that some version lists, as a hash of both: eight bytes each, so that large files can be checked. A row that is missing
-    /// goes unnoticed if its hash meets another one's.
+    /// A hash of every pair of version and listed row. Eight bytes each lets large files be checked, at the small risk that a collision
+    /// hides a missing row.
     private var listed: Set<UInt64> = []
-    /// Called with what is being looked at and how much of it is done, now and then.
+    /// Called periodically with the current object and the number of its rows that are done.
     private let progress: (_ what: String, _ done: Int64) -> Void
     private static let progressStride: Int64 = 100_000
 
@@ -51,7 +51,7 @@ struct Verifier {
         try checkHeld()
     }
 
-    /// One number of the database. Its statement is kept: a simulation verifies every store again and again.
+    /// Runs a query for one number. The statement is cached, because a simulation verifies every store repeatedly.
     private func count(_ sql: String) throws(StoreError) -> Int64 {
         let statement = try store.connection.statement(sql)
         defer { statement.reset() }
@@ -96,11 +96,11 @@ struct Verifier {
     {
         let id = Bookkeeping.versionID(site, version)
         guard let last = versions[id] else {
-            violations.append("\(what) is of version \(name(site, version)), which has no row")
+            violations.append("\(what) belongs to version \(name(site, version)), which has no row")
             return
         }
         if sequence > last {
-            violations.append("\(what) has sequence number \(sequence), behind the end of version \(name(site, version))")
+            violations.append("\(what) has sequence number \(sequence), beyond the end of version \(name(site, version))")
         }
         if !listed.contains(row.hash(in: table.id, version: id)) {
             violations.append("\(what) is missing in the key list of version \(name(site, version))")
@@ -181,7 +181,7 @@ struct Verifier {
         checkOrigin(what, Int(site), version, sequence, table, .deleted(key))
     }
 
-    /// How many clocks of live rows there are: those of the table that the overlay has no opinion about, and the overlay's own.
+    /// The number of clocks of live rows: those in the overlay, plus those in the table that the overlay does not replace.
     private func countClocks(_ table: Table) throws(StoreError) -> Int64 {
         if store.overlay.entries.isEmpty { return try count("SELECT count(*) FROM \(quoted(table.clockTable))") }
         let statement = try store.connection.statement("SELECT key FROM \(quoted(table.clockTable))")
@@ -196,7 +196,7 @@ struct Verifier {
         return count
     }
 
-    /// What is in memory of clocks that are not folded yet is what their versions say.
+    /// Checks that the overlay in memory matches the versions' clock logs.
     private mutating func checkUnfolded() throws(StoreError) {
         let stored = ClockOverlay()
         let clocks = ClockTables(sites: store.sites, overlay: stored, connection: store.connection, catalog: store.catalog)
@@ -207,7 +207,7 @@ struct Verifier {
             violations.append(message)
             return
         }
-        if !stored.isEqual(to: store.overlay) { violations.append("the unfolded clocks in memory are not those of the versions") }
+        if !stored.isEqual(to: store.overlay) { violations.append("the unflushed clocks in memory do not match those stored with the versions") }
     }
 
     private mutating func checkLedger() throws(StoreError) {
@@ -235,7 +235,7 @@ struct Verifier {
         }
     }
 
-    /// What is noted to wait for a schema lies there, and nothing of it is complete.
+    /// Checks that each deferred version has chunks, and that the totals are correct.
     private mutating func checkWaiting() throws(StoreError) {
         let statement = try store.connection.statement(
             """
@@ -248,33 +248,33 @@ struct Verifier {
             totals.versions += 1
             totals.bytes += Int(statement.integer(2))
             guard statement.isNull(3) else { continue }
-            violations.append("version \(name(Int(statement.integer(0)), statement.unsigned(1))) waits for a schema, and has no chunks")
+            violations.append("version \(name(Int(statement.integer(0)), statement.unsigned(1))) is deferred, but has no chunks")
         }
         if totals != store.waiting {
-            violations.append("\(store.waiting.versions) versions are counted as waiting for a schema, \(totals.versions) are noted")
+            violations.append("\(store.waiting.versions) versions are counted as deferred, but \(totals.versions) are stored")
         }
     }
 
-    /// What is held is of something that there is.
+    /// Checks that held values and rows refer to known columns and versions, and that the totals are correct.
     private mutating func checkHeld() throws(StoreError) {
         let orphans = try count(
             "SELECT count(*) FROM __patina_held WHERE (table_id, number) NOT IN (SELECT table_id, number FROM __patina_columns)")
-        if orphans > 0 { violations.append("\(orphans) held values are of columns that never were") }
+        if orphans > 0 { violations.append("\(orphans) held values belong to unknown columns") }
         let lost = try count(
             """
             SELECT count(*) FROM __patina_held_rows
             WHERE (site << \(Bookkeeping.versionBits)) + version NOT IN (SELECT id FROM __patina_versions)
             """)
-        if lost > 0 { violations.append("\(lost) held rows are of versions that have no row") }
+        if lost > 0 { violations.append("\(lost) held rows belong to versions that have no row") }
         let noted = try HeldTotals.read(store.connection)
-        if noted != store.catalog.held { violations.append("\(store.catalog.held) is counted as held, \(noted) is noted") }
+        if noted != store.catalog.held { violations.append("\(store.catalog.held) is counted as held, but \(noted) is stored") }
     }
 
     private func hexadecimal(_ bytes: [UInt8]) -> String { bytes.map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined() }
 }
 
 extension ListedRow {
-    /// The row in the key list of a version, as a number.
+    /// A hash of the row together with its table and version.
     fileprivate func hash(in table: Int64, version: Int64) -> UInt64 {
         var hasher = Fingerprint.Hasher(seed: 0x6C69_7374)
         hasher.combine(UInt64(bitPattern: version))

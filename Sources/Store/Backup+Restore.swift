@@ -10,25 +10,25 @@ extension Backup {
     public static func restore(
         _ backup: String, to database: String, as identity: Identity, progressed: (CopyProgress) -> Void = { _ in }
     ) throws(BackupError) -> Restoration {
-        guard CopyFile.size(backup) != nil else { throw CopyFile.failure(backup) }
-        guard !CopyFile.isSame(backup, database) else { throw .sameFile(path: backup) }
+        guard FileOperations.size(backup) != nil else { throw FileOperations.failure(backup) }
+        guard !FileOperations.isSame(backup, database) else { throw .sameFile(path: backup) }
         let lock: DatabaseLock?
         let database = DatabaseFiles.resolved(database)
         do { lock = try DatabaseLock(path: database) } catch { throw .running(database: database) }
         return try withExtendedLifetime(lock) { () throws(BackupError) in
-            let before = CopyFile.size(database)
+            let before = FileOperations.size(database)
             let given = try chosen(identity, database, exists: before ?? 0 > 0)
             let partial = database + ".restoring"
-            guard !["", importedSuffix, BackupTrial.suffix].contains(where: { CopyFile.isSame(backup, partial + $0) }) else {
+            guard !["", importedSuffix, BackupValidation.suffix].contains(where: { FileOperations.isSame(backup, partial + $0) }) else {
                 throw .unusable(
                     path: backup, reason: "this path is used for a restore's temporary copy, and an interrupted restore may have left the file: "
                         + "rename it first")
             }
-            CopyFile.remove(partial)
+            FileOperations.remove(partial)
             do throws(BackupError) {
                 do throws(BackupError) {
                     try copy(backup: backup, to: partial, progressed)
-                    try inStore { () throws(StoreError) in try BackupTrial.run(partial) }
+                    try inStore { () throws(StoreError) in try BackupValidation.run(partial) }
                 } catch {
                     if case .store(.corrupt(let reason)) = error { throw .unusable(path: backup, reason: reason) }
                     throw error
@@ -36,19 +36,19 @@ extension Backup {
                 if let given { try give(given, to: partial) }
                 if before ?? 0 > 0 {
                     try replacePages(of: database, by: partial, progressed)
-                    CopyFile.remove(partial)
+                    FileOperations.remove(partial)
                 } else {
                     // A leftover WAL belongs to another database.
                     try inStore { () throws(StoreError) in _ = try KeptFiles.moveLog(of: database) }
-                    CopyFile.remove(database)
-                    try CopyFile.rename(partial, to: database, replacing: true)
+                    FileOperations.remove(database)
+                    try FileOperations.rename(partial, to: database, replacing: true)
                     DatabaseFiles.inheritDirectoryOwner(database)
                 }
             } catch {
-                CopyFile.remove(partial)
+                FileOperations.remove(partial)
                 throw error
             }
-            return Restoration(bytesBefore: before, bytes: CopyFile.size(database) ?? 0, actor: given?.actor)
+            return Restoration(bytesBefore: before, bytes: FileOperations.size(database) ?? 0, actor: given?.actor)
         }
     }
 
@@ -65,8 +65,8 @@ extension Backup {
     private static func copy(backup: String, to path: String, _ progressed: (CopyProgress) -> Void) throws(BackupError) {
         let imported = path + importedSuffix
         func clear() {
-            CopyFile.remove(imported)
-            CopyFile.remove(imported + ".lock")
+            FileOperations.remove(imported)
+            FileOperations.remove(imported + ".lock")
         }
         clear()
         defer { clear() }
@@ -91,7 +91,7 @@ extension Backup {
             return try inStore { () throws(StoreError) in
                 let connection = try Connection(.file(database), readOnly: true, userStatementLimit: 0)
                 defer { connection.close() }
-                return try CopyIdentity.read(connection)
+                return try BackupIdentity.read(connection)
             }
         }
         switch identity {
@@ -110,7 +110,7 @@ extension Backup {
         try inStore { () throws(StoreError) in
             let copy = try Connection(.file(path), readOnly: false, userStatementLimit: 0)
             defer { copy.close() }
-            try CopyIdentity(connection: copy).give(identity.actor, generation: identity.generation, isRestored: true)
+            try BackupIdentity(connection: copy).give(identity.actor, generation: identity.generation, isRestored: true)
         }
     }
 

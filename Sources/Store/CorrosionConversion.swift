@@ -29,7 +29,7 @@ struct CorrosionConversion {
         try change(store) { () throws(StoreError) in
             try store.connection.dropAll(where: CorrosionTables.condition)
             // Forgets the working copy's location, so that the database is not mistaken for a clone at its final path.
-            try store.connection.execute("DELETE FROM __patina_meta WHERE key IN ('\(Twin.homeKey)', '\(Twin.homeFloorKey)')")
+            try store.connection.execute("DELETE FROM __patina_meta WHERE key IN ('\(CloneRecord.homeKey)', '\(CloneRecord.homeFloorKey)')")
             try Bookkeeping.writeMeta(store.connection, "generation", 0)
             if survey.isUnclean, survey.actor != nil { try Bookkeeping.writeMeta(store.connection, Bookkeeping.restoredKey, 1) }
         }

@@ -11,7 +11,7 @@ package enum CorrosionImport {
     package static func keptPath(of database: String) -> String { DatabaseFiles.resolved(database) + ".corrosion" }
 
     /// Whether `run` would import the file in place.
-    package static func isInPlace(_ source: String, _ database: String) -> Bool { CopyFile.isSame(source, database) }
+    package static func isInPlace(_ source: String, _ database: String) -> Bool { FileOperations.isSame(source, database) }
 
     /// A dry run: reports what an import would do, and throws the errors that it would throw. It changes neither the file nor its WAL.
     ///
@@ -68,7 +68,7 @@ package enum CorrosionImport {
         if try CorrosionLayout.isTooOld(connection) { return "its cr-sqlite is older than 0.16" }
         removeWork(of: path)
         // An import with history was started earlier, so the operator expects the history to be kept.
-        guard CopyFile.size(keptPath(of: path)) == nil else { return nil }
+        guard FileOperations.size(keptPath(of: path)) == nil else { return nil }
         let bytes = try connection.integer("PRAGMA page_count") * connection.integer("PRAGMA page_size")
         let (needed, free) = (CorrosionSurvey.bytesNeeded(for: bytes), try freeBytes(beside: path))
         return free < needed ? "that needs \(needed) bytes of disk space, and \(free) are free" : nil
@@ -96,7 +96,7 @@ package enum CorrosionImport {
         }
         // An existing file comes from an earlier import, or from one interrupted at this point. Only the operator can tell which, so it is
         // kept.
-        if CopyFile.size(kept) != nil { try rename(kept, to: KeptFiles.freeName(kept)) }
+        if FileOperations.size(kept) != nil { try rename(kept, to: KeptFiles.freeName(kept)) }
         try rename(partial, to: kept)
         DatabaseFiles.inheritDirectoryOwner(kept)
         let converted = try Connection(.file(copy), readOnly: true, userStatementLimit: 0)
@@ -117,15 +117,15 @@ package enum CorrosionImport {
 
     private static func freeBytes(beside database: String) throws(StoreError) -> Int64 {
         var status = statvfs()
-        let folder = CopyFile.directory(of: database)
+        let folder = FileOperations.directory(of: database)
         guard statvfs(folder, &status) == 0 else {
-            throw .sqlite(code: SQLITE_CANTOPEN, message: CopyFile.failure(folder).description, sql: nil)
+            throw .sqlite(code: SQLITE_CANTOPEN, message: FileOperations.failure(folder).description, sql: nil)
         }
         return Int64(clamping: status.f_bavail) * Int64(clamping: status.f_frsize)
     }
 
     private static func checkFreeSpace(for survey: CorrosionSurvey, beside database: String) throws(StoreError) {
-        let (free, folder) = (try freeBytes(beside: database), CopyFile.directory(of: database))
+        let (free, folder) = (try freeBytes(beside: database), FileOperations.directory(of: database))
         guard free >= survey.bytesNeeded else {
             throw .tooLarge(
                 message: "\(survey.path): importing this Corrosion database with its history needs \(survey.bytesNeeded) bytes in "
@@ -146,7 +146,7 @@ package enum CorrosionImport {
     private static func copyPages(of source: Connection, to path: String, like original: String, _ progress: ImportProgress)
         throws(StoreError)
     {
-        CopyFile.remove(path)
+        FileOperations.remove(path)
         DatabaseFiles.make(path, like: original)
         let copy = try Connection.beside(.file(path))
         defer { copy.close() }
@@ -164,19 +164,19 @@ package enum CorrosionImport {
     /// Removes the working files. This also runs before measuring free space, which an interrupted attempt may still occupy.
     private static func removeWork(of database: String) {
         let copy = workingPath(of: database)
-        CopyFile.remove(copy)
+        FileOperations.remove(copy)
         unlink(copy + ".lock")
-        CopyFile.remove(partialPath(of: database))
+        FileOperations.remove(partialPath(of: database))
     }
 
     private static func rename(_ path: String, to name: String) throws(StoreError) {
-        do { try CopyFile.rename(path, to: name, replacing: true) } catch {
+        do { try FileOperations.rename(path, to: name, replacing: true) } catch {
             throw .sqlite(code: SQLITE_CANTOPEN, message: error.description, sql: nil)
         }
     }
 
     private static func checkFree(_ database: String) throws(StoreError) {
-        guard CopyFile.size(database) ?? 0 > 0 else { return }
+        guard FileOperations.size(database) ?? 0 > 0 else { return }
         throw .busy(message: "\(database): a database already exists; move it away, or choose another path with --db-path")
     }
 
@@ -195,14 +195,14 @@ package enum CorrosionImport {
             throw .sqlite(code: SQLITE_CANTOPEN, message: "\(path): this is not a file; pass the path from Corrosion's db.path", sql: nil)
         }
         let descriptor = open(path, O_RDONLY | O_CLOEXEC)
-        guard descriptor >= 0 else { throw .sqlite(code: SQLITE_CANTOPEN, message: CopyFile.failure(path).description, sql: nil) }
+        guard descriptor >= 0 else { throw .sqlite(code: SQLITE_CANTOPEN, message: FileOperations.failure(path).description, sql: nil) }
         let isInUse = OtherProcesses.first(of: descriptor) != nil
         close(descriptor)
         let connection: Connection
-        if isInUse || CopyFile.size(path + "-journal") ?? 0 > 0 {
+        if isInUse || FileOperations.size(path + "-journal") ?? 0 > 0 {
             connection = try Connection(.file(path), readOnly: true, userStatementLimit: 0)
             sqlite3_busy_timeout(connection.handle, Backup.busyMilliseconds)
-        } else if CopyFile.size(path + "-wal") ?? 0 > 0, CopyFile.size(path) ?? 0 > 0 {
+        } else if FileOperations.size(path + "-wal") ?? 0 > 0, FileOperations.size(path) ?? 0 > 0 {
             // Without locks and in exclusive mode, SQLite keeps the WAL index in memory.
             connection = try Connection(.virtual(vfs: "unix-none", path: path), readOnly: true, userStatementLimit: 0)
             connection.disableCheckpointOnClose()

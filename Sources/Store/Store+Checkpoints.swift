@@ -35,29 +35,29 @@ extension Store {
             guard outcome.isLeftToWriter else { return outcome }
         }
         do throws(StoreError) {
-            return try moveLog()
+            return try checkpoint()
         } catch {
             note(error)
             throw error
         }
     }
 
-    func moveLog() throws(StoreError) -> Checkpointer.Outcome {
+    func checkpoint() throws(StoreError) -> Checkpointer.Outcome {
         try connection.checkpoint(noting: replica.numbers.reservation, index: WALIndex(connection), options.synchronous, files.pages)
     }
 
     /// Checkpoints a long WAL after a commit, unless a `Checkpointer` is responsible. An error does not fail the transaction, and the
     /// checkpoint is retried after the next one.
-    func moveLongLog() {
+    func checkpointIfLong() {
         guard !options.leavesCheckpoints, context.logPages >= options.scale.checkpointPages else { return }
         context.forgetLog()
-        do throws(StoreError) { _ = try moveLog() } catch { note(error) }
+        do throws(StoreError) { _ = try checkpoint() } catch { note(error) }
     }
 
     /// Checkpoints before closing. SQLite would do so itself, but without updating the `LogMark`.
-    func moveLogAtEnd() {
+    func checkpointBeforeClose() {
         guard failure == nil, replica.numbers.reservation != nil, !connection.isInTransaction else { return }
-        _ = try? moveLog()
-        if !connection.hasRoomForLog { connection.disableCheckpointOnClose() }
+        _ = try? checkpoint()
+        if !connection.hasSpaceForCheckpoint { connection.disableCheckpointOnClose() }
     }
 }

@@ -8,7 +8,7 @@ extension Store {
     public static let partingPause = Duration.seconds(5)
 
     /// The result of a step of clone resolution.
-    package enum Parted: Sendable {
+    package enum CloneResolutionOutcome: Sendable {
         /// The process must restart.
         case identityGivenUp
         /// The changes for the node's copy of the ledger; empty when there was nothing to reissue.
@@ -16,7 +16,7 @@ extension Store {
     }
 
     /// Performs the step that the node has decided on. After an error, the caller retries it after `partingPause`.
-    package func part(_ parting: Parting) throws(StoreError) -> Parted {
+    package func part(_ parting: Parting) throws(StoreError) -> CloneResolutionOutcome {
         switch parting.step {
         case .giveUpIdentity:
             try giveUpIdentity(above: parting.floor)
@@ -40,8 +40,8 @@ extension Store {
         // The value comes from a peer, and cannot be trusted.
         let floor = min(floor, Bookkeeping.lastVersion - 1)
         try write { () throws(StoreError) in
-            try Bookkeeping.writeMeta(connection, Twin.floorKey, Int64(clamping: floor))
-            try Bookkeeping.writeMeta(connection, Twin.leftAtKey, Int64(clamping: life.startedAt))
+            try Bookkeeping.writeMeta(connection, CloneRecord.floorKey, Int64(clamping: floor))
+            try Bookkeeping.writeMeta(connection, CloneRecord.leftAtKey, Int64(clamping: life.startedAt))
         }
     }
 
@@ -53,7 +53,7 @@ extension Store {
     public func reissue(above floor: UInt64, copy: UInt64? = nil) throws(StoreError) -> UInt64? {
         try checkUsable()
         if let copy {
-            let key = "\(Twin.copyKeyPrefix)\(copy)"
+            let key = "\(CloneRecord.copyKeyPrefix)\(copy)"
             if let done = try Bookkeeping.readMeta(connection, key), done <= Int64(clamping: floor) { return nil }
             let version = try reissue(above: floor)
             // This comes last, since without it the next process only repeats the work. The version is committed, so it must be returned
@@ -73,8 +73,8 @@ extension Store {
     /// Reissues the versions of the former identity, if the database has just taken a new one. Their numbers are then fetched again,
     /// because the clone has used them for other writes.
     func reissueFormerVersions() throws(StoreError) {
-        guard let site = try Bookkeeping.readMeta(connection, Twin.formerSiteKey),
-            let floor = try Bookkeeping.readMeta(connection, Twin.formerFloorKey)
+        guard let site = try Bookkeeping.readMeta(connection, CloneRecord.formerSiteKey),
+            let floor = try Bookkeeping.readMeta(connection, CloneRecord.formerFloorKey)
         else { return }
         _ = try reissue(site: Int(site), above: UInt64(clamping: floor))
         try write(changesMemory: true) { () throws(StoreError) in

@@ -23,7 +23,7 @@ extension Store {
         guard !derived.isRebuilding, failure == nil else { return }
         defer { indexAlarm.reset() }
         // An overwritten file causes the same error, and must not be written to.
-        if files.isWatching { lookAfterFile(hasFailed: true) }
+        if files.isWatching { checkFiles(hasFailed: true) }
         guard failure == nil else { return }
         do throws(StoreError) { try derived.repairIndexes(self) } catch { note(error) }
     }

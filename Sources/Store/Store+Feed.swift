@@ -1,18 +1,18 @@
 import PatinaCore
 
 extension Store {
-    /// Keeps all changes from now on, for programs that follow them (`Subscriptions.subscribeToChanges`), until nobody has asked for a week.
+    /// Starts or extends the `ChangeHistory` for clients of the change stream. It is dropped after a week without a call.
     public func keepChangeHistory() throws(StoreError) {
         try checkUsable()
         guard context.recorder != nil else { return }
         let now = options.wallClock() / 1_000_000_000
         guard history.floor == nil || history.isAgeing(now) else { return }
         try write { () throws(StoreError) in try history.keep(connection, generation: generation, now: now) }
-        context.recorder?.lookAgain()
+        context.recorder?.invalidateTables()
     }
 
     /// Commits, and publishes the commit's changes to the feed.
-    func commitTold() throws(StoreError) {
+    func commitAndPublish() throws(StoreError) {
         guard let recorder = context.recorder else { return try connection.commit() }
         let before = history
         recorder.feed.willCommit()

@@ -3,21 +3,21 @@ extension Store {
     /// Checks whether the database file or its WAL was deleted, replaced or overwritten. If so, the store saves what it can and fails,
     /// because later commits would be lost at the next start.
     public func lookAfterFile() {
-        lookAfterFile(hasFailed: false)
+        checkFiles(hasFailed: false)
         if indexAlarm.isRaised, !isClosed { repairIndexes() }
     }
 
     /// - Parameter hasFailed: the check is to explain an error, so other connections' commits are irrelevant.
-    func lookAfterFile(hasFailed: Bool) {
+    func checkFiles(hasFailed: Bool) {
         guard failure == nil, !isClosed, case .file(let path) = location, !options.simulated else { return }
         guard files.isWatching else { return files.watch(path, connection) }
-        switch files.harm(connection) {
+        switch files.tampering(connection) {
         case .replaced(let loss): failure = rescue.rescueDatabase(path, isReplaced: true, loss)
         case .overwritten(let loss): failure = rescue.rescueDatabase(path, isReplaced: false, loss)
         case .log(let loss):
             failure = rescue.rescueLog(loss, path)
-            if !hasFailed { lookForOtherWriters() }
-        case nil: if !hasFailed { lookForOtherWriters() }
+            if !hasFailed { checkForOtherWriters() }
+        case nil: if !hasFailed { checkForOtherWriters() }
         }
     }
 
@@ -32,17 +32,17 @@ extension Store {
     /// Reloads the in-memory state if another connection has committed despite the guards.
     func noticeOtherWriters() throws(StoreError) {
         // Guards are only disabled where no other program can reach the database.
-        guard options.guardsTables, let commits = try files.commitsOfOthers(connection) else { return }
+        guard options.guardsTables, let commits = try files.foreignCommits(connection) else { return }
         context.recorder?.hasForeignChanges = true
         let (known, actors) = (ledger, replica.sites.actors)
         do throws(StoreError) {
             try replica.sites.reload(connection)
             // Site numbers are never reassigned, so a mismatch means that this is another database.
             guard replica.sites.actors.starts(with: actors), try Bookkeeping.readMeta(connection, "site") == Int64(replica.ownSite) else {
-                throw putBack
+                throw rolledBack
             }
             try reloadMemory()
-            guard ledger.covers(known) else { throw putBack }
+            guard ledger.covers(known) else { throw rolledBack }
         } catch {
             // The next transaction repeats the check against the same ledger.
             replica.ledger = known
@@ -51,7 +51,7 @@ extension Store {
         files.accept(commits)
     }
 
-    private var putBack: StoreError {
+    private var rolledBack: StoreError {
         .corrupt(
             message:
                 "\(connection.name) was rolled back to an earlier state or replaced while the agent had it open: versions that "
@@ -59,8 +59,8 @@ extension Store {
     }
 
     /// Detects a restore that went through SQLite, which the file checks cannot see.
-    func lookForOtherWriters() {
-        guard files.haveOthersCommitted(connection) else { return }
+    func checkForOtherWriters() {
+        guard files.hasForeignCommits(connection) else { return }
         do throws(StoreError) {
             try refreshStaleMemory()
             try connection.statement(.beginReading).run()

@@ -10,7 +10,7 @@ extension Store {
 
     /// The tables and columns that are known as dropped and do not exist here, named as in `tableAndColumnNames`. Incoming changes to them
     /// are discarded.
-    package var forgoneNames: [String] {
+    package var droppedNames: [String] {
         catalog.dropped.filter { !catalog.has($0) }.sorted().map { $0.column.isEmpty ? $0.table : "\($0.table).\($0.column)" }
     }
 
@@ -60,7 +60,7 @@ extension Store {
         var verifier = Verifier(
             CheckedDatabase(
                 connection: connection, catalog: catalog, sites: replica.sites, overlay: replica.overlay, ledger: ledger,
-                waiting: backlog.waiting),
+                waiting: backlog.deferred),
             progress: { _, _ in })
         try verifier.run()
         return verifier

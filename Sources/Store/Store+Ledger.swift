@@ -33,15 +33,15 @@ extension Store {
         guard let partial = ledger[actor]?.partials[version], partial.missing.isEmpty, let site = replica.sites.ordinal(of: actor) else {
             return (.notBuffered, [])
         }
-        let changes = try replica.sparingResumed { () throws(StoreError) in
-            try deferredMerger.merge([WaitingPlace(written: 0, site: site, version: version)])
+        let changes = try replica.skippingResumedTables { () throws(StoreError) in
+            try deferredMerger.merge([DeferredPosition(written: 0, site: site, version: version)])
         }
         guard ledger.isComplete(actor, version) else { return (.waiting(reason: waitingReason), changes) }
         return (.merged(lastSequence: partial.lastSequence), changes)
     }
 
     /// The complete versions of an actor that would survive a crash of the process now.
-    package func lastingVersions(of actor: ActorID) -> IntervalSet {
+    package func durableVersions(of actor: ActorID) -> IntervalSet {
         var versions = ledger[actor]?.complete ?? IntervalSet()
         for (site, postponed) in replica.unwritten.postponed.sites where replica.sites.actors[site] == actor { versions.remove(postponed) }
         return versions
@@ -51,7 +51,7 @@ extension Store {
     func writePostponedRanges() throws(StoreError) {
         let postponed = replica.unwritten.postponed
         guard !postponed.isEmpty else { return }
-        try replica.writeRanges(self) { () throws(StoreError) in try replica.unwritten.write(postponed.sites, replica.books) }
+        try replica.writeRanges(self) { () throws(StoreError) in try replica.unwritten.write(postponed.sites, replica.rangeTarget) }
         replica.unwritten.postponed = PostponedRanges()
     }
 

@@ -13,11 +13,11 @@ extension Store {
         try checkUsable()
         do throws(StoreError) {
             switch task {
-            case .clocks: return try foldClocks(rows: MaintenanceStep.rows)
+            case .clocks: return try flushClocks(rows: MaintenanceStep.rows)
             case .tombstones: return try tombstones.step(backlog, catchUp, self)
             case .keyLists:
                 if try keyLists.step(replica, self) { return true }
-                if catalog.mayHaveHeld { replica.upkeepState.held = HeldCursor(isThorough: true) }
+                if catalog.mayHaveHeld { replica.schemaWork.held = HeldCursor(isThorough: true) }
                 return false
             case .vacuum: return try pruneWriteLog() ? true : vacuum()
             case .ledger:

@@ -67,7 +67,7 @@ extension Store {
             if !isPostponed, !isFoundByRows {
                 try batch.writeRanges()
                 if replica.unwritten.foundByRow >= UnwrittenRanges.foundByRowLimit / 2 {
-                    try replica.unwritten.writeFoundByRows(replica.books)
+                    try replica.unwritten.writeFoundByRows(replica.rangeTarget)
                 }
             }
             context.setCapturing(true)
@@ -91,13 +91,13 @@ extension Store {
     private func isKnown(_ empty: EmptyVersions) -> Bool { ledger[empty.actor]?.incomplete(in: empty.versions).isEmpty ?? false }
 
     /// The number of deferred versions, which wait for the schema, for cells that a peer had dropped, or for a paused table.
-    public var waitingVersions: Int { backlog.waiting.versions }
+    public var waitingVersions: Int { backlog.deferred.versions }
     /// The total size of their chunks.
-    public var waitingBytes: Int { backlog.waiting.bytes }
+    public var waitingBytes: Int { backlog.deferred.bytes }
     /// Why they are deferred, such as `unknown table t, unknown column u.c`; nil when they have not been examined yet.
-    public var waitingReason: String? { backlog.waitingReasons.text }
+    public var waitingReason: String? { backlog.deferralReasons.text }
     /// The tables that deferred versions need and the local schema lacks.
-    package var missingTables: [String] { backlog.waitingReasons.missingTables }
+    package var missingTables: [String] { backlog.deferralReasons.missingTables }
     /// The number of held values and rows, which the local tables reject. They are retried when the schema or their row changes.
     public var heldValues: Int { catalog.held.values + catalog.held.rows }
 

@@ -13,7 +13,7 @@ extension Store {
         var refusals: [RefusedChunk] = []
         func merge(_ chunks: [Chunk], _ empties: [EmptyVersions]) throws(StoreError) {
             guard case .applied(let changes, let refused) = try apply(chunks, empties, without: refusals) else { return }
-            replica.pauses.untold += changes
+            replica.pauses.unreported += changes
             refusals += refused
         }
         let switches = chunks.filter { PauseSwitches.isThrown(by: $0.body) && !ledger.contains($0.id) }
@@ -37,13 +37,13 @@ extension Store {
             for table in heldTables(of: chunk) { replica.pauses.noteRefused(chunk.id, of: table, actorLimit: options.limits.members) }
         }
         if isResuming { replica.pauses.noteArrivals(rest, ledger, now: options.wallClock()) }
-        defer { replica.pauses.untold = [] }
-        return .applied(changes: replica.pauses.untold, refused: refusals)
+        defer { replica.pauses.unreported = [] }
+        return .applied(changes: replica.pauses.unreported, refused: refusals)
     }
 
     private func heldTables(of chunk: Chunk) -> [String] { PauseMark.tableNames(in: chunk.body).filter(replica.pauses.holds) }
 
-    // MARK: Upkeep
+    // MARK: Background work
 
     var arePausesDue: Bool { replica.pauses.phase != .idle && replica.pauses.isDue(now: options.wallClock()) }
 
@@ -68,7 +68,7 @@ extension Store {
             replica.markPausedTables()
             guard replica.pauses.lacksVersions else { return try resumeTables() }
             // This makes sync request them again.
-            replica.upkeepState.schemaChanged()
+            replica.schemaWork.schemaChanged()
         case .fetching, .merging:
             // One transaction keeps queries from seeing a value that a later version overwrites. Merging newest first avoids even writing
             // it. With tombstone collection, only the original order distinguishes the incarnations of a row.
@@ -76,7 +76,7 @@ extension Store {
             changes = try deferredMerger.merge(options.forgetsDeletions ? places : places.reversed())
             for table in replica.pauses.resumed { replica.pauses.refused[table] = nil }
             (replica.pauses.phase, replica.pauses.resumed, replica.pauses.counted) = (.idle, [], [:])
-            replica.upkeepState.schemaChanged()
+            replica.schemaWork.schemaChanged()
         }
         // The merged changes must be returned even if this fails. The next merge reads the pauses again.
         try? replica.readPauses()

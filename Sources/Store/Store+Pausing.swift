@@ -16,7 +16,7 @@ extension Store {
         try SchemaEditor(replica).makePauseTable(self)
         try replica.readPauses()
         let now = options.wallClock()
-        let pause = replica.pauses.thrown.first { $0.table == table } ?? TablePause(table: table, since: now / 1_000_000, host: host)
+        let pause = replica.pauses.active.first { $0.table == table } ?? TablePause(table: table, since: now / 1_000_000, host: host)
         let id = "\(actor.hexadecimal)-\(ledger.head(of: actor))-\(now)"
         return try replaceSwitches(of: table, by: [.text(table), .text(id), .integer(pause.since), .text(pause.host)])
     }
@@ -28,7 +28,7 @@ extension Store {
         try checkUsable()
         try replica.readPauses()
         let table = folded(name)
-        guard replica.pauses.thrown.contains(where: { $0.table == table }) else { return nil }
+        guard replica.pauses.active.contains(where: { $0.table == table }) else { return nil }
         return try replaceSwitches(of: table, by: nil)
     }
 
@@ -56,10 +56,10 @@ extension Store {
         return outcome
     }
 
-    // MARK: What is kept in memory
+    // MARK: Opening
 
     func openPauses() throws(StoreError) {
-        if backlog.waiting.versions > 0 { replica.pauses.phase = .opened }
+        if backlog.deferred.versions > 0 { replica.pauses.phase = .opened }
         if catalog.hasPauses { try replica.readPauses() }
     }
 
@@ -75,9 +75,9 @@ extension Store {
     /// paused, this reads one row for each deferred version.
     ///
     /// - Returns: the tables, and the number of versions that are deferred for any of them.
-    package func tableSpreads() throws(StoreError) -> (tables: [TableSpread], waitingVersions: Int) {
+    package func tableReplication() throws(StoreError) -> (tables: [TableReplication], waitingVersions: Int) {
         try checkUsable()
         try replica.readPauses()
-        return try replica.pauses.tableSpreads(catalog, connection)
+        return try replica.pauses.tableReplication(catalog, connection)
     }
 }

@@ -16,7 +16,7 @@ extension Store {
     package func adopt(_ policy: MergePolicy) -> Bool {
         let hasReleased = !replica.crashGuard.policy.quarantined.isSubset(of: policy.quarantined)
         replica.crashGuard.policy = policy
-        if hasReleased { replica.upkeepState.schemaChanged() }
+        if hasReleased { replica.schemaWork.schemaChanged() }
         return hasReleased
     }
 

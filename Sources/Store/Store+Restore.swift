@@ -12,10 +12,10 @@ extension Store {
         do throws(StoreError) {
             try checkUsable()
             if let reason = try whyNotEmpty() { throw StoreError.statementRefused(message: reason, sql: "") }
-            try CopyIdentity(connection: copy).remove()
+            try BackupIdentity(connection: copy).remove()
             copy.makesGuards = connection.makesGuards
             try DatabaseFormat.migrate(copy)
-            try CopyIdentity(connection: copy).give(actor, generation: generation, isRestored: false)
+            try BackupIdentity(connection: copy).give(actor, generation: generation, isRestored: false)
             try Bookkeeping.writeMembers(copy, try Bookkeeping.readMembers(connection), over: nil)
             try MembersTable.copy(from: connection, to: copy)
             try ClusterChoice.write(try ClusterChoice.read(connection), copy)

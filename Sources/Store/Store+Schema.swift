@@ -19,7 +19,7 @@ extension Store {
         var report = SchemaReport()
         if !plan.isEmpty {
             // A table may be larger than the memory.
-            report = try withBoundedMemory { () throws(StoreError) in try migration.apply(plan, self) { _ = try? moveLog() } }
+            report = try withBoundedMemory { () throws(StoreError) in try migration.apply(plan, self) { _ = try? checkpoint() } }
         }
         report.notes = notes + report.notes
         return report
@@ -34,7 +34,7 @@ extension Store {
     }
 
     /// Whether `sparingMemory` can help, which requires a real file.
-    var canSpare: Bool { if case .file = location { !options.simulated } else { false } }
+    var canBoundMemory: Bool { if case .file = location { !options.simulated } else { false } }
 
     /// Calls `Connection.sparingMemory`, and then recreates the temporary triggers that it drops.
     func sparingMemory<Result>(orFails: Bool = false, _ body: () throws(StoreError) -> Result) throws(StoreError) -> Result {
@@ -47,6 +47,6 @@ extension Store {
     }
 
     func withBoundedMemory<Result>(_ body: () throws(StoreError) -> Result) throws(StoreError) -> Result {
-        canSpare ? try sparingMemory(body) : try body()
+        canBoundMemory ? try sparingMemory(body) : try body()
     }
 }

@@ -1,12 +1,12 @@
 import PatinaCore
 
 /// The snapshots that a store is receiving or sending.
-struct StoreCopies {
-    var taken: TakenCopy?
+struct SnapshotTransfers {
+    var incoming: IncomingSnapshot?
     /// Why the last incoming snapshot was abandoned. Tasks that were already queued get this error.
     var refusal: StoreError?
     /// Set only when the writer produces snapshots itself, as in a simulation.
-    var source: CopySource?
+    var source: SnapshotExporter?
 }
 
 /// Snapshot transfer (`docs/internals/snapshot-transfer.md`).
@@ -19,22 +19,22 @@ extension Store {
         do throws(StoreError) {
             switch task {
             case .assess:
-                try SnapshotTransaction(backlog, self).checkFitForCopy()
-                return .facts(CopyFacts(shape: catalog.copyShape, room: SpoolBytes.room(beside: location)))
+                try SnapshotTransaction(backlog, self).checkInstallable()
+                return .facts(CopyFacts(shape: catalog.snapshotShape, room: SpoolBytes.freeSpace(beside: location)))
             case .write(let offset, let bytes):
                 do throws(StoreError) { try take(bytes, at: offset) } catch {
-                    dropTakenCopy(because: error)
+                    dropIncomingSnapshot(because: error)
                     throw error
                 }
             case .install:
-                defer { dropTakenCopy() }
-                guard let copy = copies.taken else { throw copies.refusal ?? .noCopy("the snapshot could not be written completely") }
+                defer { dropIncomingSnapshot() }
+                guard let copy = snapshots.incoming else { throw snapshots.refusal ?? .snapshotRefused("the snapshot could not be written completely") }
                 return .installed(try install(copy))
-            case .dropTaken: dropTakenCopy()
+            case .dropTaken: dropIncomingSnapshot()
             case .estimate, .make, .read, .dropMade:
                 try refreshStaleMemory()
-                let source = copies.source ?? CopySource(location, options)
-                copies.source = source
+                let source = snapshots.source ?? SnapshotExporter(location, options)
+                snapshots.source = source
                 return source.perform(task, writer: clocks)
             }
             return .done
@@ -46,33 +46,33 @@ extension Store {
 
     private func take(_ bytes: [UInt8], at offset: UInt64) throws(StoreError) {
         if offset == 0 {
-            dropTakenCopy()
-            copies.taken = TakenCopy(beside: location)
+            dropIncomingSnapshot()
+            snapshots.incoming = IncomingSnapshot(beside: location)
         }
-        guard let copy = copies.taken, copy.count == offset else {
-            throw copies.refusal ?? .noCopy("the snapshot's bytes before offset \(offset) were not written")
+        guard let copy = snapshots.incoming, copy.count == offset else {
+            throw snapshots.refusal ?? .snapshotRefused("the snapshot's bytes before offset \(offset) were not written")
         }
         try copy.append(bytes, to: SnapshotTransaction(backlog, self))
     }
 
-    func dropTakenCopy(because refusal: StoreError? = nil) {
-        if copies.taken?.prefix != nil { replica.upkeepState.mayHaveCleanup = true }
-        (copies.taken, copies.refusal) = (nil, refusal)
+    func dropIncomingSnapshot(because refusal: StoreError? = nil) {
+        if snapshots.incoming?.prefix != nil { replica.schemaWork.mayHaveCleanup = true }
+        (snapshots.incoming, snapshots.refusal) = (nil, refusal)
     }
 
     /// Installs a complete snapshot, and returns the versions that the ledger has gained. After an error, no row has changed.
-    private func install(_ copy: TakenCopy) throws(StoreError) -> [LedgerChange] {
-        guard let head = copy.head else { throw .damagedCopy("it has no header") }
+    private func install(_ copy: IncomingSnapshot) throws(StoreError) -> [LedgerChange] {
+        guard let head = copy.head else { throw .damagedSnapshot("it has no manifest") }
         try writePostponedRanges()
         let (before, transaction) = (ledger, SnapshotTransaction(backlog, self))
         func run() throws(StoreError) {
-            try transaction.writeCopy(head) { () throws(StoreError) in
+            try transaction.writeSnapshot(head) { () throws(StoreError) in
                 try transaction.replaceRows(by: copy, head)
-                guard ledger.covers(before) else { throw .noCopy("the versions that the snapshot lacks could not be kept") }
+                guard ledger.covers(before) else { throw .snapshotRefused("the versions that the snapshot lacks could not be kept") }
                 context.recorder?.hasForeignChanges = true
             }
         }
-        if canSpare, !copy.staged.isEmpty {
+        if canBoundMemory, !copy.staged.isEmpty {
             // Building the indexes reads and sorts whole tables.
             try connection.execute("PRAGMA mmap_size = 0")
             defer { try? connection.execute("PRAGMA mmap_size = \(Connection.mappedBytes)") }

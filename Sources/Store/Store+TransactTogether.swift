@@ -48,7 +48,7 @@ extension Store {
         var group = TransactionGroup(store: self)
         while group.canGrow, let transaction = next() { group.run(transaction) }
         group.commit()
-        group.runSparingly()
+        group.retryWithBoundedMemory()
         group.retryAfterIndexRepair()
         return group.results
     }
@@ -150,8 +150,8 @@ private struct TransactionGroup {
 
     /// Retries a transaction that ran out of memory, with its statement journal in files and dirty pages spilled to the WAL. This is slow,
     /// so it is done only when no other transaction shares the commit.
-    mutating func runSparingly() {
-        guard results.count == 1, case .failure(let error) = results[0], error == StatementRunner.outOfMemory, store.canSpare,
+    mutating func retryWithBoundedMemory() {
+        guard results.count == 1, case .failure(let error) = results[0], error == StatementRunner.outOfMemory, store.canBoundMemory,
             store.failure == nil
         else { return }
         do throws(StoreError) {
@@ -199,7 +199,7 @@ extension Store {
         context.buffer.clear()
         if !connection.isInTransaction { context.recorder?.end() }
         context.setCapturing(true)
-        replica.unwritten.doubtOwnRanges()
+        replica.unwritten.invalidateOwnRanges()
     }
 
     /// Reloads the in-memory state after a rollback. Returns false when that fails, which is fatal for the store.

@@ -67,7 +67,7 @@ public final class Store: TransactionOwner {
     /// Other connections can open the database.
     private var isShared: Bool
     private(set) var isClosed = false
-    var copies = StoreCopies()
+    var snapshots = SnapshotTransfers()
     let indexAlarm: IndexAlarm
     let logsWrites: Bool
 
@@ -101,9 +101,9 @@ public final class Store: TransactionOwner {
             let opener = DatabaseOpener(connection: connection, options: options)
             let begun = try opener.attachPages()
             let reservation = options.reservesVersions ? try ReservationFile.open(beside: location) : nil
-            let mended = try LogDamage.mend(location, reservation)
-            defer { mended?.1.close() }
-            damagedLog = mended?.0.description
+            let repaired = try LogDamage.repair(location, reservation)
+            defer { repaired?.1.close() }
+            damagedLog = repaired?.0.description
             if case .file(let path) = location { keptFiles = KeptFiles.all(of: path) } else { keptFiles = [] }
             var existing: ExistingDatabase?
             if case .file(let path) = location, !options.simulated { existing = try ExistingDatabase(connection, path: path, options) }
@@ -125,7 +125,7 @@ public final class Store: TransactionOwner {
                 startedAt: UInt64(clamping: options.wallClock() / 1_000_000), floor: identity.plan.floor,
                 homeFloor: identity.homes.last?.floor ?? 0, head: identity.plan.head, homes: identity.homes)
             former = identity.former
-            if mended == nil, let loss = identity.loss { notes.append(loss) }
+            if repaired == nil, let loss = identity.loss { notes.append(loss) }
             let numbers = VersionNumbers(
                 actor: actor, generation: generation, floor: identity.plan.floor, reserved: identity.reserved, reservation: reservation)
             keySource = try KeySource(connection, context, actor: actor, generation: generation, wall: options.wallClock())
@@ -157,12 +157,12 @@ public final class Store: TransactionOwner {
         self.context = context
         context.recorder = options.feed.map { ChangeRecorder($0) }
         context.schemaChanged(catalog)
-        replica.tally?.follow(catalog)
+        replica.tally?.setCatalog(catalog)
         replica.showNextVersion()
         if !options.tombstoneRules.isEmpty { tombstones.openedAt = options.wallClock() }
         if isEmpty { savedMembers = [] }
         guard !isEmpty || logsWrites else {
-            replica.upkeepState = .nothing
+            replica.schemaWork = .nothing
             return
         }
         do throws(StoreError) {
@@ -170,7 +170,7 @@ public final class Store: TransactionOwner {
             try backlog.dropOldParts(self)
             try reloadLedger()
             try clocks.refresh(fromStart: true)
-            try foldClocksOfFormerIdentity()
+            try flushClocksOfFormerIdentity()
             try replica.restoreClock()
             try reissueFormerVersions()
             try history.reload(connection)
@@ -179,7 +179,7 @@ public final class Store: TransactionOwner {
             try derived.open(self)
             try openPauses()
             try openWriteLog()
-            problems += try SchemaEditor(replica).triggersOfOthers()
+            problems += try SchemaEditor(replica).foreignTriggerWarnings()
             notes += try UnsentRows.send(with: localVersions, self)
         } catch {
             close()
@@ -193,12 +193,12 @@ public final class Store: TransactionOwner {
     public func close() {
         guard !isClosed else { return }
         // Closing checkpoints the WAL, which must not write into a replaced or overwritten file.
-        if files.isWatching { lookAfterFile(hasFailed: false) }
+        if files.isWatching { checkFiles(hasFailed: false) }
         if failure == nil { try? catchUp.close(replica, self) }
         if failure == nil { try? writePostponedRanges() }
         isClosed = true
-        copies = StoreCopies()
-        moveLogAtEnd()
+        snapshots = SnapshotTransfers()
+        checkpointBeforeClose()
         if failure == nil { replica.numbers.release(heard: ledger.head(of: actor)) }
         replica.numbers.reservation?.close()
         context.phase = .own
@@ -298,7 +298,7 @@ public final class Store: TransactionOwner {
     func note(_ error: StoreError) {
         guard error.isFatal, failure == nil else { return }
         // An overwritten file causes corruption errors.
-        if files.isWatching, !connection.isInTransaction { lookAfterFile(hasFailed: true) }
+        if files.isWatching, !connection.isInTransaction { checkFiles(hasFailed: true) }
         if failure == nil { replica.crashGuard.failed(with: error) }
         failure = failure ?? error
     }
@@ -325,7 +325,7 @@ public final class Store: TransactionOwner {
             context.buffer.clear()
             context.recorder?.end()
             context.setCapturing(true)
-            replica.unwritten.doubtOwnRanges()
+            replica.unwritten.invalidateOwnRanges()
             note(error)
             if failure == nil, !isMemoryStale {
                 isMemoryStale = true
@@ -351,17 +351,17 @@ public final class Store: TransactionOwner {
     }
 
     func commitWriting() throws(StoreError) {
-        try commitTold()
+        try commitAndPublish()
         replica.tally?.commit(replica.sites)
         if replica.hasNewSchema || statementRunner.hasNewStatistics {
             (replica.hasNewSchema, statementRunner.hasNewStatistics) = (false, false)
             replica.schemaEpoch.advance()
         }
         files.hasCommitted(connection, replica.numbers.reservation)
-        moveLongLog()
+        checkpointIfLong()
     }
 
-    // MARK: What is kept in memory, read again
+    // MARK: Reloading the in-memory state
 
     func refreshStaleMemory() throws(StoreError) {
         guard isMemoryStale else { return }
@@ -382,7 +382,7 @@ public final class Store: TransactionOwner {
     /// Reloads everything after a backup has replaced all pages.
     func reloadAfterInstallation() throws(StoreError) {
         context.recorder?.hasForeignChanges = true
-        dropTakenCopy()
+        dropIncomingSnapshot()
         catchUp.begin(options)
         replica.unwritten.postponed = PostponedRanges()
         replica.unwritten.notes.forget()
@@ -394,10 +394,10 @@ public final class Store: TransactionOwner {
         }
         replica.ownSite = site
         try replica.reloadCatalog()
-        replica.tally?.follow(catalog, areReplaced: true)
+        replica.tally?.setCatalog(catalog, areReplaced: true)
         try reloadMemory()
         // The backup's actor may have versions with unflushed clocks.
-        try foldClocksOfFormerIdentity()
+        try flushClocksOfFormerIdentity()
         try derived.open(self)
         try openWriteLog()
     }

@@ -3,10 +3,10 @@ import PatinaCore
 
 extension StoreTemplate {
     /// A placeholder for the actor that each database gets.
-    private static let nobody = ActorID(high: 0, low: 0)
+    private static let placeholderActor = ActorID(high: 0, low: 0)
 
     /// A placeholder that can be located in the pages. Its bytes are not valid UTF-8, so no schema contains them.
-    private static let somebody = ActorID(high: 0xFF70_6174_696E_61FE, low: 0xFD73_6974_6530_31FC)
+    private static let markerActor = ActorID(high: 0xFF70_6174_696E_61FE, low: 0xFD73_6974_6530_31FC)
 
     /// Throws `StoreError.schema` for what `Store.applySchema` refuses.
     public convenience init(_ schema: [SchemaFile]) throws(StoreError) {
@@ -14,7 +14,7 @@ extension StoreTemplate {
         options.simulated = true
         options.guardsTables = false
         options.wallClock = { 0 }
-        options.identity = StoreTemplate.nobody
+        options.identity = StoreTemplate.placeholderActor
         let store = try Store(.memory(name: StoreLocation.uniqueName("template")), options: options)
         defer { store.close() }
         _ = try store.applySchema(schema)
@@ -25,12 +25,12 @@ extension StoreTemplate {
         let keyings = store.catalog.keyings
         let schemaVersion = store.catalog.schemaVersion
         let image = try StoreTemplate.pages(of: store.connection)
-        _ = try StoreTemplate.begin(store.connection, as: StoreTemplate.somebody)
+        _ = try StoreTemplate.begin(store.connection, as: StoreTemplate.markerActor)
         try store.connection.execute("DROP VIEW __patina_unapplied")
         try store.connection.execute("PRAGMA schema_version = \(schemaVersion)")
         let bytes = try StoreTemplate.pages(of: store.connection)
         self.init(
-            image: image, opened: (bytes, StoreTemplate.places(of: StoreTemplate.somebody.bytes, in: bytes)), tables: tables,
+            image: image, opened: (bytes, StoreTemplate.places(of: StoreTemplate.markerActor.bytes, in: bytes)), tables: tables,
             keyings: keyings,
             schemaVersion: schemaVersion)
     }

@@ -156,7 +156,7 @@ final class BackupTests {
         #expect(restored.actor == actor)
         #expect(restored.generation > generation)
         #expect(restored.ledger.head(of: actor) == 20)
-        #expect(try Bookkeeping.readMeta(restored.connection, CopyIdentity.restoredKey) != nil)
+        #expect(try Bookkeeping.readMeta(restored.connection, BackupIdentity.restoredKey) != nil)
         restored.take(try peer.serve([.versions(actor, 21...30)]).chunks)
         #expect(try restored.contentFingerprint() == peer.contentFingerprint())
         try restored.expectSound()

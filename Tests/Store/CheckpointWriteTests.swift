@@ -23,7 +23,7 @@ import Testing
             }
         }
         defer { front.remove(from: file) }
-        return (try? store.moveLog(), front.state.writes)
+        return (try? store.checkpoint(), front.state.writes)
     }
 
     /// Without its log.

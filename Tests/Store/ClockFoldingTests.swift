@@ -81,7 +81,7 @@ struct ClockFoldingTests {
             case 3 where step % 4 == 0: try waiting.foldClocks()
             case 3, 4:
                 // A part of a pass, which later versions, merges and restarts come into.
-                _ = try waiting.foldClocks(rows: 1 + Int(random.below(3)))
+                _ = try waiting.flushClocks(rows: 1 + Int(random.below(3)))
             default:
                 let statements = (0...random.below(2)).map { _ in statement(&random) }.map { Statement($0) }
                 let outcomes = [eager, waiting].map { store in Result { try store.transact(statements) } }
@@ -152,18 +152,18 @@ struct ClockFoldingTests {
         var random = Random(seed: 3)
         var (worst, passes, peak) = (0, 0, 0)
         for _ in 0..<4_000 {
-            let (done, folded) = (store.replica.overlay.pass?.done, store.replica.overlay.folded)
+            let (done, folded) = (store.replica.overlay.pass?.done, store.replica.overlay.flushed)
             let before = store.replica.overlay.entries.count
             try store.run("UPDATE n SET a = a + 1 WHERE id = \(1 + random.below(2_000))")
             // What one transaction brought to the tables: a step of a pass, or all of it.
-            let isEnd = store.replica.overlay.folded != folded
+            let isEnd = store.replica.overlay.flushed != folded
             let total = isEnd ? before - (done ?? 0) : (store.replica.overlay.pass?.done ?? 0) - (done ?? 0)
             if !isEnd { worst = max(worst, total) }
             if isEnd { passes += 1 }
             peak = max(peak, store.replica.overlay.weight)
         }
         #expect(passes > 4)
-        #expect(worst == LocalVersionWriter.foldedByTheWay)
+        #expect(worst == LocalVersionWriter.incrementalFlushRows)
         // Never full, so that no transaction has to fold all of it.
         #expect(peak < 700)
         try store.expectSound()

@@ -89,7 +89,7 @@ struct DestructiveSchemaTests {
         while store.needsUpkeep {
             steps += 1
             // As if the process had ended in between: nothing depends on what is in memory.
-            store.replica.upkeepState = UpkeepState()
+            store.replica.schemaWork = SchemaWorkState()
             _ = try store.upkeep()
             _ = try store.upkeep()
             if steps % 5 == 0 { try store.run("INSERT INTO t VALUES ('s\(steps)', 1)") }

@@ -71,7 +71,7 @@ struct FoundByRowsTests {
         // A failure takes back what was noted of the ranges as well.
         #expect(throws: StoreError.self) {
             try other.write(changesMemory: true) { () throws(StoreError) in
-                try other.replica.unwritten.writeFoundByRows(other.replica.books)
+                try other.replica.unwritten.writeFoundByRows(other.replica.rangeTarget)
                 throw .interrupted
             }
         }
@@ -99,7 +99,7 @@ struct FoundByRowsTests {
         for number in 1...9 { versions.append(try writer.run("INSERT OR REPLACE INTO t VALUES (1, 'v', \(number))").chunks) }
         // The first two are missing, so that the range does not begin with the first version; it is written up to the fifth.
         for index in 2...4 { other.take(versions[index]) }
-        try other.write { () throws(StoreError) in try other.replica.unwritten.writeFoundByRows(other.replica.books) }
+        try other.write { () throws(StoreError) in try other.replica.unwritten.writeFoundByRows(other.replica.rangeTarget) }
         for index in 5...8 { other.take(versions[index]) }
         #expect(try other.text("SELECT first || '-' || last FROM __patina_ledger WHERE site = 1") == ["3-5"])
         other.close()

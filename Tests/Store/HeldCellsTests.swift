@@ -196,7 +196,7 @@ import Testing
         }
         other.take(try writer.run("UPDATE t SET a = 3, b = '08'").chunks)
         #expect(try other.text("SELECT * FROM t") == ["1|3", "2|3"])
-        other.replica.upkeepState.schemaChanged()
+        other.replica.schemaWork.schemaChanged()
         try other.finishUpkeep()
         #expect(other.heldValues == 0)
         // One of the old name is another column.

@@ -58,7 +58,7 @@ struct NewerSQLTests {
         defer { for one in [store, peer] { one.close() } }
         let first = try peer.run("INSERT INTO t VALUES ('a', 1)")
         store.take(first.chunks)
-        try store.clocks.fold()
+        try store.clocks.flushOverlay()
         #expect(try store.run("ANALYZE").version == nil)
         #expect(try store.text("SELECT DISTINCT tbl, stat FROM sqlite_stat1") == ["t|1000 1"])
         store.take(try peer.run("INSERT INTO t SELECT value, value FROM generate_series(1, 500)").chunks)
@@ -80,7 +80,7 @@ struct NewerSQLTests {
         try store.expectSound()
         // As another program leaves them.
         try store.connection.execute("ANALYZE")
-        #expect(try store.connection.hasStatisticsOfOthers())
+        #expect(try store.connection.hasForeignStatistics())
     }
 
     @Test("statistics: ANALYZE between writes and savepoints leaves the transaction's version whole")

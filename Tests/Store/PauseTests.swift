@@ -31,8 +31,8 @@ struct PauseTests {
         return refused
     }
 
-    private func spread(_ store: Store, _ name: String = "t") throws -> TableSpread {
-        try #require(try store.tableSpreads().tables.first { $0.name == name })
+    private func spread(_ store: Store, _ name: String = "t") throws -> TableReplication {
+        try #require(try store.tableReplication().tables.first { $0.name == name })
     }
 
     /// Has SQLite note every value that is written to t.v from now on, also within a transaction.
@@ -71,7 +71,7 @@ struct PauseTests {
         #expect(try reader.text("SELECT v FROM t UNION ALL SELECT v FROM u") == ["own", "free"])
         #expect(try spread(reader).state == .paused(TablePause(table: "t", since: 1_000, host: "third")))
         #expect(try spread(reader).waitingVersions == 3 && spread(reader).waitingBytes == reader.waitingBytes)
-        #expect(try spread(reader, "u") == TableSpread(name: "u") && reader.waitingReason == nil)
+        #expect(try spread(reader, "u") == TableReplication(name: "u") && reader.waitingReason == nil)
         #expect(try spread(reader).problem?.hasPrefix("the table t is paused since 1970-01-01T00:00:01Z, by third: 3 ") == true)
         try reader.expectSound()
 
@@ -80,7 +80,7 @@ struct PauseTests {
         harness.clock.nanoseconds += PauseState.settleTime
         #expect(try reader.upkeep().changes.count == 3)
         #expect(try reader.text("SELECT v FROM t UNION ALL SELECT v FROM u") == ["mended", "tied", "own", "free", "tied"])
-        #expect(try spread(reader) == TableSpread(name: "t") && reader.waitingVersions == 0 && !reader.isPausing)
+        #expect(try spread(reader) == TableReplication(name: "t") && reader.waitingVersions == 0 && !reader.isPausing)
         #expect(try reader.resume("t") == nil)
         try reader.expectSound()
     }
@@ -317,6 +317,6 @@ struct PauseTests {
         _ = try store.pause("t", host: "h")
         #expect(throws: StoreError.self) { try store.pause(PauseSwitches.table, host: "h") }
         #expect(throws: StoreError.self) { try store.run("DELETE FROM __patina_pauses") }
-        #expect(try store.tableSpreads().tables.map(\.name) == ["t", "u"])
+        #expect(try store.tableReplication().tables.map(\.name) == ["t", "u"])
     }
 }

@@ -91,7 +91,7 @@ import Testing
             try taker.connection.execute("UPDATE __patina_cleanup SET cursor = cursor - 1")
             #expect(taker.refusal(of: copy, from: copy.count - 1) == "the database was put back while the copy came")
         case 3:
-            try taker.connection.execute("UPDATE \(try #require(taker.copies.taken?.staged.first).description.name) SET k = 'twice'")
+            try taker.connection.execute("UPDATE \(try #require(taker.snapshots.incoming?.staged.first).description.name) SET k = 'twice'")
             #expect(taker.refusal(of: copy, from: copy.count - 1)?.contains("UNIQUE") == true)
         default:
             _ = try taker.applySchema([SchemaFile(path: "s", text: Self.usual.replacing(", v)", with: ", v, w AS (v || k))"))])

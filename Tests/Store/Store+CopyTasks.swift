@@ -10,7 +10,7 @@ extension Store {
     func makeCopy() throws -> [UInt8] {
         guard case .made(let count, true, _)? = ask(.make(isFirst: true)),
             case .piece(let bytes)? = ask(.read(offset: 0, count: Int(count)))
-        else { throw StoreError.noCopy("\(String(describing: ask(.make(isFirst: true))))") }
+        else { throw StoreError.snapshotRefused("\(String(describing: ask(.make(isFirst: true))))") }
         return bytes
     }
 

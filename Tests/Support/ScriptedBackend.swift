@@ -150,7 +150,7 @@ public struct ScriptedBackend: NodeAccess, SQLAccess {
     package func releaseFromQuarantine(_ id: String?) async throws(StoreError) -> [QuarantinedItem] { [] }
     package func beginAudit() async {}
     package func reloadDictionaries() async throws(DictionaryError) -> Int { 0 }
-    package func tableSpreads() async throws(StoreError) -> [TableSpread] { [] }
+    package func tableReplication() async throws(StoreError) -> [TableReplication] { [] }
     package func subscriptionSummaries() async throws(StoreError) -> (summaries: [SubscriptionSummary], file: String?) { ([], nil) }
     package func setCluster(_ cluster: UInt16) async throws(StoreError) { throw Self.unscripted }
     package func treePlace() async throws(StoreError) -> TreePlace { throw Self.unscripted }

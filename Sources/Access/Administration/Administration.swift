@@ -35,7 +35,7 @@ package protocol Administration: Sendable {
     func reloadSchema(_ files: [SchemaFile], allowDestructive: Bool) async throws(StoreError) -> SchemaReport
 
     /// Every replicated table, and whether its replication is paused.
-    func tableSpreads() async throws(StoreError) -> [TableSpread]
+    func tableReplication() async throws(StoreError) -> [TableReplication]
 
     /// Pauses or resumes the replication of a table in the whole cluster (`docs/guides/pause-a-table.md`).
     ///

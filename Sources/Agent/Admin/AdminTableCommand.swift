@@ -42,7 +42,7 @@ public enum AdminTableCommand: Hashable, Sendable {
     func answer(by node: any NodeAccess) async -> [AdminResponse] {
         do throws(StoreError) {
             switch self {
-            case .list: return [.json(.members(("tables", .array(try await node.tableSpreads().map(Self.describe))))), .success]
+            case .list: return [.json(.members(("tables", .array(try await node.tableReplication().map(Self.describe))))), .success]
             case .pause(let name, let wait): return try await Self.set(true, name, wait: wait, node)
             case .resume(let name, let wait): return try await Self.set(false, name, wait: wait, node)
             }
@@ -54,7 +54,7 @@ public enum AdminTableCommand: Hashable, Sendable {
     private static func set(
         _ isPaused: Bool, _ name: String, wait: Int, _ node: any NodeAccess
     ) async throws(StoreError) -> [AdminResponse] {
-        let names = try await node.tableSpreads().map(\.name)
+        let names = try await node.tableReplication().map(\.name)
         guard let table = names.first(where: { folded($0) == folded(name) }) else {
             let shown = String(name.prefix(200))
             let advice = Spelling.nearest(to: folded(shown), among: names.map(folded)).map { "did you mean '\($0)'?" }
@@ -91,7 +91,7 @@ public enum AdminTableCommand: Hashable, Sendable {
             })
     }
 
-    private static func describe(_ table: TableSpread) -> JSONValue {
+    private static func describe(_ table: TableReplication) -> JSONValue {
         let (state, pause): (String, TablePause?) =
             switch table.state {
             case .flowing: ("flowing", nil)

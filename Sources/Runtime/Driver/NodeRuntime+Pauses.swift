@@ -3,8 +3,8 @@ import PatinaStore
 
 /// Pausing tables. It uses the writer's control lane, so that it does not queue behind the writes that it is meant to stop.
 extension NodeRuntime {
-    package func tableSpreads() async throws(StoreError) -> [TableSpread] {
-        try await writer.request(lane: .control, timeout: nil) { (store: Store) throws(StoreError) in try store.tableSpreads().tables }
+    package func tableReplication() async throws(StoreError) -> [TableReplication] {
+        try await writer.request(lane: .control, timeout: nil) { (store: Store) throws(StoreError) in try store.tableReplication().tables }
     }
 
     package func setPaused(_ isPaused: Bool, table: String, host: String) async throws(StoreError) -> UInt64? {

@@ -11,13 +11,13 @@ struct DeferredVersionMonitor {
     /// The values that were last published.
     private var told: (versions: Int, reason: String?, held: Int) = (0, nil, 0)
     /// The tables that were paused or resuming at the last count.
-    private var stopped: [TableSpread] = []
+    private var stopped: [TableReplication] = []
     private var next = Instant.zero
 
     mutating func update(with store: Store, for writer: WriterThread) {
         var paused = 0
         if store.isPausing || !stopped.isEmpty {
-            guard !store.isPausing || stopped.isEmpty || Instant.now >= next, let spreads = try? store.tableSpreads() else { return }
+            guard !store.isPausing || stopped.isEmpty || Instant.now >= next, let spreads = try? store.tableReplication() else { return }
             next = .now + Self.interval
             paused = spreads.waitingVersions
             tell(spreads.tables.filter { $0.state != .flowing }, writer)
@@ -33,7 +33,7 @@ struct DeferredVersionMonitor {
         }
     }
 
-    private mutating func tell(_ tables: [TableSpread], _ writer: WriterThread) {
+    private mutating func tell(_ tables: [TableReplication], _ writer: WriterThread) {
         let logger = writer.state.withLock { state in
             state.pauseProblems = tables.compactMap { table in table.problem.map { Symptom(.other, $0, about: "table \(table.name)") } }
             return state.maintenance?.logger

@@ -36,7 +36,7 @@ final class SnapshotThread: Sendable {
     func stop() { state.withLockSignalling { $0.isStopped = true } }
 
     private func run() {
-        let source = CopySource(readers)
+        let source = SnapshotExporter(readers)
         while let job = next(isIdle: source.isIdle) { job.answer(source.perform(job.task)) }
     }
 

@@ -136,7 +136,7 @@ extension Simulation {
             for other in hosts where other !== host && !rest.isEmpty {
                 // A node that dropped a column has these versions without that column's cells.
                 if let store = other.process?.store, losses.isCovered(host.index, by: other.index) {
-                    rest.remove(store.lastingVersions(of: actor))
+                    rest.remove(store.durableVersions(of: actor))
                 }
             }
             return rest.isEmpty

@@ -38,7 +38,7 @@ extension Simulation {
     private func noteSchema(of store: Store, at host: Host) {
         guard changesSchemas else { return }
         losses.note(
-            store.tableAndColumnNames, forgone: store.forgoneNames, at: host.index, isNew: store.ledger.actors.isEmpty)
+            store.tableAndColumnNames, forgone: store.droppedNames, at: host.index, isNew: store.ledger.actors.isEmpty)
     }
 
     /// Schedules one step of the store's background schema work.

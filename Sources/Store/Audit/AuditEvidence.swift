@@ -37,7 +37,7 @@ struct AuditEvidence {
         reach: Int64 = 0
     ) throws(StoreError) -> AuditDoubt? {
         if try isDropped(own, marks) { return .dropped }
-        if own.isThere { return try isOfFormerLife(marks, beside: own, times, reach) ? .forgotten : nil }
+        if own.isThere { return try isOfEarlierIncarnation(marks, beside: own, times, reach) ? .forgotten : nil }
         let hasForgotten = causalLength ?? 0 < collected.length
         guard own.causalLength == 0, hasForgotten || unknownBefore != nil else { return nil }
         for mark in marks {
@@ -49,7 +49,7 @@ struct AuditEvidence {
 
     /// Whether a write is much older than the local row's insertion. The tombstone between the two was then collected, possibly before this
     /// node joined.
-    private func isOfFormerLife(
+    private func isOfEarlierIncarnation(
         _ marks: [AuditedRow.Mark], beside own: AuditedRow, _ times: [AuditedRow.Origin], _ reach: Int64
     ) throws(StoreError) -> Bool {
         guard !times.isEmpty, let sentinel = own.sentinel, let inserted = try time(of: sentinel, []) else { return false }

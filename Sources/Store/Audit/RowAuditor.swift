@@ -10,7 +10,7 @@ struct RowAuditor {
     private static let sliceRows = 512
     private static let rangeRows = 32
     /// The most rows that are reported for one range. Another node may have many more rows in it.
-    private static let toldRows = 4 * rangeRows
+    private static let reportedRows = 4 * rangeRows
 
     func answer(_ task: AuditTask, byteLimit: Int) throws(StoreError) -> AuditResult {
         switch task {
@@ -66,22 +66,22 @@ struct RowAuditor {
             answer.rows.append(row)
         }
         for (index, range) in question.ranges.enumerated() where bytes < byteLimit {
-            var told = AuditAnswer.Range(index: index, rows: [], isCut: false)
+            var reported = AuditAnswer.Range(index: index, rows: [], isCut: false)
             var digest = RangeDigest()
             var size = 0
             try forEachRow(of: audited, after: range.after, through: range.through, limit: -1) { row in
                 digest.add(row)
                 size += row.bytes
-                guard told.rows.count < Self.toldRows, bytes + size <= byteLimit else {
-                    told.isCut = true
+                guard reported.rows.count < Self.reportedRows, bytes + size <= byteLimit else {
+                    reported.isCut = true
                     return false
                 }
-                told.rows.append(row)
+                reported.rows.append(row)
                 return true
             }
-            guard told.isCut || digest.take() != range.digest else { continue }
+            guard reported.isCut || digest.take() != range.digest else { continue }
             bytes += size
-            answer.ranges.append(told)
+            answer.ranges.append(reported)
         }
         return answer
     }

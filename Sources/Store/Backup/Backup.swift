@@ -36,15 +36,15 @@ public enum Backup {
     public static func write(
         _ database: StoreLocation, to path: String, progressed: (CopyProgress) -> Void = { _ in }
     ) throws(BackupError) -> Report {
-        guard CopyFile.size(path) == nil else { throw .exists(path: path) }
+        guard FileOperations.size(path) == nil else { throw .exists(path: path) }
         let partial = path + ".partial"
-        CopyFile.remove(partial)
+        FileOperations.remove(partial)
         do throws(BackupError) {
             let actor = try copy(database, to: partial, progressed)
-            try CopyFile.rename(partial, to: path, replacing: false)
-            return Report(bytes: CopyFile.size(path) ?? 0, actor: actor)
+            try FileOperations.rename(partial, to: path, replacing: false)
+            return Report(bytes: FileOperations.size(path) ?? 0, actor: actor)
         } catch {
-            CopyFile.remove(partial)
+            FileOperations.remove(partial)
             throw error
         }
     }
@@ -62,7 +62,7 @@ public enum Backup {
             if case .file(let original) = database { DatabaseFiles.make(path, like: original) }
             let destination = try Connection(.file(path), readOnly: false, userStatementLimit: 0)
             defer { destination.close() }
-            let actor = try CopyIdentity.read(source)?.actor
+            let actor = try BackupIdentity.read(source)?.actor
             // The file need not be durable until it is renamed.
             try destination.execute("PRAGMA synchronous = OFF")
             try PageCopy(from: source, to: destination).run(progressed)
@@ -72,7 +72,7 @@ public enum Backup {
     }
 
     private static func finish(_ copy: Connection) throws(StoreError) {
-        try CopyIdentity(connection: copy).remove()
+        try BackupIdentity(connection: copy).remove()
         try copy.execute("PRAGMA incremental_vacuum")
         copy.dropStatements()
         // The copied header says WAL mode, but a backup is a single file. Opening it as a store switches WAL mode back on.

@@ -32,12 +32,12 @@ public final class SnapshotSource {
             fingerprint = SnapshotFingerprint.of(bytes)
             return
         }
-        CopyFile.remove(path)
+        FileOperations.remove(path)
         _ = try Backup.write(database, to: path)
         let descriptor = open(path, O_RDONLY | O_CLOEXEC)
-        let reason = CopyFile.failure(path)
+        let reason = FileOperations.failure(path)
         // The open descriptor keeps the content.
-        CopyFile.remove(path)
+        FileOperations.remove(path)
         guard descriptor >= 0 else { throw reason }
         var (size, sum) = (Int64(0), SnapshotFingerprint())
         while true {
@@ -111,14 +111,14 @@ public final class SnapshotSink {
         self.fingerprint = fingerprint
         self.path = path
         guard let path else { return }
-        CopyFile.remove(path)
+        FileOperations.remove(path)
         descriptor = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
-        guard descriptor >= 0 else { throw CopyFile.failure(path) }
+        guard descriptor >= 0 else { throw FileOperations.failure(path) }
     }
 
     deinit {
         if descriptor >= 0 { close(descriptor) }
-        if let path { CopyFile.remove(path) }
+        if let path { FileOperations.remove(path) }
     }
 
     /// Appends the next piece. Throws `BackupError.damaged` when the announced size is exceeded.
@@ -134,7 +134,7 @@ public final class SnapshotSink {
         while written < piece.count {
             let count = piece.withUnsafeBytes { write(descriptor, $0.baseAddress.map { $0 + written }, piece.count - written) }
             if count < 0, errno == EINTR { continue }
-            guard count > 0 else { throw CopyFile.failure(path) }
+            guard count > 0 else { throw FileOperations.failure(path) }
             written += count
         }
     }
@@ -152,7 +152,7 @@ public final class SnapshotSink {
     public func save(as name: String) throws(BackupError) {
         try checkWhole()
         guard let path else { preconditionFailure("a snapshot in memory has no file") }
-        try CopyFile.rename(path, to: name, replacing: false)
+        try FileOperations.rename(path, to: name, replacing: false)
     }
 
     /// Verifies the backup and opens it as a database.
@@ -205,7 +205,7 @@ extension Backup {
             let copy = try Connection.scratch()
             defer { copy.close() }
             try PageCopy(from: source, to: copy).run()
-            try CopyIdentity(connection: copy).remove()
+            try BackupIdentity(connection: copy).remove()
             var size: sqlite3_int64 = 0
             guard let bytes = sqlite3_serialize(copy.handle, "main", &size, 0) else {
                 throw .sqlite(code: SQLITE_NOMEM, message: "out of memory", sql: nil)

@@ -160,12 +160,12 @@ enum SchemaBookkeeping {
         return dropped
     }
 
-    // MARK: Waiting versions
+    // MARK: Deferred versions
 
-    static func readWaitingTotals(_ connection: Connection) throws(StoreError) -> WaitingTotals {
+    static func readDeferredTotals(_ connection: Connection) throws(StoreError) -> DeferredTotals {
         let statement = try connection.statement("SELECT count(*), coalesce(sum(bytes), 0) FROM __patina_waiting")
-        var totals = WaitingTotals()
-        while try statement.step() { totals = WaitingTotals(versions: Int(statement.integer(0)), bytes: Int(statement.integer(1))) }
+        var totals = DeferredTotals()
+        while try statement.step() { totals = DeferredTotals(versions: Int(statement.integer(0)), bytes: Int(statement.integer(1))) }
         return totals
     }
 
@@ -179,7 +179,7 @@ enum SchemaBookkeeping {
         return Int(statement.integer(0))
     }
 
-    static func setWaiting(_ connection: Connection, site: Int, version: UInt64, bytes: Int) throws(StoreError) {
+    static func setDeferred(_ connection: Connection, site: Int, version: UInt64, bytes: Int) throws(StoreError) {
         let statement = try connection.statement("INSERT OR REPLACE INTO __patina_waiting VALUES (?1, ?2, ?3)")
         try statement.bind(1, site)
         try statement.bind(2, version)
@@ -188,14 +188,14 @@ enum SchemaBookkeeping {
     }
 
     /// Returns the totals of the deleted entries.
-    static func deleteWaiting(_ connection: Connection, site: Int, _ versions: ClosedRange<UInt64>) throws(StoreError) -> WaitingTotals {
+    static func deleteDeferred(_ connection: Connection, site: Int, _ versions: ClosedRange<UInt64>) throws(StoreError) -> DeferredTotals {
         let statement = try connection.statement(
             "DELETE FROM __patina_waiting WHERE site = ?1 AND version BETWEEN ?2 AND ?3 RETURNING bytes")
         try statement.bind(1, site)
         try statement.bind(2, Int64(clamping: versions.lowerBound))
         try statement.bind(3, Int64(clamping: versions.upperBound))
-        var gone = WaitingTotals()
-        while try statement.step() { gone = WaitingTotals(versions: gone.versions + 1, bytes: gone.bytes + Int(statement.integer(0))) }
+        var gone = DeferredTotals()
+        while try statement.step() { gone = DeferredTotals(versions: gone.versions + 1, bytes: gone.bytes + Int(statement.integer(0))) }
         return gone
     }
 
@@ -236,7 +236,7 @@ struct DroppedName: Hashable, Comparable {
 }
 
 /// The number and total size of the deferred versions.
-struct WaitingTotals: Hashable {
+struct DeferredTotals: Hashable {
     var versions = 0
     var bytes = 0
 }

@@ -8,7 +8,7 @@ struct UnwrittenRanges {
     typealias Versions = [(site: Int, versions: IntervalSet)]
 
     /// The ledger to write, and the database to write it to.
-    struct Books {
+    struct Target {
         let ledger: VersionLedger
         let sites: SiteTable
         let ownSite: Int
@@ -40,7 +40,7 @@ struct UnwrittenRanges {
     /// Reads the ledger, and determines how far the ranges lag behind it.
     mutating func reload(_ connection: Connection, _ sites: SiteTable, ownSite: Int) throws(StoreError) -> VersionLedger {
         // Whatever the last run left unwritten is written with the next transaction.
-        doubtOwnRanges()
+        invalidateOwnRanges()
         var ledger = try VersionLedger(connection, sites)
         ends = try Bookkeeping.readWrittenEnds(connection, sites: sites.count)
         var count: UInt64 = 0
@@ -59,9 +59,9 @@ struct UnwrittenRanges {
     }
 
     /// Called after the rollback of a transaction that may have written the local ranges.
-    mutating func doubtOwnRanges() { ownVersions = Self.ownVersionLimit }
+    mutating func invalidateOwnRanges() { ownVersions = Self.ownVersionLimit }
 
-    // MARK: Not writing
+    // MARK: Leaving ranges unwritten
 
     /// True when the ranges of these versions, which all have rows, need not be written yet. That requires that they lie beyond the written
     /// ranges (as `Bookkeeping.readComplete` expects), that the limit is not exceeded, and that nothing is postponed.
@@ -86,37 +86,37 @@ struct UnwrittenRanges {
     // MARK: Writing, within a transaction
 
     /// Writes the ranges that contain these complete versions.
-    mutating func write(_ completed: Versions, _ books: Books) throws(StoreError) {
+    mutating func write(_ completed: Versions, _ target: Target) throws(StoreError) {
         for (site, versions) in completed {
-            guard let entry = books.ledger[books.sites.actors[site]] else { continue }
+            guard let entry = target.ledger[target.sites.actors[site]] else { continue }
             // Ranges may lag behind only until a range beyond them is written.
             var end = UInt64.max
-            if site == books.ownSite {
-                try writeOwn(books)
+            if site == target.ownSite {
+                try writeOwn(target)
             } else {
                 end = self.end(of: site)
-                if let last = versions.max, last > end { try writePastEnd(of: site, entry, books.connection) }
+                if let last = versions.max, last > end { try writePastEnd(of: site, entry, target.connection) }
             }
             var written: UInt64 = 0
             for range in versions.ranges where range.upperBound > written && range.upperBound <= end {
                 let whole = entry.completeRange(holding: range.upperBound)
-                try Bookkeeping.writeRange(books.connection, site: site, whole)
+                try Bookkeeping.writeRange(target.connection, site: site, whole)
                 written = whole.upperBound
             }
         }
     }
 
     /// Writes the complete ranges of the local actor.
-    mutating func writeOwn(_ books: Books) throws(StoreError) {
-        guard ownVersions > 0, let entry = books.ledger[books.sites.actors[books.ownSite]] else { return }
-        for range in entry.complete.ranges { try Bookkeeping.writeRange(books.connection, site: books.ownSite, range) }
+    mutating func writeOwn(_ target: Target) throws(StoreError) {
+        guard ownVersions > 0, let entry = target.ledger[target.sites.actors[target.ownSite]] else { return }
+        for range in entry.complete.ranges { try Bookkeeping.writeRange(target.connection, site: target.ownSite, range) }
         ownVersions = 0
     }
 
     /// Writes the unwritten ranges of all other actors.
-    mutating func writeFoundByRows(_ books: Books) throws(StoreError) {
-        for (site, actor) in books.sites.actors.enumerated() where site != books.ownSite {
-            if let entry = books.ledger[actor] { try writePastEnd(of: site, entry, books.connection) }
+    mutating func writeFoundByRows(_ target: Target) throws(StoreError) {
+        for (site, actor) in target.sites.actors.enumerated() where site != target.ownSite {
+            if let entry = target.ledger[actor] { try writePastEnd(of: site, entry, target.connection) }
         }
         foundByRow = 0
     }

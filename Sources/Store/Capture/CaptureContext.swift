@@ -168,7 +168,7 @@ final class CaptureContext {
 
     /// Installs the hooks, the authorizer and the savepoint module. The context must outlive the connection's use.
     func install() throws(StoreError) {
-        _ = try SQLiteHabits.ofLibrary()
+        _ = try SQLiteBehaviour.ofLibrary()
         let context = Unmanaged.passUnretained(self).toOpaque()
         for code in [SavepointModule.register(connection, context), exactValues.install(connection)] where code != SQLITE_OK {
             throw .sqlite(code: code, message: "cannot register the SQL functions for change capture", sql: nil)
@@ -211,7 +211,7 @@ final class CaptureContext {
     /// Turns capture off for code that writes rows and clocks itself, such as a merge. Subscribers still see the changes.
     func stopCapturing() {
         isCapturing = false
-        setHook(recorder?.isFollowing ?? false)
+        setHook(recorder?.hasSubscribers ?? false)
     }
 
     private func setHook(_ isOn: Bool) {

@@ -17,7 +17,7 @@ struct ChangeHistory {
     private static let usedKey = "feed_used"
     private static let generationKey = "feed_generation"
     /// How long the history is kept without a request, in seconds.
-    private static let patience: Int64 = 7 * 86_400
+    private static let timeout: Int64 = 7 * 86_400
 
     static let table = "__patina_feed"
 
@@ -31,7 +31,7 @@ struct ChangeHistory {
     }
 
     /// Continues the history in a new generation. If a release that did not maintain it has run in between, it has a gap and is dropped.
-    static func go(on connection: Connection, from former: Int64, to generation: UInt64) throws(StoreError) {
+    static func advance(on connection: Connection, from former: Int64, to generation: UInt64) throws(StoreError) {
         guard try Bookkeeping.readMeta(connection, floorKey) != nil else { return }
         if try Bookkeeping.readMeta(connection, generationKey) == former {
             try Bookkeeping.writeMeta(connection, generationKey, Int64(generation))
@@ -65,7 +65,7 @@ struct ChangeHistory {
     /// Adds the changes of the open transaction.
     mutating func append(_ changes: CommittedChanges, limit: Int, now: Int64, _ connection: Connection) throws(StoreError) {
         guard floor != nil, changes.historyCount > 0 else { return }
-        guard now - used < Self.patience else {
+        guard now - used < Self.timeout else {
             try Self.end(connection)
             (floor, bytes) = (nil, 0)
             return

@@ -7,18 +7,18 @@ extension ChangeRecorder {
         // The schema may also have changed when another process's commits were noticed.
         guard begin() || hasNewSchema else { return }
         let revision = feed.beginWriting()
-        var followed: [Followed] = []
+        var subscribed: [SubscribedTable] = []
         self.keepsHistory = keepsHistory
         // The history covers every table, including future ones.
         let names = Set(feed.tables).union(keepsHistory ? catalog.tables.map(\.name) : [])
         for name in names.sorted() where name != PauseSwitches.table {
             guard let shape = try connection.shape(of: name) else { continue }
-            followed.append(try following(shape, catalog))
+            subscribed.append(try subscribedTable(shape, catalog))
         }
-        follow(followed, revision: revision)
+        subscribe(subscribed, revision: revision)
     }
 
-    private func following(_ shape: TableShape, _ catalog: Catalog) throws(StoreError) -> Followed {
+    private func subscribedTable(_ shape: TableShape, _ catalog: Catalog) throws(StoreError) -> SubscribedTable {
         let numbering = try HookNumbering(shape)
         let columns = shape.columns.filter { $0.kind == .ordinary }
         let known = catalog.table(named: shape.name)
@@ -28,7 +28,7 @@ extension ChangeRecorder {
             return try defaults.shortRecordValue(of: column, in: shape)
         }
         let key = shape.keyColumns.map { column in columns.firstIndex { $0.number == column.number } ?? 0 }
-        return Followed(
+        return SubscribedTable(
             table: CommittedChanges.Table(name: shape.name, columns: columns.map(\.name), key: key),
             columns: zip(columns, values).map { column, value in
                 CaptureColumn(hook: numbering.indexes(of: column), affinity: shape.affinity(of: column), hasDefault: value != .null)

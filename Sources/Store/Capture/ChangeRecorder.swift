@@ -9,10 +9,10 @@ final class ChangeRecorder {
     let feed: CommitFeed
     @exclusivity(unchecked) private(set) var changes = CommittedChanges()
     /// The recorded tables, with the indexes of their columns in the preupdate hook.
-    private var followed: [Followed] = []
+    private var subscribed: [SubscribedTable] = []
     /// The revision of the feed's table list when the transaction began.
     private var revision = 0
-    /// Caches the index in `followed` (or -1) by the address of SQLite's table name, for the current transaction.
+    /// Caches the index in `subscribed` (or -1) by the address of SQLite's table name, for the current transaction.
     private var places: [(name: UnsafePointer<CChar>, index: Int)] = []
     /// Entries and bytes when savepoint number n was opened.
     private var marks: [Mark] = []
@@ -25,11 +25,11 @@ final class ChangeRecorder {
     private var isStale = true
     /// The database was changed without the hook, so any row may differ.
     var hasForeignChanges = false
-    /// The schema has changed since `follow`. This is false in a commit that only reports an earlier change, such as one that was rolled
+    /// The schema has changed since `subscribe`. This is false in a commit that only reports an earlier change, such as one that was rolled
     /// back.
     var isReshaped = false
 
-    struct Followed {
+    struct SubscribedTable {
         var table: CommittedChanges.Table
         var columns: [CaptureColumn]
         /// By column, the value that the table shows for a record that lacks the column.
@@ -49,9 +49,9 @@ final class ChangeRecorder {
 
     init(_ feed: CommitFeed) { self.feed = feed }
 
-    var isFollowing: Bool { !followed.isEmpty }
+    var hasSubscribers: Bool { !subscribed.isEmpty }
 
-    /// Called when a transaction begins. Returns true when the tables must be looked up again with `follow`.
+    /// Called when a transaction begins. Returns true when the tables must be looked up again with `subscribe`.
     func begin() -> Bool {
         clear()
         return feed.beginWriting() != revision || isStale
@@ -63,10 +63,10 @@ final class ChangeRecorder {
         feed.endWriting()
     }
 
-    func follow(_ tables: [Followed], revision: Int) {
+    func subscribe(_ tables: [SubscribedTable], revision: Int) {
         self.revision = revision
         (isStale, isReshaped) = (false, false)
-        followed = tables
+        subscribed = tables
         changes = CommittedChanges()
         changes.tables = tables.map(\.table)
         clear()
@@ -91,7 +91,7 @@ final class ChangeRecorder {
         // The rows were recorded with the tables' old columns, or not at all.
         var kept = CommittedChanges()
         let touched = Set(changes.entries.map { changes.tables[$0.table].name } + changes.incomplete)
-        kept.incomplete = (hasForeignChanges ? Set(followed.map(\.table.name)) : touched).sorted()
+        kept.incomplete = (hasForeignChanges ? Set(subscribed.map(\.table.name)) : touched).sorted()
         return kept
     }
 
@@ -108,12 +108,12 @@ final class ChangeRecorder {
             isStale = true
         }
         if hasForeignChanges {
-            taken.incomplete = followed.map(\.table.name)
+            taken.incomplete = subscribed.map(\.table.name)
             hasForeignChanges = false
         }
         // A client that subscribed to a table during the transaction has missed rows of it.
         if feed.revision != revision {
-            let known = followed.map(\.table.name)
+            let known = subscribed.map(\.table.name)
             taken.incomplete += feed.tables.filter { !known.contains($0) }
         }
         return taken
@@ -133,7 +133,7 @@ final class ChangeRecorder {
     }
 
     /// The tables are looked up again with the next transaction.
-    func lookAgain() { isStale = true }
+    func invalidateTables() { isStale = true }
 
     // MARK: Savepoints
 
@@ -159,7 +159,7 @@ final class ChangeRecorder {
     /// Called by SQLite's hook before each row that changes.
     func rowChanges(_ operation: Int32, _ name: UnsafePointer<CChar>, _ values: HookValues) {
         guard !isFull, let index = index(of: name) else { return }
-        if operation == SQLITE_UPDATE, changesKey(values, followed[index]) {
+        if operation == SQLITE_UPDATE, changesKey(values, subscribed[index]) {
             // Other nodes see a key change as a delete and an insert, so subscribers do too.
             note(index, values, operation, hasBefore: true, hasAfter: false)
             note(index, values, operation, hasBefore: false, hasAfter: true)
@@ -168,15 +168,15 @@ final class ChangeRecorder {
         }
     }
 
-    private func changesKey(_ values: HookValues, _ followed: Followed) -> Bool {
+    private func changesKey(_ values: HookValues, _ subscribed: SubscribedTable) -> Bool {
         key.removeAll(keepingCapacity: true)
-        for place in followed.table.key {
-            let column = followed.columns[place]
+        for place in subscribed.table.key {
+            let column = subscribed.columns[place]
             values.oldKey(column.hook).normalized(column.affinity).append(to: &key)
         }
         let end = key.count
-        for place in followed.table.key {
-            let column = followed.columns[place]
+        for place in subscribed.table.key {
+            let column = subscribed.columns[place]
             values.updated(column.hook).normalized(column.affinity).append(to: &key)
         }
         return !key[..<end].elementsEqual(key[end...])
@@ -184,14 +184,14 @@ final class ChangeRecorder {
 
     private func note(_ index: Int, _ values: HookValues, _ operation: Int32, hasBefore: Bool, hasAfter: Bool) {
         guard !isFull else { return }
-        let followed = followed[index]
+        let subscribed = subscribed[index]
         changes.entries.append(
             CommittedChanges.Entry(table: index, hasBefore: hasBefore, hasAfter: hasAfter, start: changes.bytes.count))
         if hasBefore {
-            for (place, column) in followed.columns.enumerated() {
+            for (place, column) in subscribed.columns.enumerated() {
                 var value = values.oldKey(column.hook)
                 if column.hasDefault, case .null = value, values.isMissingFromOld(column.hook) {
-                    ValueCodec.append(followed.shortRecordValues[place], to: &changes.bytes)
+                    ValueCodec.append(subscribed.shortRecordValues[place], to: &changes.bytes)
                     continue
                 }
                 if column.hook.oldReadsAsReal, case .real(let number) = value, number == number.rounded() {
@@ -207,10 +207,10 @@ final class ChangeRecorder {
             }
         }
         if hasAfter {
-            for (place, column) in followed.columns.enumerated() {
+            for (place, column) in subscribed.columns.enumerated() {
                 let value = operation == SQLITE_INSERT ? values.inserted(column.hook) : values.updated(column.hook)
                 if column.hasDefault, case .null = value, operation == SQLITE_INSERT, values.isMissingFromInserted(column.hook) {
-                    ValueCodec.append(followed.shortRecordValues[place], to: &changes.bytes)
+                    ValueCodec.append(subscribed.shortRecordValues[place], to: &changes.bytes)
                     continue
                 }
                 value.normalized(column.affinity).append(to: &changes.bytes)
@@ -218,7 +218,7 @@ final class ChangeRecorder {
         }
         guard changes.bytes.count > (keepsHistory ? largestKept : Self.largestTransaction) else { return }
         isFull = true
-        changes.incomplete = self.followed.map(\.table.name)
+        changes.incomplete = self.subscribed.map(\.table.name)
         changes.entries = []
         changes.bytes = []
         changes.origins = []
@@ -227,14 +227,14 @@ final class ChangeRecorder {
     }
 
     private func noteIncomplete(_ index: Int) {
-        let name = followed[index].table.name
+        let name = subscribed[index].table.name
         if !changes.incomplete.contains(name) { changes.incomplete.append(name) }
     }
 
     private func index(of name: UnsafePointer<CChar>) -> Int? {
         if let known = places.first(where: { $0.name == name }) { return known.index < 0 ? nil : known.index }
         let text = String(cString: name)
-        let index = followed.firstIndex { $0.table.name == text }
+        let index = subscribed.firstIndex { $0.table.name == text }
         places.append((name, index ?? -1))
         return index
     }

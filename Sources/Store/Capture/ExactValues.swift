@@ -12,9 +12,9 @@ final class ExactValues {
     static let function = "patina_exact_value"
 
     /// By image, the values that a trigger passed last, with the hook's indexes of their columns.
-    @exclusivity(unchecked) private var told: [[(index: Int32, value: OpaquePointer)]] = Image.allCases.map { _ in [] }
+    @exclusivity(unchecked) private var recorded: [[(index: Int32, value: OpaquePointer)]] = Image.allCases.map { _ in [] }
 
-    @exclusivity(unchecked) private var hasTold = false
+    @exclusivity(unchecked) private var hasValues = false
 
     deinit { forget() }
 
@@ -35,29 +35,29 @@ final class ExactValues {
     private func note(_ arguments: UnsafeBufferPointer<OpaquePointer?>) -> Bool {
         guard let first = arguments.first, let image = Image(rawValue: Int(sqlite3_value_int64(first))) else { return true }
         forget(image)
-        hasTold = true
+        hasValues = true
         for place in stride(from: 1, to: arguments.count - 1, by: 2) {
             guard let copy = sqlite3_value_dup(arguments[place + 1]) else { return false }
-            told[image.rawValue].append((sqlite3_value_int(arguments[place]), copy))
+            recorded[image.rawValue].append((sqlite3_value_int(arguments[place]), copy))
         }
         return true
     }
 
     /// Frees the stored values.
     func forget() {
-        guard hasTold else { return }
+        guard hasValues else { return }
         for image in Image.allCases { forget(image) }
-        hasTold = false
+        hasValues = false
     }
 
     private func forget(_ image: Image) {
-        if told[image.rawValue].isEmpty { return }
-        for (_, value) in told[image.rawValue] { sqlite3_value_free(value) }
-        told[image.rawValue].removeAll(keepingCapacity: true)
+        if recorded[image.rawValue].isEmpty { return }
+        for (_, value) in recorded[image.rawValue] { sqlite3_value_free(value) }
+        recorded[image.rawValue].removeAll(keepingCapacity: true)
     }
 
     private func value(_ index: Int32, _ image: Image) -> HookValue {
-        guard let found = told[image.rawValue].first(where: { $0.index == index }) else { return .null }
+        guard let found = recorded[image.rawValue].first(where: { $0.index == index }) else { return .null }
         return HookValue(found.value)
     }
 

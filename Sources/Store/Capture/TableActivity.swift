@@ -149,7 +149,7 @@ final class WriteTally {
     /// Switches to a new catalog. Tables that existed before keep their counters.
     ///
     /// - Parameter areReplaced: all rows were replaced.
-    func follow(_ catalog: Catalog, areReplaced: Bool = false) {
+    func setCatalog(_ catalog: Catalog, areReplaced: Bool = false) {
         // The tables' positions have changed.
         clear()
         catalogs += 1

@@ -19,7 +19,7 @@ struct TransactionFolder {
     /// In tables with a `Table.retention`, every insertion leaves a sentinel that updates do not replace.
     private let marksInsertions: Bool
     /// Prefetched clocks for the next events.
-    private var ahead = ClocksAhead()
+    private var ahead = ClockPrefetcher()
 
     /// - Parameters:
     ///   - part: a range of events that shares no row with the others; nil means all events.

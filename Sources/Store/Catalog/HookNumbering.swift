@@ -1,20 +1,20 @@
 /// Computes the indexes by which the linked SQLite's preupdate functions address a table's columns.
 struct HookNumbering {
     private let shape: TableShape
-    private let habits: HookHabits
+    private let behaviour: HookBehaviour
 
-    init(_ shape: TableShape, _ habits: HookHabits) {
+    init(_ shape: TableShape, _ behaviour: HookBehaviour) {
         self.shape = shape
-        self.habits = habits
+        self.behaviour = behaviour
     }
 
     func indexes(of column: ColumnShape) -> HookIndexes {
         if shape.isRowidAlias, column.keyPosition > 0 { return .rowid }
         let declared = Int32(column.number)
         let stored = Int32(shape.columns.count { $0.number < column.number && $0.kind != .virtualGenerated })
-        if habits.hidesBehindKey, shape.isRowidAlias, Int64(stored) == shape.keyColumns[0].number { return .hidden }
-        func index(_ numbering: HookHabits.Numbering) -> Int32 { numbering == .declared ? declared : stored }
-        let uses = shape.isWithoutRowid ? habits.withoutRowid : habits.withRowid
+        if behaviour.hidesBehindKey, shape.isRowidAlias, Int64(stored) == shape.keyColumns[0].number { return .hidden }
+        func index(_ numbering: HookBehaviour.Numbering) -> Int32 { numbering == .declared ? declared : stored }
+        let uses = shape.isWithoutRowid ? behaviour.withoutRowid : behaviour.withRowid
         // The column that was declared at the position that this one has in the record.
         let neighbour = shape.columns[shape.isWithoutRowid ? placeInKeyIndex(column) : Int(stored)]
         let misread = uses.misreadsOld && shape.affinity(of: neighbour) == .real && shape.affinity(of: column) != .real
@@ -30,7 +30,7 @@ struct HookNumbering {
 }
 
 /// How the preupdate hook numbers the columns of a table with virtual generated columns. SQLite versions differ in this.
-struct HookHabits: Hashable {
+struct HookBehaviour: Hashable {
     enum Numbering: Hashable {
         /// By position in CREATE TABLE.
         case declared

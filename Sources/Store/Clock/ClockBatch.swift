@@ -28,7 +28,7 @@ struct ClockBatch {
     ) throws(StoreError) {
         if clocks.isOverlaid(table, rowid: rowid, key: key) {
             try finish()
-            try clocks.fold()
+            try clocks.flushOverlay()
         }
         try put(table, rowid: rowid, key: key, record: record, isNew: isNew)
     }

@@ -40,7 +40,7 @@ final class ClockOverlay {
     @exclusivity(unchecked) private(set) var bytes: [UInt8] = []
     @exclusivity(unchecked) private var index = RowIndex()
     /// The rowid of the newest version whose clocks are in the tables, and of the newest version in the overlay.
-    @exclusivity(unchecked) private(set) var folded: Int64 = 0
+    @exclusivity(unchecked) private(set) var flushed: Int64 = 0
     @exclusivity(unchecked) private(set) var last: Int64 = 0
     /// Versions whose `ClockLog` is large enough to be worth deleting after the flush.
     private(set) var largeLogs: [Int64] = []
@@ -48,8 +48,8 @@ final class ClockOverlay {
     @exclusivity(unchecked) private(set) var changes = 0
     /// Versions without a log.
     @exclusivity(unchecked) private var directVersions: [Int64] = []
-    /// The incremental flush that is in progress (`ClockTables.foldStep`).
-    @exclusivity(unchecked) var pass: FoldPass?
+    /// The incremental flush that is in progress (`ClockTables.flushStep`).
+    @exclusivity(unchecked) var pass: FlushPass?
 
     /// The weight of a version without a `ClockLog`, which still has to be scanned when the overlay is rebuilt.
     private static let directWeight = 16
@@ -164,7 +164,7 @@ final class ClockOverlay {
         largeLogs.removeAll()
         directVersions.removeAll(keepingCapacity: true)
         pass = nil
-        folded = id
+        flushed = id
         last = id
     }
 
@@ -185,10 +185,10 @@ final class ClockOverlay {
         last = newest
     }
 
-    /// Records a write to the tables ahead of `folded`, so that a rollback restarts the pass.
+    /// Records a write to the tables ahead of `flushed`, so that a rollback restarts the pass.
     func noteStep() { changes += 1 }
 
-    // MARK: All of it
+    // MARK: Ordering and comparison
 
     /// The entries in the order of the tables' pages.
     func sortedPositions() -> [Int] {
@@ -221,7 +221,7 @@ final class ClockOverlay {
 
     /// Compares the content, regardless of the order of insertion.
     func isEqual(to other: ClockOverlay) -> Bool {
-        guard entries.count == other.entries.count, folded == other.folded else { return false }
+        guard entries.count == other.entries.count, flushed == other.flushed else { return false }
         return zip(sortedPositions(), other.sortedPositions()).allSatisfy { mine, theirs in
             let (left, right) = (entries[mine], other.entries[theirs])
             return left.table == right.table && left.kind == right.kind && left.rowid == right.rowid
@@ -232,7 +232,7 @@ final class ClockOverlay {
 }
 
 /// The progress of an incremental flush. It covers the entries that the overlay had at its start, in the order of the tables' pages.
-struct FoldPass {
+struct FlushPass {
     /// Positions of the entries.
     let positions: [Int]
     /// How many of them are in the tables.

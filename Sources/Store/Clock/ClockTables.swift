@@ -128,7 +128,7 @@ struct ClockTables {
     func write(
         _ table: Table, rowid: Int64, key: UnsafeRawBufferPointer, record: UnsafeRawBufferPointer, isNew: Bool
     ) throws(StoreError) {
-        if isOverlaid(table, rowid: rowid, key: key) { try fold() }
+        if isOverlaid(table, rowid: rowid, key: key) { try flushOverlay() }
         try put(table, rowid: rowid, key, record, isNew: isNew)
     }
 
@@ -170,7 +170,7 @@ struct ClockTables {
     }
 
     private func makeWay(for table: Table, rowid: Int64, _ bytes: [UInt8], _ key: Range<Int>) throws(StoreError) {
-        if isOverlaid(table, rowid: rowid, bytes, key) { try fold() }
+        if isOverlaid(table, rowid: rowid, bytes, key) { try flushOverlay() }
     }
 
     private func bindKey(_ statement: PreparedStatement, _ table: Table, rowid: Int64, _ bytes: [UInt8], _ key: Range<Int>)
@@ -270,7 +270,7 @@ struct ClockTables {
     private func makeWayForTombstone(_ table: Table, _ bytes: [UInt8], _ key: Range<Int>) throws(StoreError) {
         let found = bytes.withUnsafeBytes { overlay.tombstone(table, UnsafeRawBufferPointer(rebasing: $0[key]), hash: nil) }
         if case .unknown = found { return }
-        try fold()
+        try flushOverlay()
     }
 }
 

@@ -77,7 +77,7 @@ struct HeldCells {
         try statement.bind(6, cell.sequence)
         try statement.bind(7, value)
         if let reason {
-            try makeRoom(for: "table \(table.name): \(reason)")
+            try checkLimit(for: "table \(table.name): \(reason)")
             let bytes = value.contentBytes + key.count
             try statement.bind(8, text: reason)
             try statement.bind(9, text: Self.text(ofKey: key))
@@ -94,7 +94,7 @@ struct HeldCells {
     }
 
     /// Throws when the limit on held values is reached.
-    func makeRoom(for what: String) throws(StoreError) {
+    func checkLimit(for what: String) throws(StoreError) {
         let held = clocks.catalog.held
         guard held.values + held.rows >= clocks.catalog.heldLimit || held.bytes >= HeldTotals.byteLimit else { return }
         throw .tooLarge(message: "\(what); \(held.values + held.rows) values and rows wait already")

@@ -32,7 +32,7 @@ struct HeldRows {
         }
     }
 
-    // MARK: Keeping
+    // MARK: Writing
 
     /// Stores a version's change to a row.
     /// - Parameter existence: the sequence number of an omitted cell, which shows that the row exists.
@@ -62,7 +62,7 @@ struct HeldRows {
             if !isSame, kept.isSuperseded(by: other) { return }
             if isSame || other.isSuperseded(by: kept) { try drop(other) }
         }
-        try HeldCells(clocks: clocks).makeRoom(for: "table \(table.name): \(reason)")
+        try HeldCells(clocks: clocks).checkLimit(for: "table \(table.name): \(reason)")
         let statement = try connection.statement("INSERT INTO __patina_held_rows VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9)")
         try statement.bind(1, site)
         try statement.bind(2, version)

@@ -52,8 +52,8 @@ struct TombstoneWindow {
         var collected = try readCollected(connection, table)
         var verdict = Verdict.merge
         // The tombstone does not cover this incarnation of the row, whose own tombstone may have been collected before a later insertion.
-        let isAnotherLife = row.causalLength > local.causalLength
-        if !isAnotherLife {
+        let isAnotherIncarnation = row.causalLength > local.causalLength
+        if !isAnotherIncarnation {
             guard let sentinel = local.sentinel, let deleted = try time(sentinel.site, sentinel.version, connection),
                 written > deleted + reach
             else { return .merge }
@@ -64,7 +64,7 @@ struct TombstoneWindow {
         // Corrosion's rules assume that keys are used once, so an insertion newer than all collected tombstones is a new row, however late.
         if table.retention?.isByRule == true, row.sentinel != nil, written > collected.newest { return verdict }
         // Tombstones collected under a shorter retention are newer than this one allows, and must not make all new changes look late.
-        if isAnotherLife, written <= collected.newest + reach, written < wall - reach || written <= collected.newest {
+        if isAnotherIncarnation, written <= collected.newest + reach, written < wall - reach || written <= collected.newest {
             return .refuse(
                 "table \(table.name): a change that is more than half of the tombstone retention late, of a row that is not here and "
                     + "may have been deleted meanwhile; restore the node that made it from a backup of another one")
@@ -113,7 +113,7 @@ struct TombstoneWindow {
         return HybridTimestamp(ntp64: statement.unsigned(0)).unixNanoseconds
     }
 
-    // MARK: What was collected
+    // MARK: Collected tombstones
 
     private func readCollected(_ connection: Connection, _ table: Table) throws(StoreError) -> CollectedTombstones {
         if let known = table.collected { return known }

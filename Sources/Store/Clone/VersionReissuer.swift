@@ -14,7 +14,7 @@ struct VersionReissuer {
     func reissue(_ rows: [(table: Int64, row: ListedRow)], of site: Int, above floor: UInt64) throws(StoreError) -> UInt64? {
         replica.context.stopCapturing()
         defer { replica.context.setCapturing(true) }
-        try clocks.fold()
+        try clocks.flushOverlay()
         var writer = Reissue(replica: replica, site: site, floor: floor, version: try replica.nextVersion())
         for (id, row) in rows {
             if let table = catalog.table(withID: id) { try writer.write(row, of: table) }
@@ -62,7 +62,7 @@ struct VersionReissuer {
         for table in ["__patina_chunks", "__patina_waiting"] {
             try connection.execute("DELETE FROM \(table) WHERE site = \(site) AND version > \(floor)")
         }
-        try connection.execute("DELETE FROM __patina_meta WHERE key IN ('\(Twin.formerSiteKey)', '\(Twin.formerFloorKey)')")
+        try connection.execute("DELETE FROM __patina_meta WHERE key IN ('\(CloneRecord.formerSiteKey)', '\(CloneRecord.formerFloorKey)')")
     }
 }
 

@@ -215,7 +215,7 @@ final class DerivedDataUpdater {
                 guard let condition = misread.condition else { continue }
                 var count = 0
                 try changeDerivedData(owner) { () throws(StoreError) in
-                    try replica.clocks.fold()
+                    try replica.clocks.flushOverlay()
                     count = try SchemaEditor(replica).applyDefaults(of: [column], misread.shape, where: condition)
                 }
                 if count > 0 { state.record("corrected the default of column \(column) of table \(table) (rows: \(count))") }

@@ -142,8 +142,8 @@ extension Connection {
     func checkpoint(
         noting marks: ReservationFile?, index: WALIndex?, _ synchronous: Synchronous, _ watch: PageWatch?
     ) throws(StoreError) -> Checkpointer.Outcome {
-        guard watch?.willMove(self) ?? true else { return .empty }
-        defer { watch?.hasMoved(self) }
+        guard watch?.willCheckpoint(self) ?? true else { return .empty }
+        defer { watch?.didCheckpoint(self) }
         return try checkpoint(noting: marks, index: index, synchronous, watch: watch)
     }
 
@@ -156,7 +156,7 @@ extension Connection {
         let mark = try marks.readMark()
         let wasWhole = mark.flatMap { $0.salts == position.salts && $0.isWhole ? $0.frames : nil }
         if let wasWhole, wasWhole >= position.frames { return try checkpoint() }
-        guard hasRoomForLog else {
+        guard hasSpaceForCheckpoint else {
             throw .sqlite(code: SQLITE_FULL, message: "the disk is full: there is no space to checkpoint the write-ahead log into the database", sql: nil)
         }
         // The mark may only cover durable frames. With `full`, each commit has already synced them.
@@ -179,7 +179,7 @@ extension Connection {
 
     /// False when the disk has no space for the pages that a checkpoint would add to the database. Trying anyway would use up the space
     /// that the WAL and the next start need, without shortening the WAL.
-    var hasRoomForLog: Bool {
+    var hasSpaceForCheckpoint: Bool {
         var bytes: sqlite3_int64 = 0
         var room = statvfs()
         guard let index = WALIndex(self), let file = databaseFile, file.pointee.pMethods.pointee.xFileSize(file, &bytes) == SQLITE_OK,

@@ -1,7 +1,7 @@
 /// Detects whether the store's files have been replaced or overwritten, and whether another connection has committed.
 struct FileGuard {
     /// What another process has done to the files without going through SQLite.
-    enum Harm {
+    enum Tampering {
         /// The database's path refers to another file, or to none.
         case replaced(log: LogWatch.Loss?)
         case overwritten(log: LogWatch.Loss?)
@@ -41,7 +41,7 @@ struct FileGuard {
         lock = nil
     }
 
-    // MARK: Past SQLite
+    // MARK: Changes that bypass SQLite
 
     /// True after the first call of `watch`.
     var isWatching: Bool { file != nil }
@@ -57,14 +57,14 @@ struct FileGuard {
     }
 
     /// Returns nil when the files are intact.
-    mutating func harm(_ connection: Connection) -> Harm? {
+    mutating func tampering(_ connection: Connection) -> Tampering? {
         let isReplaced = file?.isInPlace == false
         let loss = log?.loss(connection)
         if isReplaced { return .replaced(log: loss) }
         return pages?.isOverwritten(connection) == true ? .overwritten(log: loss) : loss.map { .log($0) }
     }
 
-    // MARK: Our transactions
+    // MARK: Local transactions
 
     /// Called once a transaction holds the write lock.
     mutating func willWrite(_ connection: Connection, _ reservation: ReservationFile?) {
@@ -85,11 +85,11 @@ struct FileGuard {
         if let witness = pages?.hasWritten(connection, former: former) { reservation?.write(witness) }
     }
 
-    // MARK: Those of others
+    // MARK: Other connections
 
     /// Returns nil unless another connection has committed. It must be called inside a transaction, and gives the same result until that is
     /// passed to `accept`.
-    mutating func commitsOfOthers(_ connection: Connection) throws(StoreError) -> Commits? {
+    mutating func foreignCommits(_ connection: Connection) throws(StoreError) -> Commits? {
         let all = connection.pagerVersion
         guard all != commits.all else { return nil }
         let now = Commits(all: all, others: try connection.dataVersion())
@@ -99,7 +99,7 @@ struct FileGuard {
     }
 
     /// The same check, for use between transactions.
-    func haveOthersCommitted(_ connection: Connection) -> Bool { (try? connection.dataVersion()).map { $0 != commits.others } ?? false }
+    func hasForeignCommits(_ connection: Connection) -> Bool { (try? connection.dataVersion()).map { $0 != commits.others } ?? false }
 
     /// Called once the other connections' changes have been loaded.
     mutating func accept(_ seen: Commits) { commits = seen }

@@ -29,7 +29,7 @@ struct FileRescue {
         } catch {
             fate = "its data could not be saved to \(copy): \(error)"
         }
-        if !isReplaced { forsakeLog(path) }
+        if !isReplaced { discardStaleLog(path) }
         if !isReplaced { connection.disableCheckpointOnClose() }
         let what = isReplaced ? "deleted or replaced" : "overwritten"
         return .corrupt(message: "\(path) was \(what) while the agent had it open; \(fate)")
@@ -46,7 +46,7 @@ struct FileRescue {
             try copy.execute("PRAGMA journal_mode = DELETE")
         } catch {
             // A partial copy could be mistaken for a complete one.
-            CopyFile.remove(path)
+            FileOperations.remove(path)
             throw error
         }
     }
@@ -63,14 +63,14 @@ struct FileRescue {
     }
 
     /// Discards the WAL, which would corrupt the file's new content if the two were read together.
-    private func forsakeLog(_ path: String) {
+    private func discardStaleLog(_ path: String) {
         guard let index = WALIndex(connection) else { return }
         let mark = LogMark(salts: index.salts, frames: index.frames, isWhole: true)
         if let reservation { _ = try? LogDamage.discardLog(connection, mark, reservation, of: path) }
         index.markBackfilled()
     }
 
-    // MARK: The log
+    // MARK: The WAL
 
     /// Writes all data into the database file, so that the next start finds it without the WAL.
     func rescueLog(_ loss: LogWatch.Loss, _ path: String) -> StoreError {
@@ -79,7 +79,7 @@ struct FileRescue {
         do throws(StoreError) {
             // The newest pages may exist only in this connection's cache.
             if loss == .content { connection.failWALReads() }
-            if loss == .name, try moveWholeLog() {
+            if loss == .name, try checkpointFully() {
                 if files.isLogInPlace == false { try KeptFiles.moveLog(of: path) }
             } else {
                 try replaceFile(path)
@@ -88,13 +88,13 @@ struct FileRescue {
         } catch {
             fate = "the latest writes cannot be saved (\(error)); the next start fetches those that other nodes have"
         }
-        files.pages?.stopMoving()
+        files.pages?.stopCheckpoints()
         connection.disableCheckpointOnClose()
         return .corrupt(message: "the write-ahead log of \(path) (\(path)-wal or -shm) \(what) while the agent had it open; \(fate)")
     }
 
     /// Returns false when a reader blocks a complete checkpoint.
-    private func moveWholeLog() throws(StoreError) -> Bool {
+    private func checkpointFully() throws(StoreError) -> Bool {
         _ = try connection.checkpoint(noting: reservation, index: WALIndex(connection), synchronous, files.pages)
         if let index = WALIndex(connection), index.backfilled < index.frames {
             // This waits for readers, up to the busy timeout.
@@ -107,12 +107,12 @@ struct FileRescue {
 
     /// Replaces the database file with a complete copy. Processes that have it open keep reading the old file.
     private func replaceFile(_ path: String) throws(StoreError) {
-        files.pages?.stopMoving()
+        files.pages?.stopCheckpoints()
         let copy = KeptFiles.freeName(path, from: generation)
         try save(to: copy)
         // The copy must never be opened with the old WAL.
-        if files.isLogInPlace == true { CopyFile.removeLog(of: path) } else { try KeptFiles.moveLog(of: path) }
-        do { try CopyFile.rename(copy, to: path, replacing: true) } catch {
+        if files.isLogInPlace == true { FileOperations.removeLog(of: path) } else { try KeptFiles.moveLog(of: path) }
+        do { try FileOperations.rename(copy, to: path, replacing: true) } catch {
             throw .sqlite(code: SQLITE_CANTOPEN, message: "all data is in \(copy), but \(error)", sql: nil)
         }
     }

@@ -26,10 +26,10 @@ enum KeptFiles {
     /// - Returns: `isMoved` is true when there was no space for a copy, so the WAL itself was renamed.
     static func keepLog(of database: String) throws(StoreError) -> (path: String, isMoved: Bool)? {
         let log = database + "-wal"
-        guard CopyFile.size(log) ?? 0 > 0 else { return nil }
+        guard FileOperations.size(log) ?? 0 > 0 else { return nil }
         let name = freeName(log)
         do {
-            try CopyFile.copy(log, to: name)
+            try FileOperations.copy(log, to: name)
             return (name, false)
         } catch {
             unlink(name)
@@ -42,13 +42,13 @@ enum KeptFiles {
     @discardableResult
     static func moveLog(of database: String) throws(StoreError) -> String? {
         let log = database + "-wal"
-        guard CopyFile.size(log) ?? 0 > 0 else {
-            CopyFile.removeLog(of: database)
+        guard FileOperations.size(log) ?? 0 > 0 else {
+            FileOperations.removeLog(of: database)
             return nil
         }
         let name = freeName(log)
         try rename(log, to: name)
-        CopyFile.removeLog(of: database)
+        FileOperations.removeLog(of: database)
         return name
     }
 
@@ -65,7 +65,7 @@ enum KeptFiles {
     ///
     /// - Throws: when a rescue copy of the lost database exists. The operator has to decide whether to use it.
     static func prepareBeginning(of database: String) throws(StoreError) {
-        guard CopyFile.size(database) ?? 0 == 0 else { return }
+        guard FileOperations.size(database) ?? 0 == 0 else { return }
         if let saved = numbered(database).last {
             throw .corrupt(
                 message:
@@ -95,7 +95,7 @@ enum KeptFiles {
 
     /// The files `PATH.saved-N`, in the order of their numbers.
     private static func numbered(_ path: String) -> [String] {
-        let folder = CopyFile.directory(of: path)
+        let folder = FileOperations.directory(of: path)
         guard let handle = opendir(folder) else { return [] }
         defer { closedir(handle) }
         let prefix = (path.split(separator: "/").last.map(String.init) ?? path) + ".saved-"

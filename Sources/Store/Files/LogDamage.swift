@@ -43,7 +43,7 @@ struct LogDamage {
     ///
     /// - Returns: the damage, and a connection that must stay open until the store's own has started to read, because it holds the shared
     ///   WAL index. Nil when there is nothing to repair.
-    static func mend(_ location: StoreLocation, _ reservation: ReservationFile?) throws(StoreError) -> (LogDamage, Connection)? {
+    static func repair(_ location: StoreLocation, _ reservation: ReservationFile?) throws(StoreError) -> (LogDamage, Connection)? {
         guard let mark = try reservation?.readMark() else { return nil }
         let probe = try Connection(location, readOnly: false, userStatementLimit: 0)
         do throws(StoreError) {

@@ -31,7 +31,7 @@ final class PageWatch: Sendable {
         var note: Note?
         var isOverwritten = false
         /// A checkpoint of this process is under way.
-        var isMoving = false
+        var isCheckpointing = false
         /// The pages to sample first.
         var numbers: [UInt32]
         /// The witness of the last complete checkpoint.
@@ -55,23 +55,23 @@ final class PageWatch: Sendable {
     }
 
     /// Called before a checkpoint. Returns false when the file was overwritten, since a checkpoint would mix old and new pages.
-    func willMove(_ connection: Connection) -> Bool {
+    func willCheckpoint(_ connection: Connection) -> Bool {
         state.withLock { state in
             Self.look(connection, &state)
-            state.isMoving = !state.isOverwritten && WALHeader.holds(connection)
-            return state.isMoving
+            state.isCheckpointing = !state.isOverwritten && WALHeader.holds(connection)
+            return state.isCheckpointing
         }
     }
 
     /// Called after each checkpoint, whether or not it succeeded.
-    func hasMoved(_ connection: Connection) {
+    func didCheckpoint(_ connection: Connection) {
         state.withLock { state in
-            state.isMoving = false
+            state.isCheckpointing = false
             Self.look(connection, &state)
         }
     }
 
-    // MARK: A log that begins anew
+    // MARK: WAL resets
 
     /// Called when a transaction holds the write lock. If its commit may reset the WAL, the pages are checked now, while the frames still
     /// exist.
@@ -105,12 +105,12 @@ final class PageWatch: Sendable {
     func note(_ witness: PageWitness?) { state.withLock { $0.witness = witness } }
 
     /// Stops all checkpoints, because the WAL file has lost frames.
-    func stopMoving() { state.withLock { $0.isOverwritten = true } }
+    func stopCheckpoints() { state.withLock { $0.isOverwritten = true } }
 
-    // MARK: Looking
+    // MARK: Checking
 
     private static func look(_ connection: Connection, _ state: inout State) {
-        guard !state.isOverwritten, !state.isMoving, let index = WALIndex(connection), let log = connection.logFile,
+        guard !state.isOverwritten, !state.isCheckpointing, let index = WALIndex(connection), let log = connection.logFile,
             let descriptor = connection.databaseDescriptor
         else { return }
         // The checkpoint lock excludes other processes too, so no page is seen half-written.

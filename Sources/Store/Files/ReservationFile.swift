@@ -150,7 +150,7 @@ final class ReservationFile {
         guard code == SQLITE_OK else { throw failed(code, "written") }
     }
 
-    // MARK: How far the log is moved
+    // MARK: The checkpoint mark
 
     /// Reads the mark from the file; nil when it is missing or damaged.
     func readMark() throws(StoreError) -> LogMark? {

@@ -57,7 +57,7 @@ package struct CorrosionSurvey: Sendable {
         self.path = path
         bytes = try connection.integer("PRAGMA page_count") * connection.integer("PRAGMA page_size")
         (release, layout, actor, keepsVersions) = (found.release, found.writeVersion == 3 ? 2 : 1, found.own, found.hasVersions)
-        isUnclean = CopyFile.size(path + "-wal") ?? 0 > 0
+        isUnclean = FileOperations.size(path + "-wal") ?? 0 > 0
         (partialVersions, members, clusterID) = (bookkeeping.partialVersions, bookkeeping.members.count, bookkeeping.clusterID)
         leftTables = found.unfit.map { $0.name }
         let wanted = try SchemaScript(settings.schema).tables

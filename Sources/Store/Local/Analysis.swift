@@ -68,7 +68,7 @@ extension Connection {
     }
 
     /// True when another program's ANALYZE has left statistics that `analyze` would have corrected.
-    func hasStatisticsOfOthers() throws(StoreError) -> Bool {
+    func hasForeignStatistics() throws(StoreError) -> Bool {
         guard try hasStatistics() else { return false }
         return try integer("SELECT EXISTS (SELECT 1 FROM main.sqlite_stat1 WHERE \(Self.isOwn) OR \(Self.isSmall))") != 0
     }

@@ -28,13 +28,13 @@ final class LocalVersionWriter {
             context.setCapturing(false)
             let chunkBytes = replica.options.limits.chunkBytes / (chaos.point(.chunksSmall) ? 16 : 1)
             // A transaction this large would fill the overlay by itself, so its clocks go straight to their tables.
-            if context.buffer.events.count > unfoldedLimit / 4 {
+            if context.buffer.events.count > overlayLimit / 4 {
                 try flushInParts(next, chunkBytes: chunkBytes, &outcome)
             } else {
                 try flushAtOnce(next, chunkBytes: chunkBytes, &outcome)
             }
             context.setCapturing(true)
-            if !replica.pauses.thrown.isEmpty { PauseMark.add(to: &outcome.chunks, of: replica.pauses.thrown) }
+            if !replica.pauses.active.isEmpty { PauseMark.add(to: &outcome.chunks, of: replica.pauses.active) }
         }
         context.isFlushed = true
         return outcome
@@ -46,7 +46,7 @@ final class LocalVersionWriter {
             context.buffer, tables: replica.catalog.tables, clocks: clocks, site: replica.ownSite, version: next,
             marksInsertions: replica.options.forgetsDeletions)
         let folded = try folder.fold()
-        if chaos.point(.foldedEarly) { try clocks.fold() } else { try makeRoom(rows: folded.rows.count) }
+        if chaos.point(.foldedEarly) { try clocks.flushOverlay() } else { try flushOverlayIfNeeded(rows: folded.rows.count) }
         let writer = TransactionWriter(
             buffer: context.buffer, folded: folded, tables: replica.catalog.tables, clocks: clocks, chunkBytes: chunkBytes, logsClocks: true
         )
@@ -72,12 +72,12 @@ final class LocalVersionWriter {
         try Bookkeeping.insertVersion(
             connection, site: replica.ownSite, version: next, timestamp: outcome.timestamp, lastSequence: lastSequence, keys: keys,
             clocks: clocks)
-        if replica.unwritten.ownVersions >= UnwrittenRanges.ownVersionLimit { try replica.unwritten.writeOwn(replica.books) }
+        if replica.unwritten.ownVersions >= UnwrittenRanges.ownVersionLimit { try replica.unwritten.writeOwn(replica.rangeTarget) }
         outcome.version = next
     }
 
     /// The overlay's size in bytes at which it is flushed, regardless of the number of clocks.
-    private static var unfoldedBytes: Int { 8 << 20 }
+    private static var overlayByteLimit: Int { 8 << 20 }
 
     private func take(_ log: [UInt8]?, of id: Int64) throws(StoreError) {
         guard let log else { return replica.overlay.took(id, logBytes: nil) }
@@ -101,7 +101,7 @@ final class LocalVersionWriter {
     /// stays close to the size of the capture buffer.
     private func flushInParts(_ next: UInt64, chunkBytes: Int, _ outcome: inout TransactionOutcome) throws(StoreError) {
         let (buffer, clocks) = (context.buffer, replica.clocks)
-        try clocks.fold()
+        try clocks.flushOverlay()
         var keys = KeyPageWriter(connection, site: replica.ownSite, version: next)
         var cutter = ChunkCutter(
             actor: replica.actor, version: next, timestamp: outcome.timestamp, lastSequence: CellRun.counterLimit - 1, from: 0,
@@ -149,19 +149,19 @@ final class LocalVersionWriter {
     }
 
     /// The most clocks that the overlay may hold.
-    private var unfoldedLimit: Int { replica.options.scale.unfoldedClocks }
+    private var overlayLimit: Int { replica.options.scale.unfoldedClocks }
 
     /// The rows that a local transaction flushes while a pass is in progress. This is more than a small transaction adds.
-    static var foldedByTheWay: Int { 64 }
+    static var incrementalFlushRows: Int { 64 }
 
     /// Flushes the overlay before a transaction adds its clocks: not at all, by one step, or completely if it would overflow.
-    private func makeRoom(rows: Int) throws(StoreError) {
-        if replica.overlay.weight + rows > unfoldedLimit || replica.overlay.bytes.count > Self.unfoldedBytes {
-            try replica.clocks.fold()
-        } else if replica.overlay.pass != nil || replica.overlay.weight > unfoldedLimit / 2
-            || replica.overlay.bytes.count > Self.unfoldedBytes / 2
+    private func flushOverlayIfNeeded(rows: Int) throws(StoreError) {
+        if replica.overlay.weight + rows > overlayLimit || replica.overlay.bytes.count > Self.overlayByteLimit {
+            try replica.clocks.flushOverlay()
+        } else if replica.overlay.pass != nil || replica.overlay.weight > overlayLimit / 2
+            || replica.overlay.bytes.count > Self.overlayByteLimit / 2
         {
-            _ = try replica.clocks.foldStep(max(Self.foldedByTheWay, 2 * rows))
+            _ = try replica.clocks.flushStep(max(Self.incrementalFlushRows, 2 * rows))
         }
     }
 }

@@ -71,11 +71,11 @@ final class StatementRunner {
             if prepared.updates == nil { try examine(prepared, prepared.compiledText(of: statement.sql)) }
             context.updates = prepared.updates
             if let insert = prepared.keylessInsert, insert.needsKeys(statement.parameters) {
-                let twin = try twin(of: insert, statement.sql)
-                twin.rewrittenCalls = prepared.rewrittenCalls
+                let rewritten = try rewritten(of: insert, statement.sql)
+                rewritten.rewrittenCalls = prepared.rewrittenCalls
                 // The bound values are borrowed from `statement`, which lives until they are cleared.
-                defer { twin.clear() }
-                return try run(twin, statement, &returned)
+                defer { rewritten.clear() }
+                return try run(rewritten, statement, &returned)
             }
             return try run(prepared, statement, &returned)
         } catch {
@@ -176,7 +176,7 @@ final class StatementRunner {
         return KeylessInsert(prepared, insert, key: (table.keyColumns[0].name, table.id), columns: columns)
     }
 
-    private func twin(of insert: KeylessInsert, _ sql: String) throws(StoreError) -> PreparedStatement {
+    private func rewritten(of insert: KeylessInsert, _ sql: String) throws(StoreError) -> PreparedStatement {
         if let compiled = insert.compiled { return compiled }
         do throws(StoreError) {
             let compiled = try connection.prepareUncached(insert.sql)

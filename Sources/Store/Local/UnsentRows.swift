@@ -30,7 +30,7 @@ struct UnsentRows {
         }
         if found.isEmpty { return [] }
         return try owner.write(changesMemory: true) { () throws(StoreError) in
-            try replica.clocks.fold()
+            try replica.clocks.flushOverlay()
             var notes: [String] = []
             for index in found {
                 var rows = UnsentRows(writer: writer, table: replica.catalog.tables[index], index: index)

@@ -27,8 +27,8 @@ struct KeyListCollector {
             let site = Int(id >> Int64(Bookkeeping.versionBits))
             let version = Bookkeeping.version(ofID: id)
             // An actor's newest version is kept for its timestamp, and an unflushed version because it has the only copy of its clocks.
-            let isFolded = site != replica.ownSite || id <= replica.overlay.folded
-            if isFolded, site < replica.sites.count, replica.ledger.head(of: replica.sites.actors[site]) != version {
+            let isFlushed = site != replica.ownSite || id <= replica.overlay.flushed
+            if isFlushed, site < replica.sites.count, replica.ledger.head(of: replica.sites.actors[site]) != version {
                 let stored = StoredVersion(
                     actor: replica.sites.actors[site], site: site, version: version,
                     timestamp: HybridTimestamp(ntp64: statement.unsigned(1)),
@@ -117,8 +117,8 @@ struct KeyListCollector {
     private func remove(_ versions: [Int64], _ replica: ReplicaState, _ owner: some TransactionOwner) throws(StoreError) {
         guard !versions.isEmpty else { return }
         try replica.writeRanges(owner) { () throws(StoreError) in
-            try replica.unwritten.writeOwn(replica.books)
-            if replica.unwritten.foundByRow > 0 { try replica.unwritten.writeFoundByRows(replica.books) }
+            try replica.unwritten.writeOwn(replica.rangeTarget)
+            if replica.unwritten.foundByRow > 0 { try replica.unwritten.writeFoundByRows(replica.rangeTarget) }
             let delete = try replica.connection.statement("DELETE FROM __patina_versions WHERE id = ?1")
             for id in versions {
                 try delete.bind(1, id)

@@ -25,7 +25,7 @@ struct TombstoneCollector {
     mutating func step(_ backlog: MergeBacklog, _ catchUp: CatchUpRecord, _ owner: some TransactionOwner) throws(StoreError) -> Bool {
         let replica = backlog.replica
         // Deferred versions are not merged yet, and may have to lose against any of the tombstones.
-        guard replica.options.forgetsDeletions, backlog.waiting.versions == 0, !replica.upkeepState.hasRefused else { return false }
+        guard replica.options.forgetsDeletions, backlog.deferred.versions == 0, !replica.schemaWork.hasRefused else { return false }
         var pass = currentPass ?? beginPass(replica)
         var budget = MaintenanceStep.rows
         // The order of ids stays valid when a table is dropped between two steps.

@@ -27,7 +27,7 @@ struct ApplyBatch {
     /// when the chunks must be applied one by one.
     mutating func applyTogether(_ pieces: ArraySlice<Chunk>) throws(StoreError) -> Bool {
         guard !usesSavepoints, let last = pieces.last, last.id.version <= replica.numbers.accepted(of: last.id.actor),
-            last.id.lastSequence < CellRun.counterLimit, isUnheardOf(last.id), Self.areWhole(pieces, like: last.id),
+            last.id.lastSequence < CellRun.counterLimit, isUnknown(last.id), Self.areWhole(pieces, like: last.id),
             replica.crashGuard.admit(GuardedWork(last.id.actor, version: last.id.version))
         else { return false }
         let isLarge = Self.isLarge(pieces: pieces.count, bytes: pieces.reduce(0) { $0 + $1.body.count })
@@ -72,7 +72,7 @@ struct ApplyBatch {
     }
 
     /// True when no chunk of this version is stored.
-    private func isUnheardOf(_ id: ChunkID) -> Bool {
+    private func isUnknown(_ id: ChunkID) -> Bool {
         guard let entry = replica.ledger[id.actor] else { return true }
         return !entry.isComplete(id.version) && (entry.partials.isEmpty || entry.partials[id.version] == nil)
     }
@@ -144,14 +144,14 @@ struct ApplyBatch {
         let hasPartials = entry?.partials.keys.contains { empty.versions.contains($0) } ?? false
         if hasPartials {
             try Bookkeeping.deleteChunks(replica.connection, site: site, empty.versions)
-            try backlog.stopWaiting(site, empty.versions)
+            try backlog.removeDeferred(site, empty.versions)
         }
         complete(empty.actor, site, empty.versions, hasRow: false)
     }
 
     /// Writes the ledger ranges of this batch, and the postponed ones.
     func writeRanges() throws(StoreError) {
-        try replica.unwritten.write(PostponedRanges.union(replica.unwritten.postponed.sites, completed), replica.books)
+        try replica.unwritten.write(PostponedRanges.union(replica.unwritten.postponed.sites, completed), replica.rangeTarget)
     }
 
     /// Versions of the local actor are never postponed, because they determine its next version number.
@@ -160,7 +160,7 @@ struct ApplyBatch {
     mutating func complete(_ actor: ActorID, _ site: Int, _ versions: ClosedRange<UInt64>, hasRow: Bool) {
         if !hasRow { allHaveRows = false }
         backlog.buffered.isExact = false
-        if replica.catalog.isSearchDue { (replica.upkeepState.mayHaveCleanup, replica.catalog.isSearchDue) = (true, false) }
+        if replica.catalog.isSearchDue { (replica.schemaWork.mayHaveCleanup, replica.catalog.isSearchDue) = (true, false) }
         replica.context.recorder?.endVersion(actor, versions.upperBound)
         replica.ledger.apply(.completed(actor, versions: versions))
         changes.append(.completed(actor, versions: versions))
@@ -246,7 +246,7 @@ struct ApplyBatch {
             hasRow = try batch.merge(&assembled, chunk, site, hadPartial: hadPartial)
         }
         try inStore { () throws(StoreError) in
-            if hadPartial { try backlog.stopWaiting(site, version...version) }
+            if hadPartial { try backlog.removeDeferred(site, version...version) }
             try backlog.noteLost(assembled.lost, site: site, version: version)
         }
         complete(chunk.id.actor, site, version...version, hasRow: hasRow)
@@ -290,8 +290,8 @@ struct ApplyBatch {
     /// Buffers a chunk until the rest of its version arrives or the schema fits it.
     private mutating func hold(_ chunk: Chunk, _ claimed: IntervalSet?, _ site: Int, waitsFor reason: DeferralReason?) throws(MergeFailure)
     {
-        try backlog.countWaiting(chunk, site: site, reason: reason)
-        if reason == nil { try backlog.checkRoom(for: chunk, site: site) }
+        try backlog.countDeferred(chunk, site: site, reason: reason)
+        if reason == nil { try backlog.checkPartialLimit(for: chunk, site: site) }
         backlog.buffered.bytes += chunk.body.count
         let kept = try claimed.map { (claimed) throws(MergeFailure) in try joined(chunk, claimed, site) }
         try inStore { () throws(StoreError) in
@@ -335,7 +335,7 @@ struct ApplyBatch {
         guard usesSavepoints else { return try body(&self) }
         let changes = replica.overlay.changes
         let mark = replica.context.recorder?.mark
-        let (waiting, counted) = (backlog.waiting, replica.tally?.mark)
+        let (waiting, counted) = (backlog.deferred, replica.tally?.mark)
         try inStore { () throws(StoreError) in try replica.connection.statement("SAVEPOINT one_version").run() }
         do throws(MergeFailure) {
             try body(&self)
@@ -346,7 +346,7 @@ struct ApplyBatch {
                 try replica.connection.statement("ROLLBACK TO one_version").run()
                 try replica.connection.statement("RELEASE one_version").run()
                 if let mark { replica.context.recorder?.rollBack(to: mark) }
-                backlog.waiting = waiting
+                backlog.deferred = waiting
                 if let counted { replica.tally?.rollBack(to: counted) }
                 try replica.restoreClocks(changes: changes)
                 try replica.catalog.readHeld(replica.connection)

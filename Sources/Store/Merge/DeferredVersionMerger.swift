@@ -18,7 +18,7 @@ struct DeferredVersionMerger<Owner: TransactionOwner> {
     private static var retriedBytes: Int64 { 4 << 20 }
 
     /// Retries the next few versions, oldest first.
-    func retry(after last: WaitingPlace) throws(StoreError) -> [LedgerChange] {
+    func retry(after last: DeferredPosition) throws(StoreError) -> [LedgerChange] {
         let statement = try replica.connection.statement(
             """
             SELECT w.site, w.version, w.bytes, coalesce(
@@ -30,24 +30,24 @@ struct DeferredVersionMerger<Owner: TransactionOwner> {
         try statement.bind(1, last.written)
         try statement.bind(2, last.site)
         try statement.bind(3, last.version)
-        var versions: [WaitingPlace] = []
+        var versions: [DeferredPosition] = []
         var bytes: Int64 = 0
         while try statement.step() {
             bytes += statement.integer(2)
             if bytes > Self.retriedBytes || replica.crashGuard.policy.isIsolating, !versions.isEmpty { break }
             versions.append(
-                WaitingPlace(written: statement.integer(3), site: Int(statement.integer(0)), version: statement.unsigned(1)))
+                DeferredPosition(written: statement.integer(3), site: Int(statement.integer(0)), version: statement.unsigned(1)))
         }
         statement.reset()
         guard let end = versions.last else {
             // A merged version may be what the failed ones needed. Another pass follows only after a merge or a failed step, so this
             // terminates.
-            let isAgain = replica.upkeepState.hasPassedOver || replica.upkeepState.hasFailed && replica.upkeepState.hasMerged
-            replica.upkeepState.retried = isAgain ? .start : nil
-            (replica.upkeepState.hasFailed, replica.upkeepState.hasMerged, replica.upkeepState.hasPassedOver) = (false, false, false)
+            let isAgain = replica.schemaWork.hasPassedOver || replica.schemaWork.hasFailed && replica.schemaWork.hasMerged
+            replica.schemaWork.retried = isAgain ? .start : nil
+            (replica.schemaWork.hasFailed, replica.schemaWork.hasMerged, replica.schemaWork.hasPassedOver) = (false, false, false)
             return []
         }
-        replica.upkeepState.retried = end
+        replica.schemaWork.retried = end
         var batch = ApplyBatch(backlog, usesSavepoints: true)
         do throws(StoreError) {
             return try owner.write(changesMemory: true) { () throws(StoreError) in
@@ -55,23 +55,23 @@ struct DeferredVersionMerger<Owner: TransactionOwner> {
                 for place in versions { try batch.retry(site: place.site, version: place.version) }
                 try batch.writeRanges()
                 replica.context.setCapturing(true)
-                if !batch.completed.isEmpty { replica.upkeepState.hasMerged = true }
+                if !batch.completed.isEmpty { replica.schemaWork.hasMerged = true }
                 return batch.changes
             }
         } catch {
             // With tombstone collection, only the order distinguishes the incarnations of a row, so no version may overtake the failed
             // ones.
             if !replica.options.forgetsDeletions {
-                replica.upkeepState.hasPassedOver = true
-            } else if replica.upkeepState.retried == end {
-                replica.upkeepState.retried = last
+                replica.schemaWork.hasPassedOver = true
+            } else if replica.schemaWork.retried == end {
+                replica.schemaWork.retried = last
             }
             throw error
         }
     }
 
     /// All deferred versions, in the order of their timestamps.
-    func places(onlySwitches: Bool) throws(StoreError) -> [WaitingPlace] {
+    func places(onlySwitches: Bool) throws(StoreError) -> [DeferredPosition] {
         let statement = try replica.connection.prepareUncached(
             """
             SELECT min(c.timestamp) AS written, w.site, w.version FROM __patina_waiting AS w
@@ -80,15 +80,15 @@ struct DeferredVersionMerger<Owner: TransactionOwner> {
             GROUP BY w.site, w.version ORDER BY written, w.site, w.version
             """)
         if onlySwitches { try statement.bind(1, blob: PauseSwitches.heading) }
-        var places: [WaitingPlace] = []
+        var places: [DeferredPosition] = []
         while try statement.step() {
-            places.append(WaitingPlace(written: statement.integer(0), site: Int(statement.integer(1)), version: statement.unsigned(2)))
+            places.append(DeferredPosition(written: statement.integer(0), site: Int(statement.integer(1)), version: statement.unsigned(2)))
         }
         return places
     }
 
     /// Merges the given versions in one transaction. Those that cannot be merged stay deferred.
-    func merge(_ places: [WaitingPlace]) throws(StoreError) -> [LedgerChange] {
+    func merge(_ places: [DeferredPosition]) throws(StoreError) -> [LedgerChange] {
         guard !places.isEmpty else { return [] }
         if replica.crashGuard.policy.splitsGroups, places.count > 1 { return try mergeIsolated(places) }
         var batch = ApplyBatch(backlog, usesSavepoints: true)
@@ -102,7 +102,7 @@ struct DeferredVersionMerger<Owner: TransactionOwner> {
     }
 
     /// Like `merge`, with a transaction for each version. After a failure, the remaining versions stay deferred.
-    private func mergeIsolated(_ places: [WaitingPlace]) throws(StoreError) -> [LedgerChange] {
+    private func mergeIsolated(_ places: [DeferredPosition]) throws(StoreError) -> [LedgerChange] {
         var changes: [LedgerChange] = []
         for place in places {
             do throws(StoreError) { changes += try merge([place]) } catch {
@@ -157,14 +157,14 @@ extension ApplyBatch {
                 unknown =
                     try assembled.addKnown(changeset, of: piece.chunk.id, catalog: replica.catalog, isWhole: claimed == nil) ?? unknown
             }
-            if let unknown { backlog.waitingReasons.note(unknown) }
+            if let unknown { backlog.deferralReasons.note(unknown) }
             guard unknown == nil, received.contains(0...last.id.lastSequence) else { return }
             try finish(&assembled, last, site, hadPartial: true)
         } catch {
             // The version stays deferred. A failing constraint may be gone after the next schema change.
             if case .store(let error) = error { throw error }
             // It may also update a row whose insertion is deferred later in the order.
-            replica.upkeepState.hasFailed = true
+            replica.schemaWork.hasFailed = true
         }
     }
 }

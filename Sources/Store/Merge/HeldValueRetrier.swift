@@ -144,7 +144,7 @@ struct HeldValueRetrier {
                 for row in rows { try batch.retry(row) }
                 replica.context.setCapturing(true)
             }
-            if catalog.isSearchDue { (replica.upkeepState.mayHaveCleanup, catalog.isSearchDue) = (true, false) }
+            if catalog.isSearchDue { (replica.schemaWork.mayHaveCleanup, catalog.isSearchDue) = (true, false) }
             return cursor
         }
         let statement = try connection.statement(

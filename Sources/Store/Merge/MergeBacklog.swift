@@ -8,13 +8,13 @@ import PatinaCore
 final class MergeBacklog {
     let replica: ReplicaState
     /// The totals of the deferred versions, equal to what is on disk.
-    var waiting = WaitingTotals()
+    var deferred = DeferredTotals()
     /// Why they are deferred, as far as they were examined since the start or the last schema change.
-    var waitingReasons = WaitingReasons()
+    var deferralReasons = DeferralReasons()
     /// The size of all stored chunks.
     var buffered = BufferedBytes()
     var courtesy = MergeCourtesy()
-    private var lacked = LackedNames()
+    private var lacked = MissingCellTimeouts()
 
     private var connection: Connection { replica.connection }
     private var catalog: Catalog { replica.catalog }
@@ -22,7 +22,7 @@ final class MergeBacklog {
     init(_ replica: ReplicaState) { self.replica = replica }
 
     func reload() throws(StoreError) {
-        waiting = try SchemaBookkeeping.readWaitingTotals(connection)
+        deferred = try SchemaBookkeeping.readDeferredTotals(connection)
         buffered = BufferedBytes()
     }
 
@@ -47,24 +47,24 @@ final class MergeBacklog {
     }
 
     /// Counts a chunk that is about to be buffered, if its version is or becomes deferred. It refuses the chunk when a limit is exceeded.
-    func countWaiting(_ chunk: Chunk, site: Int, reason: DeferralReason?) throws(MergeFailure) {
+    func countDeferred(_ chunk: Chunk, site: Int, reason: DeferralReason?) throws(MergeFailure) {
         do throws(StoreError) {
-            let known = waiting.versions > 0 ? try SchemaBookkeeping.waitingBytes(connection, site: site, version: chunk.id.version) : nil
+            let known = deferred.versions > 0 ? try SchemaBookkeeping.waitingBytes(connection, site: site, version: chunk.id.version) : nil
             guard reason != nil || known != nil else { return }
             let fits =
-                waiting.bytes + chunk.body.count <= replica.options.limits.waitingBytes
-                && (known != nil || waiting.versions < replica.options.limits.waitingVersions)
-            if let reason { waitingReasons.note(reason) }
+                deferred.bytes + chunk.body.count <= replica.options.limits.waitingBytes
+                && (known != nil || deferred.versions < replica.options.limits.waitingVersions)
+            if let reason { deferralReasons.note(reason) }
             // Without a reason, the version was deferred but now fits the schema. Its remaining chunks fall under the limit for partial
             // versions.
             guard fits || reason == nil else {
-                replica.upkeepState.hasRefused = true
-                throw .statementRefused(message: "\(reason?.description ?? ""); \(waiting.versions) versions wait already", sql: "")
+                replica.schemaWork.hasRefused = true
+                throw .statementRefused(message: "\(reason?.description ?? ""); \(deferred.versions) versions wait already", sql: "")
             }
-            try SchemaBookkeeping.setWaiting(
+            try SchemaBookkeeping.setDeferred(
                 connection, site: site, version: chunk.id.version, bytes: (known ?? 0) + chunk.body.count)
-            waiting.bytes += chunk.body.count
-            if known == nil { waiting.versions += 1 }
+            deferred.bytes += chunk.body.count
+            if known == nil { deferred.versions += 1 }
         } catch {
             if case .statementRefused(let message, _) = error { throw .deferred(message, .noRoomToWait) }
             throw .store(error)
@@ -72,10 +72,10 @@ final class MergeBacklog {
     }
 
     /// Removes versions that have become complete or empty from the deferred ones.
-    func stopWaiting(_ site: Int, _ versions: ClosedRange<UInt64>) throws(StoreError) {
-        guard waiting.versions > 0 else { return }
-        let gone = try SchemaBookkeeping.deleteWaiting(connection, site: site, versions)
-        waiting = WaitingTotals(versions: waiting.versions - gone.versions, bytes: waiting.bytes - gone.bytes)
+    func removeDeferred(_ site: Int, _ versions: ClosedRange<UInt64>) throws(StoreError) {
+        guard deferred.versions > 0 else { return }
+        let gone = try SchemaBookkeeping.deleteDeferred(connection, site: site, versions)
+        deferred = DeferredTotals(versions: deferred.versions - gone.versions, bytes: deferred.bytes - gone.bytes)
     }
 
     /// Records the names that a merged version lacks, so that it is served as thin. A name that is unknown here counts as dropped from now
@@ -84,7 +84,7 @@ final class MergeBacklog {
         guard !names.isEmpty else { return }
         for name in names.sorted() {
             let id = try SchemaBookkeeping.noteDropped(connection, name, active: !catalog.has(name))
-            if !catalog.has(name), catalog.dropped.insert(name).inserted { replica.upkeepState.schemaChanged() }
+            if !catalog.has(name), catalog.dropped.insert(name).inserted { replica.schemaWork.schemaChanged() }
             let table = catalog.has(name) ? SchemaBookkeeping.lackingFromOthers : 0
             try SchemaBookkeeping.addThin(connection, dropped: id, site: site, version...version, table: table)
         }
@@ -96,7 +96,7 @@ final class MergeBacklog {
         let now = replica.options.wallClock()
         let names = changeset.omittedNames.filter { catalog.has($0) && lacked.isWanted($0, for: id, now: now) }
         // Versions that were deferred for these cells can now be merged.
-        if lacked.takeResignation() { replica.upkeepState.retried = .start }
+        if lacked.takeTimeout() { replica.schemaWork.retried = .start }
         return names
     }
 
@@ -104,7 +104,7 @@ final class MergeBacklog {
 
     /// Refuses a chunk that would exceed `StoreOptions.partialBytes`; sync requests it again later. The limit exists because the rest of a
     /// version never arrives if its writer died before sending it.
-    func checkRoom(for chunk: Chunk, site: Int) throws(MergeFailure) {
+    func checkPartialLimit(for chunk: Chunk, site: Int) throws(MergeFailure) {
         let (count, limit) = (chunk.body.count, replica.options.partialBytes)
         guard buffered.bytes + count > limit else { return }
         do throws(StoreError) {
@@ -159,7 +159,7 @@ final class MergeBacklog {
 }
 
 /// The distinct reasons why versions are deferred, for the status.
-struct WaitingReasons: Hashable {
+struct DeferralReasons: Hashable {
     /// This exceeds any realistic number of tables. Beyond it the newest reasons are kept, so that none is hidden permanently.
     static let limit = 256
 

@@ -40,7 +40,7 @@ struct RowRepairer {
                 try remove(wanted, key, from: table)
                 var repair = RowRepair(replica: replica, table: table, key: key, wanted: wanted)
                 // A partly repaired row would be worse than the old one.
-                if let refusal = try wanted.isThere ? repair.insert(audited) : repair.bury() {
+                if let refusal = try wanted.isThere ? repair.insert(audited) : repair.writeTombstone() {
                     throw .statementRefused(message: refusal, sql: "")
                 }
             }
@@ -151,7 +151,7 @@ private struct RowRepair {
     }
 
     /// Writes the tombstone of a deleted row, so that a late change does not bring it back.
-    mutating func bury() throws(StoreError) -> String? {
+    mutating func writeTombstone() throws(StoreError) -> String? {
         guard wanted.causalLength > 0, let mark = wanted.sentinel else { return nil }
         let site = try replica.sites.makeOrdinal(of: mark.actor, replica.connection)
         try replica.clocks.writeTombstone(

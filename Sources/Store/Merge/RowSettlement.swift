@@ -24,12 +24,12 @@ struct RowSettlement {
             for offset in all { waiting[offset] = reason }
             // If even the defaults are rejected, the row stays unchanged.
             _ = try put(all, clock, clock.cells.map { table.columns[$0.column].defaultValue ?? .null })
-            var isMoving = true
-            while isMoving {
-                isMoving = false
+            var isCheckpointing = true
+            while isCheckpointing {
+                isCheckpointing = false
                 for offset in all where waiting[offset] != nil {
                     waiting[offset] = try put([offset], clock, written)
-                    if waiting[offset] == nil { isMoving = true }
+                    if waiting[offset] == nil { isCheckpointing = true }
                 }
             }
         }

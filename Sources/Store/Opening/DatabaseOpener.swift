@@ -62,34 +62,34 @@ struct DatabaseOpener {
     }
 
     /// Gives the database a new identity if clone resolution has decided that its clone keeps the old one.
-    private func leaveIdentityToTwin() throws(StoreError) {
-        guard let floor = try Bookkeeping.readMeta(connection, Twin.floorKey), let former = try Bookkeeping.readMeta(connection, "site"),
+    private func leaveIdentityToClone() throws(StoreError) {
+        guard let floor = try Bookkeeping.readMeta(connection, CloneRecord.floorKey), let former = try Bookkeeping.readMeta(connection, "site"),
             let generation = try Bookkeeping.readMeta(connection, "generation")
         else { return }
-        try Bookkeeping.writeMeta(connection, Twin.formerSiteKey, former)
-        try Bookkeeping.writeMeta(connection, Twin.formerFloorKey, floor)
-        try Bookkeeping.writeMeta(connection, Twin.leftSiteKey, former)
-        try Bookkeeping.writeMeta(connection, Twin.leftFloorKey, floor)
-        try connection.execute("DELETE FROM __patina_meta WHERE key = '\(Twin.floorKey)'")
+        try Bookkeeping.writeMeta(connection, CloneRecord.formerSiteKey, former)
+        try Bookkeeping.writeMeta(connection, CloneRecord.formerFloorKey, floor)
+        try Bookkeeping.writeMeta(connection, CloneRecord.leftSiteKey, former)
+        try Bookkeeping.writeMeta(connection, CloneRecord.leftFloorKey, floor)
+        try connection.execute("DELETE FROM __patina_meta WHERE key = '\(CloneRecord.floorKey)'")
         let sites = SiteTable()
         try sites.reload(connection)
         let drawn = if options.simulated, let given = options.identity { given } else { try Self.freshIdentity() }
-        let identity = sites.actors.indices.contains(Int(former)) ? Twin.identity(drawn, above: sites.actors[Int(former)]) : drawn
-        try CopyIdentity.give(connection, identity, generation: UInt64(clamping: generation), isRestored: false)
+        let identity = sites.actors.indices.contains(Int(former)) ? CloneRecord.identity(drawn, above: sites.actors[Int(former)]) : drawn
+        try BackupIdentity.give(connection, identity, generation: UInt64(clamping: generation), isRestored: false)
     }
 
     /// Records the database's location, and the version floor when it arrived there. Returns all recorded locations.
     private func noteHome(floor: UInt64) throws(StoreError) -> [MemberLife.Home] {
-        guard let home = options.simulated ? options.home : Twin.home(connection) else { return [] }
+        guard let home = options.simulated ? options.home : CloneRecord.home(connection) else { return [] }
         var known: [(home: Int64, floor: Int64)] = []
-        while known.count < MemberLife.homeLimit, let home = try Bookkeeping.readMeta(connection, Twin.key(Twin.homeKey, known.count)) {
-            known.append((home, try Bookkeeping.readMeta(connection, Twin.key(Twin.homeFloorKey, known.count)) ?? 0))
+        while known.count < MemberLife.homeLimit, let home = try Bookkeeping.readMeta(connection, CloneRecord.key(CloneRecord.homeKey, known.count)) {
+            known.append((home, try Bookkeeping.readMeta(connection, CloneRecord.key(CloneRecord.homeFloorKey, known.count)) ?? 0))
         }
         if known.first?.home != home {
             known = Array(([(home, Int64(clamping: floor))] + known).prefix(MemberLife.homeLimit))
             for (place, entry) in known.enumerated() {
-                try Bookkeeping.writeMeta(connection, Twin.key(Twin.homeKey, place), entry.home)
-                try Bookkeeping.writeMeta(connection, Twin.key(Twin.homeFloorKey, place), entry.floor)
+                try Bookkeeping.writeMeta(connection, CloneRecord.key(CloneRecord.homeKey, place), entry.home)
+                try Bookkeeping.writeMeta(connection, CloneRecord.key(CloneRecord.homeFloorKey, place), entry.floor)
             }
         }
         return known.reversed().map { MemberLife.Home(name: UInt64(bitPattern: $0.home), floor: UInt64(clamping: $0.floor)) }
@@ -125,13 +125,13 @@ struct DatabaseOpener {
             let isOurs = try connection.integer("SELECT count(*) FROM sqlite_schema WHERE type = 'table' AND name = '__patina_meta'") > 0
             if !isOurs { try create() }
             // A backup has no actor of its own until it is opened.
-            if isOurs, try Bookkeeping.readMeta(connection, CopyIdentity.copyKey) != nil {
+            if isOurs, try Bookkeeping.readMeta(connection, BackupIdentity.copyKey) != nil {
                 let identity = if let given = options.identity { given } else { try Self.freshIdentity() }
-                try CopyIdentity.give(connection, identity, generation: 0, isRestored: false)
+                try BackupIdentity.give(connection, identity, generation: 0, isRestored: false)
             }
             try DatabaseFormat.migrate(connection)
             try MembersTable.empty(connection)
-            try leaveIdentityToTwin()
+            try leaveIdentityToClone()
             guard let site = try Bookkeeping.readMeta(connection, "site"),
                 let generation = try Bookkeeping.readMeta(connection, "generation")
             else {
@@ -145,7 +145,7 @@ struct DatabaseOpener {
             try reservation?.write(VersionReservation(actor: facts.actor, generation: plan.generation, versions: reserved))
             try Bookkeeping.writeMeta(connection, "generation", Int64(plan.generation))
             if !options.simulated { try DerivedStamp.advance(connection, facts.actor, from: facts.generation, to: plan.generation) }
-            try ChangeHistory.go(on: connection, from: generation, to: plan.generation)
+            try ChangeHistory.advance(on: connection, from: generation, to: plan.generation)
             if facts.isRestored { try Bookkeeping.writeMeta(connection, Bookkeeping.restoredKey, 0) }
             let homes = try noteHome(floor: plan.floor)
             try connection.execute("COMMIT")
@@ -157,7 +157,7 @@ struct DatabaseOpener {
             }
             return Identity(
                 sites: sites, site: Int(site), plan: plan, reserved: reserved, homes: homes,
-                former: try Twin.former(connection, sites), loss: loss)
+                former: try CloneRecord.former(connection, sites), loss: loss)
         } catch {
             connection.rollBack()
             throw error

@@ -22,7 +22,7 @@ struct RowRenumbering {
         try owner.write(changesMemory: true) { () throws(StoreError) in
             context.setCapturing(false)
             // The overlay also uses the old rowids.
-            try clocks.fold()
+            try clocks.flushOverlay()
             for table in found { try adoptNewRowNumbers(table) }
             context.setCapturing(true)
         }

@@ -79,7 +79,7 @@ package final class SharedPages: @unchecked Sendable {
         truncate(to: 0)
     }
 
-    // MARK: What SQLite calls
+    // MARK: VFS methods
 
     private static func pages(for bytes: Int) -> Int { (bytes + pageBytes - 1) / pageBytes }
 

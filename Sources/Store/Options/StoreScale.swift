@@ -21,8 +21,8 @@ struct StoreScale {
     let spills: Bool
     /// The target size of a snapshot block, and of the rows that the receiver stages in one transaction. The latter is half of the transfer
     /// window, so the link stays busy meanwhile.
-    let copyBlockBytes: Int
-    let copyStepBytes: Int
+    let snapshotBlockBytes: Int
+    let snapshotStepBytes: Int
 }
 
 extension StoreOptions {
@@ -32,12 +32,12 @@ extension StoreOptions {
             StoreScale(
                 pageBytes: 1_024, writerCacheKiB: 32, readerCacheKiB: 64, writerStatements: 8, readerStatements: 4, busyMilliseconds: 0,
                 checkpointPages: 200, unfoldedClocks: min(unfoldedClocks, 1_024), hasLookaside: false, spills: false,
-                copyBlockBytes: 16 << 10, copyStepBytes: 16 << 10)
+                snapshotBlockBytes: 16 << 10, snapshotStepBytes: 16 << 10)
         } else {
             StoreScale(
                 pageBytes: 4_096, writerCacheKiB: cacheKiB, readerCacheKiB: min(cacheKiB, readerCacheKiB), writerStatements: 128,
                 readerStatements: 64, busyMilliseconds: 5_000, checkpointPages: 1_000, unfoldedClocks: unfoldedClocks, hasLookaside: true,
-                spills: true, copyBlockBytes: 256 << 10, copyStepBytes: 2 << 20)
+                spills: true, snapshotBlockBytes: 256 << 10, snapshotStepBytes: 2 << 20)
         }
     }
 }

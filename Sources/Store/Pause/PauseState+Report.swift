@@ -1,18 +1,18 @@
 import PatinaCore
 
 extension PauseState {
-    /// See `Store.tableSpreads`.
-    mutating func tableSpreads(_ catalog: Catalog, _ connection: Connection) throws(StoreError) -> (
-        tables: [TableSpread], waitingVersions: Int
+    /// See `Store.tableReplication`.
+    mutating func tableReplication(_ catalog: Catalog, _ connection: Connection) throws(StoreError) -> (
+        tables: [TableReplication], waitingVersions: Int
     ) {
-        var spreads = SortedDictionary<String, TableSpread>()
-        for table in catalog.tables where table.name != PauseSwitches.table { spreads[folded(table.name)] = TableSpread(name: table.name) }
-        let states = resumed.map { ($0, TableSpread.State.resuming) } + thrown.map { ($0.table, .paused($0)) }
+        var spreads = SortedDictionary<String, TableReplication>()
+        for table in catalog.tables where table.name != PauseSwitches.table { spreads[folded(table.name)] = TableReplication(name: table.name) }
+        let states = resumed.map { ($0, TableReplication.State.resuming) } + active.map { ($0.table, .paused($0)) }
         for (table, state) in states {
-            spreads[table] = TableSpread(name: spreads[table]?.name ?? table, state: state, isOverflown: refused[table] != nil)
+            spreads[table] = TableReplication(name: spreads[table]?.name ?? table, state: state, isOverflown: refused[table] != nil)
         }
         var total = 0
-        for version in states.isEmpty ? [] : try tablesOfWaitingVersions(connection) {
+        for version in states.isEmpty ? [] : try tablesOfDeferredVersions(connection) {
             let held = version.tables.filter { (spreads[$0]?.state ?? .flowing) != .flowing }
             for table in held {
                 spreads[table]?.waitingVersions += 1
@@ -23,7 +23,7 @@ extension PauseState {
         return (spreads.values, total)
     }
 
-    private mutating func tablesOfWaitingVersions(_ connection: Connection) throws(StoreError) -> [(bytes: Int, tables: [String])] {
+    private mutating func tablesOfDeferredVersions(_ connection: Connection) throws(StoreError) -> [(bytes: Int, tables: [String])] {
         let statement = try connection.statement("SELECT site, version, bytes FROM __patina_waiting")
         defer { statement.reset() }
         let chunks = try connection.statement("SELECT body FROM __patina_chunks WHERE site = ?1 AND version = ?2")

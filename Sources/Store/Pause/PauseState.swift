@@ -17,36 +17,36 @@ struct PauseState {
 
     static let settleTime: Int64 = 1_000_000_000
     /// If none of the refused versions arrives for this long, they are assumed to be unavailable.
-    static let patience: Int64 = 30_000_000_000
+    static let timeout: Int64 = 30_000_000_000
     /// The most ranges of refused versions per actor. Beyond that, they are merged into one.
     private static let rangeLimit = 256
 
     /// The active pauses, as last read from the database.
-    var thrown: [TablePause] = []
+    var active: [TablePause] = []
     /// The tables that were resumed, and whose deferred versions are not merged yet.
     var resumed: [String] = []
     var phase = Phase.idle
     /// A pass over the deferred versions is running after a schema change, and must skip those of the `resumed` tables.
-    var sparesResumed = false
+    var skipsResumed = false
     /// By table, the versions that were refused for lack of space. After a restart, sync offers them again and they are refused again.
     var refused: [String: SortedDictionary<ActorID, IntervalSet>] = [:]
     /// Changes that an operation committed before it failed. They are reported with the next operation.
-    var untold: [LedgerChange] = []
+    var unreported: [LedgerChange] = []
     /// Caches the tables of each deferred version by `Bookkeeping.versionID`. An entry is valid while the version's size is unchanged.
     var counted: [Int64: (bytes: Int, tables: [String])] = [:]
 
     /// Whether remote changes to a table are deferred.
     func holds(_ table: String) -> Bool {
-        if thrown.contains(where: { $0.table == table }) { return true }
+        if active.contains(where: { $0.table == table }) { return true }
         if case .settling = phase { return resumed.contains(table) }
-        return sparesResumed && resumed.contains(table)
+        return skipsResumed && resumed.contains(table)
     }
 
     /// Updates the state with the pauses that the database has now.
     mutating func take(_ pauses: [TablePause], now: Int64) {
         let names = Set(pauses.map(\.table))
-        let ended = thrown.map(\.table).filter { !names.contains($0) }
-        thrown = pauses
+        let ended = active.map(\.table).filter { !names.contains($0) }
+        active = pauses
         resumed = resumed.filter { !names.contains($0) } + ended
         if !ended.isEmpty { phase = .settling(since: now) }
     }
@@ -57,11 +57,11 @@ struct PauseState {
         case .idle: false
         case .opened, .merging: true
         case .settling(let since): now < since || now - since >= Self.settleTime
-        case .fetching(let progressed): !lacksVersions || now < progressed || now - progressed >= Self.patience
+        case .fetching(let progressed): !lacksVersions || now < progressed || now - progressed >= Self.timeout
         }
     }
 
-    // MARK: What found no room
+    // MARK: Refused versions
 
     var lacksVersions: Bool { resumed.contains { refused[$0] != nil } }
 
@@ -97,6 +97,6 @@ struct PauseState {
     // MARK: Summary
 
     /// A table is paused, or its deferred versions are not merged yet.
-    var isPausing: Bool { !thrown.isEmpty || isResuming }
+    var isPausing: Bool { !active.isEmpty || isResuming }
     var isResuming: Bool { !resumed.isEmpty }
 }

@@ -27,7 +27,7 @@ struct SchemaCleanup {
         // Staging tables are kept while their snapshot is still arriving.
         try jobs.bind(1, stagedPrefix.map { Value.text($0) } ?? .null)
         guard try jobs.step() else {
-            replica.upkeepState.mayHaveCleanup = false
+            replica.schemaWork.mayHaveCleanup = false
             return
         }
         let (id, kind, name) = (jobs.integer(0), CleanupKind(rawValue: Int(jobs.integer(1))), jobs.text(2))
@@ -120,12 +120,12 @@ struct SchemaCleanup {
         for (offset, value) in start.enumerated() { try rows.bind(Int32(offset + 1), value) }
         var keys: [[Value]] = []
         while try rows.step() { keys.append((0..<rows.columnCount).map { rows.value($0) }) }
-        for key in keys { try deleteIfBuried(key, in: table) }
+        for key in keys { try deleteIfTombstoned(key, in: table) }
         return keys.count == limit ? keys.last.map { .blob(PackedKey.encode($0)) } : nil
     }
 
     /// Merges the deletion under the row's real key, and adds that key to its version's key list.
-    private func deleteIfBuried(_ key: [Value], in table: Table) throws(StoreError) {
+    private func deleteIfTombstoned(_ key: [Value], in table: Table) throws(StoreError) {
         let packed = PackedKey.encode(key)
         let standIn = HashedKey.make(hash: HashedKey.hash(of: packed))
         guard let tombstone = try clocks.readTombstone(table, standIn, 0..<standIn.count), let origin = tombstone.sentinel,

@@ -38,7 +38,7 @@ extension SchemaEditor {
         _ plan: SchemaPlan.TablePlan, _ change: TableChange, _ script: SchemaScript, _ report: inout SchemaReport
     ) throws(StoreError) -> [IndexShape] {
         let (table, shape) = (plan.table, plan.table.shape)
-        let old = try putAside(change.present.name)
+        let old = try discard(change.present.name)
         try run(shape.sql, at: (table.file, table.line))
         if NormalizedTable(shape).hasAutoincrement {
             // The AUTOINCREMENT counter was renamed with the old table, and may be above every remaining key.

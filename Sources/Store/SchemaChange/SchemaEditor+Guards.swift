@@ -74,7 +74,7 @@ extension SchemaEditor {
     func makeGuards(_ shape: TableShape) throws(StoreError) { try connection.makeGuards(shape.name) }
 
     /// A warning for each trigger that another program has created on a replicated table.
-    func triggersOfOthers() throws(StoreError) -> [String] {
+    func foreignTriggerWarnings() throws(StoreError) -> [String] {
         guard replica.options.guardsTables else { return [] }
         let triggers = try connection.prepareUncached(
             "SELECT name, tbl_name FROM sqlite_schema WHERE type = 'trigger' AND instr(name, '\(Table.guardInfix)') = 0 ORDER BY name")

@@ -24,7 +24,7 @@ extension SchemaEditor {
             }
         }
         return try owner.write(changesMemory: true) { () throws(StoreError) in
-            try clocks.fold()
+            try clocks.flushOverlay()
             try ExactValues.unwatch(connection)
             var notes: [String] = []
             for table in lost {
@@ -71,7 +71,7 @@ extension SchemaEditor {
             let isThere = "SELECT count(*) FROM sqlite_schema WHERE type = 'table' AND name = \(Value.text(Array(part.utf8)).literal)"
             guard try connection.integer(isThere) > 0 else { continue }
             try dropGuards(part)
-            _ = try putAside(part)
+            _ = try discard(part)
         }
         try connection.execute("UPDATE __patina_tables SET name = NULL WHERE id = \(table.id)")
         // The drop was unintended, so audits may restore the rows and peers' writes are still accepted.

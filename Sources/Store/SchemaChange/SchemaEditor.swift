@@ -16,7 +16,7 @@ struct SchemaEditor {
     func dropTable(_ name: String, _ report: inout SchemaReport) throws(StoreError) {
         let id = try tableID(name)
         for part in [name, Table.clockTable(of: name), Table.tombstoneTable(of: name)] { try dropGuards(part) }
-        for part in [name, Table.clockTable(of: name), Table.tombstoneTable(of: name)] { _ = try putAside(part) }
+        for part in [name, Table.clockTable(of: name), Table.tombstoneTable(of: name)] { _ = try discard(part) }
         // Its id stays registered, so that key lists can still be decoded.
         try connection.execute("UPDATE __patina_tables SET name = NULL WHERE id = \(id)")
         // Its held rows must not be merged into a later table of the same name.
@@ -41,7 +41,7 @@ struct SchemaEditor {
     }
 
     /// Renames a table to a reserved name and schedules its removal. Its indexes and foreign triggers are dropped. Returns the new name.
-    func putAside(_ name: String) throws(StoreError) -> String {
+    func discard(_ name: String) throws(StoreError) -> String {
         if let shape = try connection.shape(of: name) {
             for index in shape.createdIndexes { try connection.execute("DROP INDEX \(quoted(index.name))") }
             // They would fire when the table is emptied.
@@ -153,7 +153,7 @@ struct SchemaEditor {
     func makePauseTable(_ owner: some TransactionOwner) throws(StoreError) {
         guard !catalog.hasPauses else { return }
         try owner.write(changesMemory: true) { () throws(StoreError) in
-            try clocks.fold()
+            try clocks.flushOverlay()
             try ExactValues.unwatch(connection)
             try forgetIfLost(PauseSwitches.table)
             try connection.execute(PauseSwitches.definition)

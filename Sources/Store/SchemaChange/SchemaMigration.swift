@@ -88,7 +88,7 @@ struct SchemaMigration {
         if plan.tables.contains(where: { $0.change != nil }) { connection.addBackportedFunctions() }
         report.adoption = try owner.write(changesMemory: true) { () throws(StoreError) in
             // Unflushed clocks and temporary triggers refer to the old columns.
-            try replica.clocks.fold()
+            try replica.clocks.flushOverlay()
             try ExactValues.unwatch(connection)
             if !adopted.isEmpty, let note = try CorrosionTables.remove(from: connection) { report.notes.append(note) }
             try connection.guardingLater { () throws(StoreError) in
@@ -109,7 +109,7 @@ struct SchemaMigration {
             for plan in adopted { try adoption.adopt(plan.table) }
             return adoption.rows
         }
-        replica.upkeepState.schemaChanged()
+        replica.schemaWork.schemaChanged()
         report.sort()
         return report
     }

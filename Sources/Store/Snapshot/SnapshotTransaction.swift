@@ -16,16 +16,16 @@ struct SnapshotTransaction {
     }
 
     /// The limit on the page cache and on sorts while a snapshot is written. Those pages are rarely read again.
-    private static let copyCacheKiB: Int64 = 16 << 10
+    private static let cacheKiB: Int64 = 16 << 10
 
     /// Runs a transaction that writes all or a part of a snapshot, in bounded memory.
-    func writeCopy<Result>(_ head: CopyHead, _ body: () throws(StoreError) -> Result) throws(StoreError) -> Result {
+    func writeSnapshot<Result>(_ head: SnapshotManifest, _ body: () throws(StoreError) -> Result) throws(StoreError) -> Result {
         if head.tables.contains(where: { $0.name == PauseSwitches.table }) { try SchemaEditor(replica).makePauseTable(owner) }
         let cache = try connection.integer("PRAGMA cache_size")
-        if cache < -Self.copyCacheKiB { try connection.execute("PRAGMA cache_size = -\(Self.copyCacheKiB)") }
+        if cache < -Self.cacheKiB { try connection.execute("PRAGMA cache_size = -\(Self.cacheKiB)") }
         defer { try? connection.execute("PRAGMA cache_size = \(cache)") }
         return try owner.write(changesMemory: true) { () throws(StoreError) in
-            guard replica.crashGuard.admit(.snapshot) else { throw .noCopy("installing snapshots is quarantined") }
+            guard replica.crashGuard.admit(.snapshot) else { throw .snapshotRefused("installing snapshots is quarantined") }
             replica.context.setCapturing(false)
             defer { replica.context.setCapturing(true) }
             return try body()
@@ -33,27 +33,27 @@ struct SnapshotTransaction {
     }
 
     /// Throws if replacing the rows would lose data or have side effects.
-    func checkFitForCopy() throws(StoreError) {
-        try clocks.checkPlainForCopy()
-        guard replica.crashGuard.policy.takesSnapshots else { throw .noCopy("replicated rows have crashed this agent") }
-        guard !replica.pauses.isPausing else { throw .noCopy("a table is paused") }
+    func checkInstallable() throws(StoreError) {
+        try clocks.checkSnapshotPreconditions()
+        guard replica.crashGuard.policy.takesSnapshots else { throw .snapshotRefused("replicated rows have crashed this agent") }
+        guard !replica.pauses.isPausing else { throw .snapshotRefused("a table is paused") }
         let listing = try SchemaListing(connection)
         for table in catalog.tables {
             guard let shape = try listing.shape(of: table.name), shape.replicatedColumns.count == table.columns.count,
                 shape.triggers.isEmpty
-            else { throw .noCopy("another program has added a column or a trigger to table \(table.name)") }
+            else { throw .snapshotRefused("another program has added a column or a trigger to table \(table.name)") }
             // If the sender lacked such a deletion, this node could no longer detect that.
             guard try CollectedTombstones(of: table, connection).length == 0 else {
-                throw .noCopy("tombstones of table \(table.name) were collected here")
+                throw .snapshotRefused("tombstones of table \(table.name) were collected here")
             }
         }
     }
 
-    /// Replaces all rows with the snapshot's, then merges the local versions that the snapshot lacks. It runs inside `writeCopy`.
-    func replaceRows(by copy: TakenCopy, _ head: CopyHead) throws(StoreError) {
-        try checkFitForCopy()
-        guard head.shape == catalog.copyShape else { throw .noCopy("the snapshot has different tables or columns") }
-        var installer = try CopyInstaller(head, copy.spool, into: replica)
+    /// Replaces all rows with the snapshot's, then merges the local versions that the snapshot lacks. It runs inside `writeSnapshot`.
+    func replaceRows(by copy: IncomingSnapshot, _ head: SnapshotManifest) throws(StoreError) {
+        try checkInstallable()
+        guard head.shape == catalog.snapshotShape else { throw .snapshotRefused("the snapshot has different tables or columns") }
+        var installer = try SnapshotInstaller(head, copy.spool, into: replica)
         let given = try installer.versionsToTake()
         let kept = try readVersions(notAmong: given)
         try forgetRows(for: given)
@@ -61,7 +61,7 @@ struct SnapshotTransaction {
             for table in copy.staged { try table.checkFit(catalog, connection) }
             try connection.coalescingSpills { () throws(StoreError) in try StagedTable.handOver(copy.staged, connection) }
             try replica.reloadCatalog()
-            installer = try CopyInstaller(head, copy.spool, sites: installer.sites, into: replica)
+            installer = try SnapshotInstaller(head, copy.spool, sites: installer.sites, into: replica)
         }
         try connection.coalescingSpills { () throws(StoreError) in try installer.run() }
         try replica.reloadLedger()
@@ -88,7 +88,7 @@ struct SnapshotTransaction {
             wants = remaining
             bytes += more.reduce(0) { $0 + $1.body.count + MemoryLayout<Chunk>.size }
             guard bytes <= replica.options.limits.heldBytes else {
-                throw .noCopy("this node has more than \(replica.options.limits.heldBytes) bytes of versions that the snapshot lacks")
+                throw .snapshotRefused("this node has more than \(replica.options.limits.heldBytes) bytes of versions that the snapshot lacks")
             }
         }
         // They are served newest first, but with tombstone collection an update that precedes its row's insertion is refused.
@@ -113,7 +113,7 @@ struct SnapshotTransaction {
                 try Bookkeeping.writeRange(connection, site: site, range)
                 guard hasParts else { continue }
                 try Bookkeeping.deleteChunks(connection, site: site, range)
-                try backlog.stopWaiting(site, range)
+                try backlog.removeDeferred(site, range)
             }
         }
         // Readers drop their overlays when they see this value change.
@@ -133,7 +133,7 @@ struct SnapshotTransaction {
         }
         for empty in empties { try batch.apply(empty) }
         try batch.applyRefusedAgain(chunks)
-        if let refused = batch.refused.first { throw .noCopy("version \(refused.id) cannot be merged with the snapshot: \(refused.reason)") }
+        if let refused = batch.refused.first { throw .snapshotRefused("version \(refused.id) cannot be merged with the snapshot: \(refused.reason)") }
         try batch.writeRanges()
     }
 }

@@ -18,16 +18,16 @@ final class SpoolBytes {
 
     /// - Parameter memory: the most bytes to keep in memory. There is no limit for a database without a real file.
     init(beside location: StoreLocation, memory: Int) {
-        (directory, memoryLimit) = if case .file(let path) = location { (CopyFile.directory(of: path), UInt64(memory)) } else { ("", .max) }
+        (directory, memoryLimit) = if case .file(let path) = location { (FileOperations.directory(of: path), UInt64(memory)) } else { ("", .max) }
     }
 
     deinit { closeFile() }
 
     /// The free space on the file system that would hold the file.
-    static func room(beside location: StoreLocation) -> UInt64 {
+    static func freeSpace(beside location: StoreLocation) -> UInt64 {
         guard case .file(let path) = location else { return UInt64(UInt32.max) }
         var status = statvfs()
-        return statvfs(CopyFile.directory(of: path), &status) == 0 ? UInt64(status.f_bavail) &* UInt64(status.f_frsize) : 0
+        return statvfs(FileOperations.directory(of: path), &status) == 0 ? UInt64(status.f_bavail) &* UInt64(status.f_frsize) : 0
     }
 
     func append(_ bytes: [UInt8]) throws(StoreError) {
@@ -48,8 +48,8 @@ final class SpoolBytes {
     }
 
     func read(at offset: UInt64, count wanted: Int) throws(StoreError) -> [UInt8] {
-        guard offset <= count, UInt64(wanted) <= count - offset else { throw .damagedCopy("it ends after \(count) bytes") }
-        guard offset >= first else { throw .noCopy("the first \(first) bytes of the snapshot have been discarded") }
+        guard offset <= count, UInt64(wanted) <= count - offset else { throw .damagedSnapshot("it ends after \(count) bytes") }
+        guard offset >= first else { throw .snapshotRefused("the first \(first) bytes of the snapshot have been discarded") }
         let stored = Int(min(UInt64(wanted), memoryStart - min(offset, memoryStart)))
         var bytes = [UInt8](unsafeUninitializedCapacity: wanted) { buffer, filled in
             while let file, filled < stored {
@@ -99,5 +99,5 @@ final class SpoolBytes {
         file = nil
     }
 
-    private static func failure() -> StoreError { .noCopy("the snapshot's temporary file: \(String(cString: strerror(errno)))") }
+    private static func failure() -> StoreError { .snapshotRefused("the snapshot's temporary file: \(String(cString: strerror(errno)))") }
 }

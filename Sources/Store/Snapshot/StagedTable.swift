@@ -14,7 +14,7 @@ struct StagedTable {
     private var steps: Int64 = 0
 
     /// The error for a table whose definition allows no staging table. Its rows are spooled instead.
-    static let impossible = StoreError.noCopy("no staging table can store rows in the same way")
+    static let impossible = StoreError.snapshotRefused("no staging table can store rows in the same way")
 
     /// Creates the staging table inside the open transaction.
     init(named name: String, for table: Table, _ connection: Connection) throws(StoreError) {
@@ -28,7 +28,7 @@ struct StagedTable {
 
     /// Returns the shape of the model.
     private static func make(_ name: String, like model: String, _ connection: Connection) throws(StoreError) -> TableShape {
-        guard let shape = try connection.shape(of: model) else { throw .noCopy("table \(model) is gone") }
+        guard let shape = try connection.shape(of: model) else { throw .snapshotRefused("table \(model) is gone") }
         var editor = TableEditor(Array(shape.sql.utf8))
         editor.replace(editor.syntax.nameRange, by: quoted(name))
         let needless: [TableSyntax.Clause.Kind] = [.unique, .check] + (shape.keying == .rowid ? [.primaryKey] : [])
@@ -70,9 +70,9 @@ struct StagedTable {
         let definition = "SELECT sql FROM sqlite_schema WHERE type = 'table' AND name = ?1"
         guard catalog.table(withID: description.id)?.columnsByRecordNumber == description.columnsByRecordNumber,
             try Self.texts(definition, original.name, connection) == [original.sql]
-        else { throw .noCopy("table \(original.name) was altered during the snapshot transfer") }
+        else { throw .snapshotRefused("table \(original.name) was altered during the snapshot transfer") }
         guard try Self.texts("SELECT cursor FROM __patina_cleanup WHERE name = ?1", description.name, connection) == ["\(steps)"] else {
-            throw .noCopy("the database was rolled back during the snapshot transfer")
+            throw .snapshotRefused("the database was rolled back during the snapshot transfer")
         }
     }
 
@@ -82,7 +82,7 @@ struct StagedTable {
         try connection.execute("UPDATE __patina_cleanup SET cursor = \(steps) WHERE name = \(quotedText(description.name))")
     }
 
-    // MARK: The exchange
+    // MARK: Swapping the tables
 
     /// The row tables and the clock tables.
     private var pairs: [(staged: String, replicated: String)] {
@@ -117,7 +117,7 @@ struct StagedTable {
     private static func exchangeRoots(_ one: String, _ other: String, _ connection: Connection) throws(StoreError) {
         let both = "WHERE type = 'table' AND name COLLATE NOCASE IN (\(quotedText(one)), \(quotedText(other)))"
         guard try connection.integer("SELECT count(*) FROM sqlite_schema \(both)") == 2 else {
-            throw .noCopy("another program has dropped the snapshot's staging tables")
+            throw .snapshotRefused("another program has dropped the snapshot's staging tables")
         }
         let sum = try connection.integer("SELECT sum(rootpage) FROM sqlite_schema \(both)")
         try connection.execute("UPDATE sqlite_schema SET rootpage = \(sum) - rootpage \(both)")

@@ -27,7 +27,7 @@ final class ReplicaState {
     var separatePieces = SeparatePieces()
     lazy var visibleSchemas = VisibleSchemas(for: .transaction, byteLimit: options.scale.visibleSchemaBytes)
     /// The background work that is due.
-    var upkeepState = UpkeepState()
+    var schemaWork = SchemaWorkState()
     /// Advances when a schema change is committed, so that readers drop their compiled statements.
     let schemaEpoch = SchemaEpoch()
     /// The schema has changed since the last commit.
@@ -51,7 +51,7 @@ final class ReplicaState {
     /// The current row clocks and tombstones.
     var clocks: ClockTables { ClockTables(sites: sites, overlay: overlay, connection: connection, catalog: catalog) }
 
-    var books: UnwrittenRanges.Books { UnwrittenRanges.Books(ledger: ledger, sites: sites, ownSite: ownSite, connection: connection) }
+    var rangeTarget: UnwrittenRanges.Target { UnwrittenRanges.Target(ledger: ledger, sites: sites, ownSite: ownSite, connection: connection) }
 
     /// Runs a transaction that writes ledger ranges and changes nothing else in memory. If it fails, the ranges count as unwritten again.
     func writeRanges(_ owner: some TransactionOwner, _ body: () throws(StoreError) -> Void) throws(StoreError) {
@@ -83,7 +83,7 @@ final class ReplicaState {
         hasNewSchema = true
         context.recorder?.isReshaped = true
         context.schemaChanged(catalog)
-        tally?.follow(catalog)
+        tally?.setCatalog(catalog)
     }
 
     /// Disables triggers on this connection, so that the guards cost nothing. If another program has created triggers, all stay enabled.
@@ -92,7 +92,7 @@ final class ReplicaState {
         let others = try connection.integer(
             "SELECT EXISTS (SELECT 1 FROM sqlite_schema WHERE type = 'trigger' AND instr(name, '\(Table.guardInfix)') = 0)")
         _ = patina_sqlite3_db_config_flag(connection.handle, SQLITE_DBCONFIG_ENABLE_TRIGGER, Int32(others))
-        connection.hasForeignTriggersOrStatistics = try connection.hasStatisticsOfOthers() || others != 0
+        connection.hasForeignTriggersOrStatistics = try connection.hasForeignStatistics() || others != 0
     }
 
     /// Called after a rollback. It reloads the overlay if its change count differs from `changes`, and clears the cached summaries of
@@ -125,9 +125,9 @@ final class ReplicaState {
 
     /// Reloads the pauses. It must not run inside a transaction, because a rollback would look like a resumption.
     func readPauses() throws(StoreError) {
-        let thrown = try PauseSwitches.read(connection, catalog)
-        guard thrown != pauses.thrown else { return }
-        pauses.take(thrown, now: options.wallClock())
+        let active = try PauseSwitches.read(connection, catalog)
+        guard active != pauses.active else { return }
+        pauses.take(active, now: options.wallClock())
         markPausedTables()
     }
 
@@ -141,12 +141,12 @@ final class ReplicaState {
     }
 
     /// Runs a step of the general pass over deferred versions with resuming tables still paused, because that pass merges oldest first.
-    func sparingResumed(_ step: () throws(StoreError) -> [LedgerChange]) throws(StoreError) -> [LedgerChange] {
+    func skippingResumedTables(_ step: () throws(StoreError) -> [LedgerChange]) throws(StoreError) -> [LedgerChange] {
         guard pauses.isResuming else { return try step() }
-        pauses.sparesResumed = true
+        pauses.skipsResumed = true
         markPausedTables()
         defer {
-            pauses.sparesResumed = false
+            pauses.skipsResumed = false
             markPausedTables()
         }
         return try step()

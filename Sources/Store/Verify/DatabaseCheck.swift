@@ -49,7 +49,7 @@ public enum DatabaseCheck {
         try DatabaseFormat.bridge(connection)
         try connection.execute("PRAGMA query_only = ON")
         let site = try Bookkeeping.readMeta(connection, "site")
-        let isCopy = try Bookkeeping.readMeta(connection, CopyIdentity.copyKey) != nil
+        let isCopy = try Bookkeeping.readMeta(connection, BackupIdentity.copyKey) != nil
         guard site != nil || isCopy, let generation = try Bookkeeping.readMeta(connection, "generation") else {
             throw .corrupt(message: "\(path): the database has lost its identity (a row of __patina_meta is missing)")
         }
@@ -63,7 +63,7 @@ public enum DatabaseCheck {
         let actor = site.map { sites.actors[Int($0)] } ?? ActorID(high: 0, low: 0)
         let database = CheckedDatabase(
             connection: connection, catalog: catalog, sites: sites, overlay: ClockOverlay(), ledger: ledger,
-            waiting: try SchemaBookkeeping.readWaitingTotals(connection))
+            waiting: try SchemaBookkeeping.readDeferredTotals(connection))
         try database.clocks.refresh(fromStart: true)
         var verifier = Verifier(database, progress: progress)
         var outcome = Outcome(

@@ -7,7 +7,7 @@ struct CheckedDatabase {
     let sites: SiteTable
     let overlay: ClockOverlay
     let ledger: VersionLedger
-    let waiting: WaitingTotals
+    let waiting: DeferredTotals
 
     var clocks: ClockTables { ClockTables(sites: sites, overlay: overlay, connection: connection, catalog: catalog) }
 }
@@ -45,9 +45,9 @@ struct Verifier {
             try checkRows(table)
             try checkTombstones(table)
         }
-        try checkUnfolded()
+        try checkOverlay()
         try checkLedger()
-        try checkWaiting()
+        try checkDeferred()
         try checkHeld()
     }
 
@@ -197,7 +197,7 @@ struct Verifier {
     }
 
     /// Checks that the overlay in memory matches the versions' clock logs.
-    private mutating func checkUnfolded() throws(StoreError) {
+    private mutating func checkOverlay() throws(StoreError) {
         let stored = ClockOverlay()
         let clocks = ClockTables(sites: store.sites, overlay: stored, connection: store.connection, catalog: store.catalog)
         do throws(StoreError) {
@@ -236,13 +236,13 @@ struct Verifier {
     }
 
     /// Checks that each deferred version has chunks, and that the totals are correct.
-    private mutating func checkWaiting() throws(StoreError) {
+    private mutating func checkDeferred() throws(StoreError) {
         let statement = try store.connection.statement(
             """
             SELECT w.site, w.version, w.bytes, (SELECT sum(length(c.body)) FROM __patina_chunks AS c
                 WHERE c.site = w.site AND c.version = w.version) FROM __patina_waiting AS w ORDER BY w.site, w.version
             """)
-        var totals = WaitingTotals()
+        var totals = DeferredTotals()
         defer { statement.reset() }
         while try statement.step() {
             totals.versions += 1

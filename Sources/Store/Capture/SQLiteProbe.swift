@@ -1,8 +1,8 @@
 import CSQLite
 import PatinaCore
 
-/// Runs a few statements in an in-memory database and records how SQLite behaves. `SQLiteHabits` evaluates the observations.
-struct SQLiteTrial: Hashable {
+/// Runs a few statements in an in-memory database and records how SQLite behaves. `SQLiteBehaviour` evaluates the observations.
+struct SQLiteProbe: Hashable {
     /// The values that the hook had at each index. Column 1 of the tables is virtual, column 2 REAL, and column 3 holds `number`.
     struct Seen: Hashable {
         var old: [Value] = []
@@ -36,15 +36,15 @@ struct SQLiteTrial: Hashable {
     /// How many of two rows the hook reports for a DELETE without WHERE.
     var deletedRows = 0
     /// A virtual table is notified when a statement fails midway.
-    var tellsOfFailures = false
+    var reportsFailures = false
     /// `PRAGMA ignore_check_constraints` takes effect when it is compiled, and affects only the statements compiled under it.
     var ignoresChecks = false
     var isThreadSafe = sqlite3_threadsafe() != 0
 
-    static func run() throws(StoreError) -> SQLiteTrial {
+    static func run() throws(StoreError) -> SQLiteProbe {
         let connection = try Connection.scratch()
         defer { connection.close() }
-        var trial = SQLiteTrial()
+        var trial = SQLiteProbe()
         try trial.watchRows(connection)
         try trial.watchShortRecord(connection)
         try trial.watchKey(connection)
@@ -93,17 +93,17 @@ struct SQLiteTrial: Hashable {
     }
 
     private mutating func watchKey(_ connection: Connection) throws(StoreError) {
-        let (watcher, told) = (HookWatcher(connection.handle), ExactValues())
+        let (watcher, exactValues) = (HookWatcher(connection.handle), ExactValues())
         defer { watcher.stop() }
-        guard told.install(connection.handle) == SQLITE_OK else { return }
+        guard exactValues.install(connection.handle) == SQLITE_OK else { return }
         _ = patina_sqlite3_db_config_flag(connection.handle, SQLITE_DBCONFIG_ENABLE_TRIGGER, 0)
         try connection.execute("CREATE TABLE e (g AS (99), id INTEGER PRIMARY KEY, n, t)")
         try connection.execute(
             "CREATE TEMP TRIGGER e_insert BEFORE INSERT ON main.e BEGIN "
                 + "SELECT \(ExactValues.function)(\(ExactValues.Image.inserted.rawValue), \(HookIndexes.hiddenIndex), NEW.n); END")
-        watcher.willSee = { told.hidden(.inserted).copied == .integer(Self.number) }
+        watcher.willSee = { exactValues.hidden(.inserted).copied == .integer(Self.number) }
         try connection.execute("INSERT INTO e VALUES (\(Self.rowid), \(Self.number), 't')")
-        runsTriggers = watcher.rows.wasTold
+        runsTriggers = watcher.rows.wasTriggered
         behindKey.inserted = watcher.rows.new
         try connection.execute("UPDATE e SET t = 'u'")
         (behindKey.old, behindKey.updated) = (watcher.rows.old, watcher.rows.new)
@@ -122,7 +122,7 @@ struct SQLiteTrial: Hashable {
         try connection.execute("BEGIN")
         try connection.execute(SavepointModule.enlist)
         do throws(StoreError) { try connection.execute("INSERT INTO c VALUES (1), (1)") } catch {}
-        tellsOfFailures = context.buffer.rollbacks > 0
+        reportsFailures = context.buffer.rollbacks > 0
         connection.rollBack()
         // The context is freed before the connection is closed.
         try connection.execute("DROP TABLE c")
@@ -155,7 +155,7 @@ private final class HookWatcher {
         var count = 0
         /// The new rowid of each INSERT, the old one of each DELETE, and both of each UPDATE.
         var rowids: [Int64] = []
-        var wasTold = false
+        var wasTriggered = false
     }
 
     var rows = Rows()
@@ -177,7 +177,7 @@ private final class HookWatcher {
     func stop() { sqlite3_preupdate_hook(connection, nil, nil) }
 
     private func see(_ operation: Int32, _ rowid: Int64, _ newRowid: Int64) {
-        if rows.count == 0, let willSee { rows.wasTold = willSee() }
+        if rows.count == 0, let willSee { rows.wasTriggered = willSee() }
         rows.count += 1
         if operation != SQLITE_INSERT { rows.rowids.append(rowid) }
         if operation != SQLITE_DELETE { rows.rowids.append(newRowid) }

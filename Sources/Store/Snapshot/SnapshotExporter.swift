@@ -3,14 +3,14 @@ import PatinaCore
 
 /// Performs the storage tasks of a snapshot's sender: estimating, producing and reading it. It is not `Sendable`: one thread at a time may
 /// use it.
-package final class CopySource {
+package final class SnapshotExporter {
     private let location: StoreLocation
     private let scale: StoreScale
     /// The WAL size at which the agent warns. Beyond it, the snapshot should be finished as fast as possible.
     private let longLog: Int64
-    private var spool: CopySpool?
+    private var spool: SnapshotSpool?
     /// Set while the snapshot is being produced.
-    private var making: (maker: CopyMaker, reader: ReaderClocks)?
+    private var making: (maker: SnapshotProducer, reader: ReaderClocks)?
 
     /// Creates one that reads on its own connections.
     package convenience init(_ source: ReaderSource) { self.init(source.location, source.options) }
@@ -42,13 +42,13 @@ package final class CopySource {
                     throw error
                 }
             case .read(let offset, let count, let kept):
-                guard let spool else { throw .noCopy("no snapshot was produced") }
+                guard let spool else { throw .snapshotRefused("no snapshot was produced") }
                 spool.bytes.forget(before: kept)
                 return .piece(try spool.bytes.read(at: offset, count: count))
             case .dropMade:
                 drop()
                 return .done
-            case .assess, .write, .install, .dropTaken: throw .noCopy("a task of the writer was given to a reader")
+            case .assess, .write, .install, .dropTaken: throw .snapshotRefused("a task of the writer was given to a reader")
             }
         } catch {
             return .refused(error.description)
@@ -58,22 +58,22 @@ package final class CopySource {
     private func make(isFirst: Bool, _ writer: ClockTables?) throws(StoreError) -> CopyResult {
         if isFirst {
             drop()
-            let spool = CopySpool(beside: location, memory: CopyTask.bytesInStep)
+            let spool = SnapshotSpool(beside: location, memory: CopyTask.bytesInStep)
             self.spool = spool
             if writer != nil {
                 try inSnapshot(writer) { (clocks) throws(StoreError) in
-                    let maker = try CopyMaker(clocks, into: spool, blockBytes: scale.copyBlockBytes)
+                    let maker = try SnapshotProducer(clocks, into: spool, blockBytes: scale.snapshotBlockBytes)
                     while try !maker.step() {}
                 }
                 return .made(bytes: spool.bytes.count, isWhole: true)
             }
             let (reader, clocks) = try beginReading()
-            do throws(StoreError) { making = (try CopyMaker(clocks, into: spool, blockBytes: scale.copyBlockBytes), reader) } catch {
+            do throws(StoreError) { making = (try SnapshotProducer(clocks, into: spool, blockBytes: scale.snapshotBlockBytes), reader) } catch {
                 Self.end(reader)
                 throw error
             }
         }
-        guard let spool, let isWhole = try making?.maker.step() else { throw .noCopy("no snapshot is being produced") }
+        guard let spool, let isWhole = try making?.maker.step() else { throw .snapshotRefused("no snapshot is being produced") }
         if isWhole { endMaking() }
         return .made(bytes: spool.bytes.count, isWhole: isWhole, isUrgent: heldLogBytes > longLog)
     }
@@ -86,9 +86,9 @@ package final class CopySource {
     }
 
     private func facts(about wants: [ReadRequest.Want], _ clocks: ClockTables) throws(StoreError) -> CopyFacts {
-        try clocks.checkPlainForCopy()
+        try clocks.checkSnapshotPreconditions()
         let connection = clocks.connection
-        var facts = CopyFacts(shape: clocks.catalog.copyShape, room: SpoolBytes.room(beside: location))
+        var facts = CopyFacts(shape: clocks.catalog.snapshotShape, room: SpoolBytes.freeSpace(beside: location))
         let pages = try connection.integer("PRAGMA page_count") - connection.integer("PRAGMA freelist_count")
         facts.databaseBytes = UInt64(clamping: pages * (try connection.integer("PRAGMA page_size")))
         // The versions are collected by id, so that overlapping requests count each only once.

@@ -2,8 +2,8 @@ import PatinaCore
 
 /// A position in a pass over the deferred versions. They are retried in timestamp order, because with tombstone collection only that order
 /// distinguishes the incarnations of a row.
-struct WaitingPlace: Hashable {
-    static let start = WaitingPlace(written: .min, site: -1, version: 0)
+struct DeferredPosition: Hashable {
+    static let start = DeferredPosition(written: .min, site: -1, version: 0)
 
     /// The timestamp, as it is stored.
     var written: Int64
@@ -12,14 +12,14 @@ struct WaitingPlace: Hashable {
 }
 
 /// The background schema work that is due (`Store.upkeep`). After opening a database, all kinds are assumed to be due.
-struct UpkeepState {
+struct SchemaWorkState {
     /// In the order in which they are done.
     enum Work: CaseIterable { case waiting, held, cleanup }
 
     /// The kind of work to try first. After a failed step the others get their turn, since they may free space on a full disk.
     var turn = Work.waiting
     /// The deferred version that was retried last; nil when all were retried with the current schema.
-    var retried: WaitingPlace? = .start
+    var retried: DeferredPosition? = .start
     /// In this pass, some versions fitted the schema but still failed, and others were merged.
     var hasFailed = false
     var hasMerged = false
@@ -33,7 +33,7 @@ struct UpkeepState {
     /// The schema has changed since then.
     var mayTakeRefused = false
 
-    static let nothing = UpkeepState(retried: nil, held: nil, mayHaveCleanup: false)
+    static let nothing = SchemaWorkState(retried: nil, held: nil, mayHaveCleanup: false)
 
     /// All kinds of work, starting with `turn`.
     var turns: [Work] {

@@ -2,7 +2,7 @@ import CSQLite
 import Glibc
 
 /// The file operations for backups and rescue copies that SQLite does not provide.
-enum CopyFile {
+enum FileOperations {
     /// The size of a file; nil when it does not exist.
     static func size(_ path: String) -> Int64? {
         var status = stat()

@@ -3,7 +3,7 @@ import PatinaCore
 /// Removes the identity from a backup and assigns one on restore, so that two databases never write as the same actor.
 ///
 /// It changes only the backup, in a transaction. The original's actor stays in the site table like any other, with all its versions.
-struct CopyIdentity {
+struct BackupIdentity {
     /// The key in `__patina_meta` that marks a backup. Such a database gets its own actor when it is opened.
     static let copyKey = "copy"
     /// The key whose value is not 0 between a restore and the next opening. The next version must then be above every number that the actor

@@ -241,13 +241,13 @@ import Testing
     @Test("copy: one with wrong records under right fingerprints is refused, or leaves a store that serves and writes on")
     func wrongRecords() throws {
         let harness = StoreHarness("copy-wrong")
-        let whole = CopySpool(beside: .memory(name: ""))
+        let whole = SnapshotSpool(beside: .memory(name: ""))
         try whole.bytes.append(try giver(harness, rows: 3).makeCopy())
-        var (place, blocks) = (CopySpool.Place(), [[UInt8]]())
-        while blocks.last != [CopySpool.Kind.end.rawValue] { blocks.append(try whole.block(at: &place).bytes) }
+        var (place, blocks) = (SnapshotSpool.Place(), [[UInt8]]())
+        while blocks.last != [SnapshotSpool.Kind.end.rawValue] { blocks.append(try whole.block(at: &place).bytes) }
         var (random, refused) = (Random(seed: 1), 0)
         for round in 0..<150 {
-            let (spool, chosen) = (CopySpool(beside: .memory(name: "")), random.below(blocks.count))
+            let (spool, chosen) = (SnapshotSpool(beside: .memory(name: "")), random.below(blocks.count))
             for (index, var block) in blocks.enumerated() {
                 if index == chosen { block[random.below(block.count)] = UInt8(random.below(round % 2 == 0 ? 8 : 256)) }
                 try spool.append(block: block)
@@ -273,7 +273,7 @@ import Testing
         try giver.run("\(Self.numbers(900)) INSERT INTO t SELECT i, zeroblob(999) FROM s")
         var options = giver.options
         options.logBytes = 1 << 20
-        let source = CopySource(giver.location, options)
+        let source = SnapshotExporter(giver.location, options)
         guard case .made(_, false, let before) = source.perform(.make(isFirst: true)) else { throw StoreError.closed }
         try giver.run("UPDATE t SET v = zeroblob(5000)")
         guard case .made(_, false, let after) = source.perform(.make(isFirst: false)) else { throw StoreError.closed }
@@ -296,7 +296,7 @@ import Testing
         _ = try taker.applySchema([SchemaFile(path: "s", text: "CREATE TABLE t (id INTEGER PRIMARY KEY, v)")])
         try giver.run("\(Self.numbers(900)) INSERT INTO t SELECT i, zeroblob(999) FROM s")
         try taker.run("INSERT INTO t VALUES (0, 'mine')")
-        let (source, reader, names) = (CopySource(try giver.readers()), try taker.makeReader(), try folder.names())
+        let (source, reader, names) = (SnapshotExporter(try giver.readers()), try taker.makeReader(), try folder.names())
         let wants = [ReadRequest.Want.versions(giver.actor, 1...1)]
         guard case .facts(let facts) = source.perform(.estimate(wants)) else { throw StoreError.closed }
         #expect(facts.wantedCells == 900 && facts.allCells == 900 && facts.databaseBytes > 900_000)

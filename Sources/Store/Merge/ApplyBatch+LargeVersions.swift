@@ -30,7 +30,7 @@ extension ApplyBatch {
                     keys: keys.finish())
             }
         }
-        if hadPartial { try inStore { () throws(StoreError) in try backlog.stopWaiting(site, version...version) } }
+        if hadPartial { try inStore { () throws(StoreError) in try backlog.removeDeferred(site, version...version) } }
         replica.separatePieces.forget(version, site: site)
         complete(last.id.actor, site, version...version, hasRow: hasRow)
         replica.clock.observe(last.timestamp, wall: replica.options.wallClock())

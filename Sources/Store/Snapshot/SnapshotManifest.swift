@@ -1,7 +1,7 @@
 import PatinaCore
 
 /// The first block of a snapshot. It lists the sender's sites, tables and columns, which the other blocks refer to by number.
-struct CopyHead {
+struct SnapshotManifest {
     struct TableHead {
         /// The table's id in the sender's key lists.
         var id: Int64
@@ -12,7 +12,7 @@ struct CopyHead {
         var collected: (length: UInt64, newest: Int64)
     }
 
-    /// The format of the blocks. It is part of `Catalog.copyShape`, so releases with different formats never start a transfer.
+    /// The format of the blocks. It is part of `Catalog.snapshotShape`, so releases with different formats never start a transfer.
     static let format: UInt64 = 1
 
     var shape: UInt64
@@ -22,7 +22,7 @@ struct CopyHead {
 
     /// Describes the database as the open read transaction sees it.
     init(_ clocks: ClockTables) throws(StoreError) {
-        shape = clocks.catalog.copyShape
+        shape = clocks.catalog.snapshotShape
         for (site, actor) in clocks.sites.actors.enumerated() {
             sites.append((actor, try Bookkeeping.readComplete(clocks.connection, site: site)))
         }
@@ -35,7 +35,7 @@ struct CopyHead {
 
     var block: [UInt8] {
         var writer = ByteWriter()
-        writer.write(CopySpool.Kind.head.rawValue)
+        writer.write(SnapshotSpool.Kind.head.rawValue)
         writer.write(shape)
         writer.writeVarint(UInt64(sites.count))
         for (actor, complete) in sites {
@@ -55,7 +55,7 @@ struct CopyHead {
         return writer.bytes
     }
 
-    /// The most tables, and columns per table, that a header may name. It exceeds SQLite's own limits.
+    /// The most tables, and columns per table, that a manifest may name. It exceeds SQLite's own limits.
     private static let nameLimit = 1 << 16
 
     init(block: [UInt8]) throws(MalformedInput) {
@@ -88,7 +88,7 @@ struct CopyHead {
     /// For a block of rows or tombstones, the index of its table in `tables` and the offset of its records.
     func table(of block: [UInt8]) throws(StoreError) -> (place: Int, first: Int) {
         var reader = ByteReader(block.dropFirst())
-        guard let place = try? reader.readVarint(), place < UInt64(tables.count) else { throw .damagedCopy("a block names an unknown table") }
+        guard let place = try? reader.readVarint(), place < UInt64(tables.count) else { throw .damagedSnapshot("a block names an unknown table") }
         return (Int(place), block.count - reader.remaining)
     }
 }
@@ -96,8 +96,8 @@ struct CopyHead {
 extension Catalog {
     /// A hash that is equal for two databases if rows and clocks mean the same in both. It covers tables, keys, columns, affinities and
     /// defaults, regardless of order and letter case. Indexes and constraints may differ between nodes.
-    var copyShape: UInt64 {
-        var sum = Fingerprint(high: 0, low: CopyHead.format)
+    var snapshotShape: UInt64 {
+        var sum = Fingerprint(high: 0, low: SnapshotManifest.format)
         // The pause table is created on demand.
         for table in tables where table.name != PauseSwitches.table {
             var hasher = Fingerprint.Hasher(seed: UInt64(table.keying.rawValue))
@@ -119,15 +119,15 @@ extension Catalog {
 extension ClockTables {
     /// Throws unless the tables and their clocks hold the entire effect of the complete versions. A snapshot carries nothing else, and
     /// replaces nothing else.
-    func checkPlainForCopy() throws(StoreError) {
-        guard catalog.lost.isEmpty else { throw .noCopy("another program has dropped or renamed a replicated table") }
-        guard try PauseSwitches.read(connection, catalog).isEmpty else { throw .noCopy("a table is paused") }
+    func checkSnapshotPreconditions() throws(StoreError) {
+        guard catalog.lost.isEmpty else { throw .snapshotRefused("another program has dropped or renamed a replicated table") }
+        guard try PauseSwitches.read(connection, catalog).isEmpty else { throw .snapshotRefused("a table is paused") }
         for (rows, reason) in [
             ("__patina_thin", "versions lack cells of dropped tables or columns"),
             ("__patina_cleanup WHERE instr(name, '\(Table.stagedPrefix)') <> 1", "dropped tables or columns are still being removed"),
             ("__patina_held", "the database has held values"), ("__patina_held_rows", "the database has held rows"),
         ] where try connection.integer("SELECT EXISTS (SELECT 1 FROM \(rows))") != 0 {
-            throw .noCopy(reason)
+            throw .snapshotRefused(reason)
         }
     }
 }

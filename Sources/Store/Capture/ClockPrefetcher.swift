@@ -4,7 +4,7 @@ import PatinaCore
 /// reading a small row. Clocks that are in the overlay are left to `ClockTables.read`.
 ///
 /// No clock is written before all events are applied, so an early read returns the same as a late one.
-struct ClocksAhead {
+struct ClockPrefetcher {
     /// The number of events in one prefetch.
     private static let events = 32
     /// Fewer clocks are read one by one.

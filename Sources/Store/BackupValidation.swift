@@ -4,7 +4,7 @@ import PatinaCore
 /// Validates a backup before it replaces anything: opens a scratch copy as an agent would, and verifies that copy.
 ///
 /// Checking the file as it is would refuse backups that the next start repairs, such as those with indexes of another SQLite.
-enum BackupTrial {
+enum BackupValidation {
     /// The suffix of the scratch copy.
     static let suffix = "-trial"
     private static let cacheKiB = 32 << 10
@@ -16,7 +16,7 @@ enum BackupTrial {
         let scratch = path + suffix
         remove(scratch)
         defer { remove(scratch) }
-        do { try CopyFile.copy(path, to: scratch) } catch { throw .busy(message: "the backup cannot be checked: \(error)") }
+        do { try FileOperations.copy(path, to: scratch) } catch { throw .busy(message: "the backup cannot be checked: \(error)") }
         var options = StoreOptions()
         (options.cacheKiB, options.reservesVersions) = (cacheKiB, false)
         let violations: [String]
@@ -37,7 +37,7 @@ enum BackupTrial {
     }
 
     private static func remove(_ scratch: String) {
-        CopyFile.remove(scratch)
+        FileOperations.remove(scratch)
         unlink(scratch + ".lock")
     }
 }

@@ -2,17 +2,17 @@ import PatinaCore
 
 /// Produces a snapshot: it writes the rows, clocks and versions of one read transaction to a spool, step by step and in constant memory.
 /// Node-local data is never read.
-final class CopyMaker {
+final class SnapshotProducer {
     /// Records of one kind.
     private struct Part {
-        let kind: CopySpool.Kind
+        let kind: SnapshotSpool.Kind
         /// Index of the table in the head, for rows and tombstones.
         let table: Int?
         let sql: String
     }
 
     private let clocks: ClockTables
-    private let spool: CopySpool
+    private let spool: SnapshotSpool
     private let blockBytes: Int
     private var parts: ArraySlice<Part>
     private var statement: PreparedStatement?
@@ -20,9 +20,9 @@ final class CopyMaker {
     @exclusivity(unchecked) private var key: [UInt8] = []
 
     /// - Parameter clocks: their read transaction must stay open until the last step.
-    init(_ clocks: ClockTables, into spool: CopySpool, blockBytes: Int) throws(StoreError) {
-        try clocks.checkPlainForCopy()
-        try spool.append(block: try CopyHead(clocks).block)
+    init(_ clocks: ClockTables, into spool: SnapshotSpool, blockBytes: Int) throws(StoreError) {
+        try clocks.checkSnapshotPreconditions()
+        try spool.append(block: try SnapshotManifest(clocks).block)
         var parts = [
             Part(kind: .versions, table: nil, sql: "SELECT id, timestamp, last_sequence, keys FROM __patina_versions ORDER BY id"),
             Part(kind: .pages, table: nil, sql: "SELECT id, first, keys FROM __patina_key_pages ORDER BY id, first"),
@@ -73,7 +73,7 @@ final class CopyMaker {
             try spool.append(block: block)
             return false
         }
-        try spool.append(block: [CopySpool.Kind.end.rawValue])
+        try spool.append(block: [SnapshotSpool.Kind.end.rawValue])
         return true
     }
 
@@ -90,7 +90,7 @@ final class CopyMaker {
         if table.keying == .rowid { appendVarint(UInt64(bitPattern: rowid), to: &block) }
         try key.withBytes { (key) throws(StoreError) in
             append(key)
-            guard try appendClock(row, of: table, rowid: rowid, key) else { throw .noCopy("a row of table \(table.name) has no clock") }
+            guard try appendClock(row, of: table, rowid: rowid, key) else { throw .snapshotRefused("a row of table \(table.name) has no clock") }
         }
         for column in values..<row.columnCount {
             switch row.cell(column) {

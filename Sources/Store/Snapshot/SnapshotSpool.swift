@@ -2,7 +2,7 @@ import PatinaCore
 
 /// Stores a snapshot that is being sent or received as *blocks*. Each has a length, a kind, its records, and a running checksum of all
 /// blocks so far (`docs/internals/snapshot-transfer.md`).
-final class CopySpool {
+final class SnapshotSpool {
     enum Kind: UInt8 {
         case head = 1
         case versions, pages, rows, tombstones, end
@@ -32,7 +32,7 @@ final class CopySpool {
 
     /// - Parameter block: its kind, then its records.
     func append(block: [UInt8]) throws(StoreError) {
-        guard block.count <= Self.blockLimit else { throw .noCopy("a row has more than \(Self.blockLimit >> 20) MiB") }
+        guard block.count <= Self.blockLimit else { throw .snapshotRefused("a row has more than \(Self.blockLimit >> 20) MiB") }
         sum = Self.fingerprint(block, behind: sum)
         var (before, behind) = (ByteWriter(), ByteWriter())
         before.write(UInt32(block.count))
@@ -51,7 +51,7 @@ final class CopySpool {
     private static func length(_ bytes: ArraySlice<UInt8>, at place: Place) throws(StoreError) -> Int {
         var reader = ByteReader(bytes)
         guard let length = try? Int(reader.readUInt32()), (1...blockLimit).contains(length) else {
-            throw .damagedCopy("no block begins at byte \(place.offset)")
+            throw .damagedSnapshot("no block begins at byte \(place.offset)")
         }
         return length
     }
@@ -62,9 +62,9 @@ final class CopySpool {
         var reader = ByteReader(behind)
         let sum = fingerprint(block, behind: place.sum)
         guard (try? reader.readFingerprint()) == sum else {
-            throw .damagedCopy("the checksum of the block at byte \(place.offset) does not match")
+            throw .damagedSnapshot("the checksum of the block at byte \(place.offset) does not match")
         }
-        guard let kind = Kind(rawValue: block[0]) else { throw .damagedCopy("a block is of the unknown kind \(block[0])") }
+        guard let kind = Kind(rawValue: block[0]) else { throw .damagedSnapshot("a block is of the unknown kind \(block[0])") }
         place = Place(offset: place.offset + 20 + UInt64(block.count), sum: sum)
         return (kind, block)
     }
@@ -92,7 +92,7 @@ final class CopySpool {
 
 extension StoreError {
     /// The reason why a snapshot is refused. It is never fatal, because sync can transfer the same data as versions.
-    static func noCopy(_ reason: String) -> StoreError { .statementRefused(message: reason, sql: "") }
+    static func snapshotRefused(_ reason: String) -> StoreError { .statementRefused(message: reason, sql: "") }
 
-    static func damagedCopy(_ reason: String) -> StoreError { .noCopy("the snapshot is damaged: \(reason)") }
+    static func damagedSnapshot(_ reason: String) -> StoreError { .snapshotRefused("the snapshot is damaged: \(reason)") }
 }

@@ -5,10 +5,10 @@ import PatinaCore
 /// Normally a node that has kept the column completes such a version. If all nodes have dropped and recreated it, none can, so the version
 /// is accepted as it is after a timeout. The timeout applies to each version separately, because other nodes may still be able to complete
 /// later ones.
-struct LackedNames {
+struct MissingCellTimeouts {
     /// How long a version waits for its cells, and how long a timed-out version is then accepted without waiting, in nanoseconds.
-    static let patience: Int64 = 30_000_000_000
-    static let resignation: Int64 = 600_000_000_000
+    static let timeout: Int64 = 30_000_000_000
+    static let graceTime: Int64 = 600_000_000_000
     /// Versions that are first seen within this many nanoseconds time out together.
     private static let step: Int64 = 5_000_000_000
     /// The most pairs of name and actor that are tracked. Beyond that, all timeouts restart.
@@ -31,7 +31,7 @@ struct LackedNames {
 
     private var waits: [Origin: Waits] = [:]
     /// A timeout has occurred since this flag was last taken.
-    private var hasResigned = false
+    private var hasTimedOut = false
 
     /// Whether a version should still wait for its cells of `name`.
     mutating func isWanted(_ name: DroppedName, for id: ChunkID, now: Int64) -> Bool {
@@ -40,12 +40,12 @@ struct LackedNames {
         // The timeouts restart when the clock was set back.
         if let last = known.waiting.last, now < last.since { known = Waits() }
         if now >= known.lostUntil { known.lost = IntervalSet() }
-        while let first = known.waiting.first, now - first.since >= Self.patience {
+        while let first = known.waiting.first, now - first.since >= Self.timeout {
             known.lost.insert(first.versions)
             Self.bound(&known.lost)
-            known.lostUntil = now + Self.resignation
+            known.lostUntil = now + Self.graceTime
             known.waiting.removeFirst()
-            hasResigned = true
+            hasTimedOut = true
         }
         defer {
             if waits.count >= Self.originLimit, waits[origin] == nil { waits = [:] }
@@ -65,8 +65,8 @@ struct LackedNames {
         versions.insert(first.lowerBound...last.upperBound)
     }
 
-    mutating func takeResignation() -> Bool {
-        defer { hasResigned = false }
-        return hasResigned
+    mutating func takeTimeout() -> Bool {
+        defer { hasTimedOut = false }
+        return hasTimedOut
     }
 }

@@ -3,7 +3,7 @@ import Glibc
 import PatinaCore
 
 /// The stored state of clone resolution: its keys in `__patina_meta`, and how a database recognises that it is a copy.
-enum Twin {
+enum CloneRecord {
     /// While this key exists, the next opening assigns a new identity.
     static let floorKey = "twin_floor"
     /// The previous identity, until that opening has reissued its versions.

@@ -2,25 +2,25 @@ import PatinaCore
 
 /// A snapshot that is being received. The rows of large tables go to `StagedTable`s in short transactions, so the transfer continues
 /// meanwhile and local writes are not blocked for long. All other blocks are spooled until the installing transaction.
-final class TakenCopy {
+final class IncomingSnapshot {
     /// The number of bytes received.
     private(set) var count: UInt64 = 0
-    private(set) var head: CopyHead?
-    /// The blocks after the header that are not staged.
-    let spool: CopySpool
+    private(set) var head: SnapshotManifest?
+    /// The blocks after the manifest that are not staged.
+    let spool: SnapshotSpool
     var staged: [StagedTable] { stages.values }
     /// The name prefix that only this snapshot's staging tables have.
     private(set) var prefix: String?
 
     private let location: StoreLocation
-    private var blocks = CopySpool.Decoder()
-    /// Buffered row blocks of one table, identified by its position in the header. They stay below `StoreScale.copyStepBytes`.
+    private var blocks = SnapshotSpool.Decoder()
+    /// Buffered row blocks of one table, identified by its position in the manifest. They stay below `StoreScale.snapshotStepBytes`.
     private var waiting: (table: Int, blocks: [[UInt8]], bytes: Int) = (0, [], 0)
-    /// By position in the header.
+    /// By position in the manifest.
     private var stages = SortedDictionary<Int, StagedTable>()
     /// The last table for which staging failed.
     private var unstaged: Int?
-    /// `CopyInstaller.sites`, once they are committed.
+    /// `SnapshotInstaller.sites`, once they are committed.
     private var sites: [Int]?
     /// The schema version against which the staging tables were last checked.
     private var schemaVersion: Int64?
@@ -30,7 +30,7 @@ final class TakenCopy {
 
     init(beside location: StoreLocation) {
         self.location = location
-        spool = CopySpool(beside: location)
+        spool = SnapshotSpool(beside: location)
     }
 
     /// Receives the next bytes. After an error, the snapshot must be abandoned.
@@ -43,24 +43,24 @@ final class TakenCopy {
         }
         for (kind, block) in try blocks.take(bytes) {
             guard let head else {
-                guard kind == .head else { throw .damagedCopy("it has no header") }
-                do throws(MalformedInput) { head = try CopyHead(block: block) } catch { throw .damagedCopy(error.reason) }
+                guard kind == .head else { throw .damagedSnapshot("it has no manifest") }
+                do throws(MalformedInput) { head = try SnapshotManifest(block: block) } catch { throw .damagedSnapshot(error.reason) }
                 continue
             }
             let table = kind == .rows ? try head.table(of: block).place : nil
-            if table != waiting.table { try putAwayRows(head, target) }
+            if table != waiting.table { try storeBufferedRows(head, target) }
             guard let table else {
                 try spool.append(block: block)
                 continue
             }
             waiting = (table, waiting.blocks + [block], waiting.bytes + block.count)
-            if waiting.bytes >= target.replica.options.scale.copyStepBytes { try putAwayRows(head, target) }
+            if waiting.bytes >= target.replica.options.scale.snapshotStepBytes { try storeBufferedRows(head, target) }
         }
     }
 
-    private func putAwayRows(_ head: CopyHead, _ target: SnapshotTransaction) throws(StoreError) {
+    private func storeBufferedRows(_ head: SnapshotManifest, _ target: SnapshotTransaction) throws(StoreError) {
         defer { (waiting.blocks, waiting.bytes) = ([], 0) }
-        let isLarge = stages[waiting.table] != nil || waiting.bytes >= target.replica.options.scale.copyStepBytes
+        let isLarge = stages[waiting.table] != nil || waiting.bytes >= target.replica.options.scale.snapshotStepBytes
         if isLarge, unstaged != waiting.table, !waiting.blocks.isEmpty {
             do throws(StoreError) { return try stageRows(head, target) } catch {
                 // Another program may hold the lock for long, and the transfer should not wait for it repeatedly.
@@ -71,13 +71,13 @@ final class TakenCopy {
         for block in waiting.blocks { try spool.append(block: block) }
     }
 
-    private func stageRows(_ head: CopyHead, _ target: SnapshotTransaction) throws(StoreError) {
-        guard SpoolBytes.room(beside: location) >= Self.spareSteps * target.replica.options.scale.copyStepBytes else {
-            throw .noCopy("the disk is nearly full")
+    private func stageRows(_ head: SnapshotManifest, _ target: SnapshotTransaction) throws(StoreError) {
+        guard SpoolBytes.freeSpace(beside: location) >= Self.spareSteps * target.replica.options.scale.snapshotStepBytes else {
+            throw .snapshotRefused("the disk is nearly full")
         }
         let (connection, known) = (target.replica.connection, stages[waiting.table])
-        let (stage, prefix, sites) = try target.writeCopy(head) { () throws(StoreError) -> (StagedTable, String, [Int]) in
-            var installer = try CopyInstaller(head, spool, sites: self.sites, into: target.replica)
+        let (stage, prefix, sites) = try target.writeSnapshot(head) { () throws(StoreError) -> (StagedTable, String, [Int]) in
+            var installer = try SnapshotInstaller(head, spool, sites: self.sites, into: target.replica)
             let prefix =
                 if let given = self.prefix { given } else {
                     "\(Table.stagedPrefix)\(try SchemaEditor(target.replica).nextCleanupNumber())_"

@@ -18,7 +18,7 @@ public struct StoreUpkeep: Hashable, Sendable {
 extension Store {
     /// True when `upkeep` has work: after opening, after a schema change, and after a table was resumed.
     public var needsUpkeep: Bool {
-        replica.upkeepState.retried != nil || replica.upkeepState.held != nil || replica.upkeepState.mayHaveCleanup || arePausesDue
+        replica.schemaWork.retried != nil || replica.schemaWork.held != nil || replica.schemaWork.mayHaveCleanup || arePausesDue
     }
 
     /// Performs one step of the background work that follows a schema change, in one short transaction. It merges deferred versions,
@@ -28,40 +28,40 @@ extension Store {
     public func upkeep() throws(StoreError) -> StoreUpkeep {
         try checkUsable()
         var done = StoreUpkeep()
-        let turns = replica.upkeepState.turns
+        let turns = replica.schemaWork.turns
         for (place, work) in turns.enumerated() {
             do throws(StoreError) {
                 guard let changes = try takeStep(of: work) else { continue }
                 done.update.changes = changes
             } catch {
-                replica.upkeepState.turn = turns[(place + 1) % turns.count]
+                replica.schemaWork.turn = turns[(place + 1) % turns.count]
                 throw error
             }
             break
         }
-        if replica.upkeepState.mayTakeRefused {
+        if replica.schemaWork.mayTakeRefused {
             done.update.mayAcceptRefused = true
-            (replica.upkeepState.hasRefused, replica.upkeepState.mayTakeRefused) = (false, false)
+            (replica.schemaWork.hasRefused, replica.schemaWork.mayTakeRefused) = (false, false)
         }
-        if heldValues == 0, replica.upkeepState.held?.isThorough == false { replica.upkeepState.held = nil }
+        if heldValues == 0, replica.schemaWork.held?.isThorough == false { replica.schemaWork.held = nil }
         done.hasMore = needsUpkeep
         return done
     }
 
     /// Returns nil when there is no work of that kind.
-    private func takeStep(of work: UpkeepState.Work) throws(StoreError) -> [LedgerChange]? {
+    private func takeStep(of work: SchemaWorkState.Work) throws(StoreError) -> [LedgerChange]? {
         switch work {
         case .waiting:
             if let changes = try resumeTables() { return changes }
-            guard let last = replica.upkeepState.retried else { return nil }
-            if last == .start { backlog.waitingReasons = WaitingReasons() }
-            return try replica.sparingResumed { () throws(StoreError) in try deferredMerger.retry(after: last) }
+            guard let last = replica.schemaWork.retried else { return nil }
+            if last == .start { backlog.deferralReasons = DeferralReasons() }
+            return try replica.skippingResumedTables { () throws(StoreError) in try deferredMerger.retry(after: last) }
         case .held:
-            guard let cursor = replica.upkeepState.held, heldValues > 0 || cursor.isThorough else { return nil }
-            replica.upkeepState.held = try HeldValueRetrier(replica: replica).retryHeld(cursor, backlog, self)
+            guard let cursor = replica.schemaWork.held, heldValues > 0 || cursor.isThorough else { return nil }
+            replica.schemaWork.held = try HeldValueRetrier(replica: replica).retryHeld(cursor, backlog, self)
         case .cleanup:
-            guard replica.upkeepState.mayHaveCleanup else { return nil }
-            try SchemaCleanup(replica: replica).step(keeping: copies.taken?.prefix, self)
+            guard replica.schemaWork.mayHaveCleanup else { return nil }
+            try SchemaCleanup(replica: replica).step(keeping: snapshots.incoming?.prefix, self)
         }
         return []
     }

@@ -4,32 +4,32 @@ import PatinaCore
 extension ClockTables {
     /// Flushes the whole overlay to the clock tables, in page order, inside the open transaction. That costs about one table write per
     /// changed row, however often the row changed.
-    func fold() throws(StoreError) {
-        guard overlay.last > overlay.folded else { return }
-        try fold(overlay.sortedPositions()[...])
-        try finishFolding(through: overlay.last)
+    func flushOverlay() throws(StoreError) {
+        guard overlay.last > overlay.flushed else { return }
+        try flush(overlay.sortedPositions()[...])
+        try finishFlush(through: overlay.last)
         overlay.restart(at: overlay.last)
     }
 
     /// Flushes up to `limit` clocks, inside the open transaction. Until a pass ends, the versions and the overlay stay unchanged and take
-    /// precedence over the tables, which may be ahead of `folded`. Later local changes wait for the next pass.
+    /// precedence over the tables, which may be ahead of `flushed`. Later local changes wait for the next pass.
     ///
     /// - Returns: false when a pass has ended.
-    func foldStep(_ limit: Int) throws(StoreError) -> Bool {
-        guard overlay.last > overlay.folded else { return false }
+    func flushStep(_ limit: Int) throws(StoreError) -> Bool {
+        guard overlay.last > overlay.flushed else { return false }
         overlay.noteStep()
-        var pass = overlay.pass ?? FoldPass(positions: overlay.sortedPositions(), end: overlay.last)
+        var pass = overlay.pass ?? FlushPass(positions: overlay.sortedPositions(), end: overlay.last)
         let next = min(pass.positions.count, pass.done + max(1, limit))
-        try fold(pass.positions[pass.done..<next])
+        try flush(pass.positions[pass.done..<next])
         pass.done = next
         overlay.pass = pass
         guard next == pass.positions.count else { return true }
-        try finishFolding(through: pass.end)
+        try finishFlush(through: pass.end)
         overlay.retire(through: pass.end)
         return false
     }
 
-    private func fold(_ positions: ArraySlice<Int>) throws(StoreError) {
+    private func flush(_ positions: ArraySlice<Int>) throws(StoreError) {
         var (last, newest): (Table?, Int64) = (nil, .min)
         var batch = ClockBatch(self)
         for position in positions {
@@ -39,14 +39,14 @@ extension ClockTables {
             else { continue }
             if table !== last { (last, newest) = (table, try newestClock(table)) }
             switch entry.kind {
-            case .rowidClock, .keyClock: try foldClock(entry, table, newest: newest, &batch)
-            case .tombstone: try foldTombstone(entry, table)
+            case .rowidClock, .keyClock: try flushClock(entry, table, newest: newest, &batch)
+            case .tombstone: try flushTombstone(entry, table)
             }
         }
         try batch.finish()
     }
 
-    private func finishFolding(through id: Int64) throws(StoreError) {
+    private func finishFlush(through id: Int64) throws(StoreError) {
         for large in overlay.largeLogs where large <= id {
             let trim = try connection.statement("UPDATE __patina_versions SET clocks = NULL WHERE id = ?1")
             try trim.bind(1, large)
@@ -56,7 +56,7 @@ extension ClockTables {
     }
 
     /// - Parameter newest: the highest rowid that the table has a clock of. Rows beyond it are new.
-    private func foldClock(_ entry: ClockOverlay.Entry, _ table: Table, newest: Int64, _ batch: inout ClockBatch) throws(StoreError) {
+    private func flushClock(_ entry: ClockOverlay.Entry, _ table: Table, newest: Int64, _ batch: inout ClockBatch) throws(StoreError) {
         try overlay.bytes.withBytes { (all) throws(StoreError) in
             let key = UnsafeRawBufferPointer(rebasing: all[entry.key])
             if !entry.record.isEmpty {
@@ -78,7 +78,7 @@ extension ClockTables {
         return try statement.step() ? statement.integer(0) : .min
     }
 
-    private func foldTombstone(_ entry: ClockOverlay.Entry, _ table: Table) throws(StoreError) {
+    private func flushTombstone(_ entry: ClockOverlay.Entry, _ table: Table) throws(StoreError) {
         if !entry.record.isEmpty {
             let tombstone = try decodeTombstone(overlay.bytes[entry.record], table)
             guard let sentinel = tombstone.sentinel else { preconditionFailure("a tombstone has a sentinel") }
@@ -95,11 +95,11 @@ extension ClockTables {
     ///
     /// - Parameter fromStart: rebuilds it completely, because it may contain a transaction that was rolled back.
     func refresh(fromStart: Bool) throws(StoreError) {
-        guard let folded = try Bookkeeping.readMeta(connection, "folded") else {
+        guard let flushed = try Bookkeeping.readMeta(connection, "folded") else {
             throw .corrupt(message: "\(connection.name): the row 'folded' of __patina_meta is missing")
         }
-        if fromStart || folded != overlay.folded { overlay.restart(at: folded) }
-        let site = Int(folded >> Int64(Bookkeeping.versionBits))
+        if fromStart || flushed != overlay.flushed { overlay.restart(at: flushed) }
+        let site = Int(flushed >> Int64(Bookkeeping.versionBits))
         let statement = try connection.statement("SELECT id, clocks FROM __patina_versions WHERE id > ?1 AND id <= ?2 ORDER BY id")
         try statement.bind(1, overlay.last)
         try statement.bind(2, Bookkeeping.versionID(site, Bookkeeping.lastVersion))

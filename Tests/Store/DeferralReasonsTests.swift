@@ -26,10 +26,10 @@ struct WaitingReasonsTests {
 
     @Test("waiting: however much is lacked, none is left out for good")
     func many() {
-        var reasons = WaitingReasons()
+        var reasons = DeferralReasons()
         for number in 0..<17 { reasons.note(.missingTable("\(number)")) }
         #expect(reasons.missingTables == (0..<17).map { "\($0)" })
-        for number in 0...WaitingReasons.limit { reasons.note(.missingTable("\(number)")) }
-        #expect(reasons.missingTables == (1...WaitingReasons.limit).map { "\($0)" })
+        for number in 0...DeferralReasons.limit { reasons.note(.missingTable("\(number)")) }
+        #expect(reasons.missingTables == (1...DeferralReasons.limit).map { "\($0)" })
     }
 }

@@ -21,7 +21,7 @@ package func utcText(unixMilliseconds: Int64) -> String {
 }
 
 /// The replication state of one table on one node: whether remote changes are merged, and how many are deferred.
-package struct TableSpread: Hashable, Sendable {
+package struct TableReplication: Hashable, Sendable {
     package enum State: Hashable, Sendable {
         case flowing
         case paused(TablePause)

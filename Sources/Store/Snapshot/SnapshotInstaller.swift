@@ -2,7 +2,7 @@ import PatinaCore
 
 /// Writes the records of a snapshot into the tables inside the open transaction, translating the sender's site, table and column numbers.
 /// The snapshot is untrusted: every record is validated, so that nothing is stored that would later look like corruption.
-struct CopyInstaller {
+struct SnapshotInstaller {
     private struct Target {
         var table: Table
         /// The local number of each of the sender's columns; -1 for one that it has dropped.
@@ -34,9 +34,9 @@ struct CopyInstaller {
     private static let manyRowsBytes = 16 << 10
 
     private let replica: ReplicaState
-    private let head: CopyHead
-    private let spool: CopySpool
-    /// The local sites by the sender's site numbers. The next two map the header's table positions and the sender's table ids.
+    private let head: SnapshotManifest
+    private let spool: SnapshotSpool
+    /// The local sites by the sender's site numbers. The next two map the manifest's table positions and the sender's table ids.
     private(set) var sites: [Int] = []
     private var targets: [Target] = []
     private var tablesByID: [Int64: Table] = [:]
@@ -46,22 +46,22 @@ struct CopyInstaller {
     private var hasHashedKeys = false
 
     /// - Parameters:
-    ///   - spool: the blocks that follow the header.
+    ///   - spool: the blocks that follow the manifest.
     ///   - known: the `sites` of an earlier installer for the same snapshot.
-    init(_ head: CopyHead, _ spool: CopySpool, sites known: [Int]? = nil, into replica: ReplicaState) throws(StoreError) {
+    init(_ head: SnapshotManifest, _ spool: SnapshotSpool, sites known: [Int]? = nil, into replica: ReplicaState) throws(StoreError) {
         (self.replica, self.head, self.spool, sites) = (replica, head, spool, known ?? [])
         for (actor, complete) in head.sites.dropFirst(sites.count) {
-            guard complete.max ?? 0 <= replica.numbers.accepted(of: actor) else { throw .damagedCopy("it has versions over the limit") }
+            guard complete.max ?? 0 <= replica.numbers.accepted(of: actor) else { throw .damagedSnapshot("it has versions over the limit") }
             sites.append(try replica.sites.makeOrdinal(of: actor, replica.connection))
         }
         for given in head.tables {
             guard let table = replica.catalog.table(named: given.name), tablesByID.updateValue(table, forKey: given.id) == nil else {
-                throw .damagedCopy("its table \(given.name) does not match its schema hash")
+                throw .damagedSnapshot("its table \(given.name) does not match its schema hash")
             }
             let names = given.columns.filter { !$0.isEmpty }
             let columns = names.compactMap { table.columnNumbers[$0] }
             guard columns.count == names.count, columns.sorted().elementsEqual(table.columns.indices) else {
-                throw .damagedCopy("the columns of its table \(table.name) do not match its schema hash")
+                throw .damagedSnapshot("the columns of its table \(table.name) do not match its schema hash")
             }
             let numbers = given.columns.map { name in
                 name.isEmpty ? -1 : table.columnNumbers[name].map { table.recordNumbers?[$0] ?? $0 } ?? -1
@@ -72,7 +72,7 @@ struct CopyInstaller {
         }
         let named = Set(targets.map(\.table.id))
         guard named.count == targets.count, replica.catalog.tables.allSatisfy({ named.contains($0.id) || $0.name == PauseSwitches.table })
-        else { throw .damagedCopy("its tables do not match its schema hash") }
+        else { throw .damagedSnapshot("its tables do not match its schema hash") }
     }
 
     /// Calls `body` until it has read all records of a block.
@@ -87,7 +87,7 @@ struct CopyInstaller {
         } catch let error as StoreError {
             throw error
         } catch {
-            throw .damagedCopy("\(error)")
+            throw .damagedSnapshot("\(error)")
         }
     }
 
@@ -102,7 +102,7 @@ struct CopyInstaller {
         for (site, entry) in zip(sites, head.sites) { given[site] = entry.complete }
         let own = replica.ownSite
         guard !given[own].isEmpty else { return given }
-        var (same, place) = (IntervalSet(), CopySpool.Place())
+        var (same, place) = (IntervalSet(), SnapshotSpool.Place())
         while case (.versions, let block) = try spool.block(at: &place) {
             try Self.forEachRecord(of: block) { reader in
                 let (theirs, _) = try readVersion(&reader)
@@ -110,7 +110,7 @@ struct CopyInstaller {
                     let ours = try Bookkeeping.readVersion(replica.connection, site: own, theirs.version, actor: replica.actor)
                 else { return }
                 guard ours.timestamp == theirs.timestamp, ours.lastSequence == theirs.lastSequence else {
-                    throw StoreError.noCopy("version \(ours.version) of this node differs from the one in the snapshot")
+                    throw StoreError.snapshotRefused("version \(ours.version) of this node differs from the one in the snapshot")
                 }
                 same.insert(ours.version)
             }
@@ -208,11 +208,11 @@ struct CopyInstaller {
     // MARK: All blocks
 
     mutating func run() throws(StoreError) {
-        var (place, hasLeftVersions) = (CopySpool.Place(), false)
+        var (place, hasLeftVersions) = (SnapshotSpool.Place(), false)
         while true {
             let (kind, block) = try spool.block(at: &place)
             // `versionsToTake` has checked only the leading blocks of versions.
-            guard kind != .head, kind != .versions || !hasLeftVersions else { throw .damagedCopy("a block is out of place") }
+            guard kind != .head, kind != .versions || !hasLeftVersions else { throw .damagedSnapshot("a block is out of place") }
             hasLeftVersions = kind != .versions
             switch kind {
             case .versions: try Self.forEachRecord(of: block) { try writeVersion(&$0) }
@@ -248,7 +248,7 @@ struct CopyInstaller {
 
     // MARK: Rows
 
-    /// The local table for a position in the header.
+    /// The local table for a position in the manifest.
     func table(at place: Int) -> Table { targets[place].table }
 
     /// Writes blocks of rows to their staging table.

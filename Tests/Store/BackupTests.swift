@@ -106,7 +106,7 @@ final class BackupTests {
         try foreign.execute("CREATE TABLE x (y)")
         foreign.close()
         do { _ = try Backup.write(.file(path("foreign")), to: path("copy")) } catch {
-            #expect("\(error)" == "\(path("foreign")): not a database of Patina")
+            #expect("\(error)" == "\(path("foreign")): not a Patina database")
         }
         #expect(try files().filter { $0.hasPrefix("copy") }.isEmpty)
     }
@@ -311,7 +311,7 @@ final class BackupTests {
         bytes[whole.count / 2] ^= 1
         let damaged = try SnapshotSink(byteCount: source.byteCount, fingerprint: source.fingerprint, file: nil)
         try damaged.append(bytes)
-        #expect(throws: BackupError.damaged(reason: "its bytes are others than those that were sent")) { try fresh.install(damaged) }
+        #expect(throws: BackupError.damaged(reason: "its checksum does not match")) { try fresh.install(damaged) }
         let good = try transfer(try SnapshotSource(of: location, temporaryFile: ""), piece: 4_096, file: nil)
         try fresh.run("INSERT INTO t VALUES ('own', 1, 1)")
         #expect(throws: BackupError.notEmpty("this one has versions")) { try fresh.install(good) }

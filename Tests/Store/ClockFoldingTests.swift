@@ -221,7 +221,7 @@ struct ClockFoldingTests {
         try store.run("INSERT INTO n VALUES (1, 1), (2, 2)")
         try store.run("UPDATE n SET a = 5 WHERE id = 1")
         try store.connection.execute("UPDATE __patina_versions SET clocks = NULL WHERE id = 2")
-        #expect(try store.verify().contains("the unfolded clocks in memory are not those of the versions"))
+        #expect(try store.verify().contains("the unflushed clocks in memory do not match those stored with the versions"))
         try store.connection.execute("UPDATE __patina_versions SET clocks = x'0801' WHERE id = 2")
         #expect(try store.verify().contains { $0.contains("the clocks of version 2 are damaged") })
         store.close()

@@ -62,7 +62,7 @@ struct CounterLimitTests {
         store.take([forged])
         other.take([forged])
         let error = #expect(throws: StoreError.self) { try store.run("UPDATE t SET v = 'own'") }
-        #expect(error?.description.contains("delete the row and insert it anew") == true)
+        #expect(error?.description.contains("delete the row and insert it again") == true)
         #expect(error?.isFatal == false)
         other.take(try store.run("DELETE FROM t", "INSERT INTO t VALUES (1, 'own')").chunks)
         other.take(try store.run("UPDATE t SET v = 'more'").chunks)

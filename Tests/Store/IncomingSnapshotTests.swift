@@ -76,7 +76,7 @@ import Testing
         try giver.run("\(Self.numbers(900)) INSERT INTO t SELECT i, zeroblob(999) FROM s")
         try taker.connection.execute("PRAGMA cache_size = -64")
         let copy = try giver.makeCopy()
-        #expect(taker.refusal(of: copy.dropLast())?.hasPrefix("the copy is damaged") == true)
+        #expect(taker.refusal(of: copy.dropLast())?.hasPrefix("the snapshot is damaged") == true)
         try taker.run("INSERT INTO t VALUES (0, 'mine')")
         #expect(try taker.text("SELECT count(*) FROM t") == ["1"])
         #expect(taker.refusal(of: copy) == nil)
@@ -130,7 +130,7 @@ import Testing
         try twin.run("INSERT INTO a (id) VALUES (2)")
         if isOverwritten { try twin.run("DELETE FROM a") }
         try giver.learn(from: twin)
-        #expect(taker.refusal(of: try giver.makeCopy()) == (isOverwritten ? nil : "version 1 of this node is another one in the copy"))
+        #expect(taker.refusal(of: try giver.makeCopy()) == (isOverwritten ? nil : "version 1 of this node differs from the one in the snapshot"))
         #expect(try taker.text("SELECT id FROM a") == ["1"])
         try taker.expectSound()
     }
@@ -231,7 +231,7 @@ import Testing
         for place in stride(from: copy.count - 1, to: 0, by: -23) {
             var other = copy
             other[place] ^= 4
-            for bad in [other, Array(copy[..<place])] { #expect(taker.refusal(of: bad)?.hasPrefix("the copy is damaged") == true) }
+            for bad in [other, Array(copy[..<place])] { #expect(taker.refusal(of: bad)?.hasPrefix("the snapshot is damaged") == true) }
         }
         #expect(try taker.clockedCells() == cells)
         #expect(taker.ledger.fingerprint == ledger.fingerprint)

@@ -84,7 +84,7 @@ struct LogDamageTests {
         let violations = try DatabaseCheck.run(path: damaged.path).violations
         #expect(violations.contains { $0.contains("the write-ahead log is damaged") }, "\(violations)")
         var mended = try open(damaged)
-        #expect(mended.damagedLog?.contains("leaves the log out") == true)
+        #expect(mended.damagedLog?.contains("discards the log") == true)
         #expect(try mended.text("SELECT count(*) FROM t") == ["40"])
         try mended.expectSound()
         // What was lost took its numbers along.
@@ -196,7 +196,7 @@ struct LogDamageTests {
         try FileManager.default.removeItem(atPath: killed.path)
         try FileManager.default.copyItem(atPath: copy.path, toPath: killed.path)
         let mended = try open(killed)
-        #expect(mended.damagedLog?.contains("another in its place") == true)
+        #expect(mended.damagedLog?.contains("was replaced and does not match") == true)
         #expect(try mended.text("SELECT count(*) FROM t WHERE v = zeroblob(3000)") == ["40"])
         try mended.expectSound()
         mended.close()

@@ -65,7 +65,7 @@ struct OtherProgramsTests {
         } else {
             #expect(throws: StoreError.self) { try store.run("INSERT INTO t VALUES (100, 'after')") }
         }
-        #expect(store.failure?.description.contains("put back to an earlier state") == true, "\(String(describing: store.failure))")
+        #expect(store.failure?.description.contains("rolled back to an earlier state") == true, "\(String(describing: store.failure))")
         store.close()
         let again = try files.open()
         defer { again.close() }
@@ -136,6 +136,6 @@ struct OtherProgramsTests {
         #expect(store.failure == nil)
         #expect(copy.copy(over: running))
         store.lookAfterFile()
-        #expect(store.failure?.description.contains("put back to an earlier state") == true, "\(String(describing: store.failure))")
+        #expect(store.failure?.description.contains("rolled back to an earlier state") == true, "\(String(describing: store.failure))")
     }
 }

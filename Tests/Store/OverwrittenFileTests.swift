@@ -102,7 +102,7 @@ final class OverwrittenFileTests {
         #expect(truncate(path(), 0) == 0)
         store.lookAfterFile()
         let saved = "db.saved-\(store.generation)"
-        #expect(store.failure?.description.contains("all that it had is in \(path(saved))") == true)
+        #expect(store.failure?.description.contains("all of its data is saved in \(path(saved))") == true)
         store.close()
         let again = try open(saved)
         defer { again.close() }

@@ -57,9 +57,9 @@ struct SQLiteHabitsTests {
             Answer("shows columns that were added") { $0.copiedShortRecord[2] = .null },
             Answer("shows columns that were added") { $0.deletedShortRecord[1] = .text(SQLiteProbe.defaultText) },
             Answer("behind an INTEGER PRIMARY KEY") { $0.behindKey.old = [.null, .null, .null] },
-            Answer("behind an INTEGER PRIMARY KEY") { $0.behindKey.updated = [] }, Answer("tell the rowids") { $0.rowids.removeLast() },
+            Answer("behind an INTEGER PRIMARY KEY") { $0.behindKey.updated = [] }, Answer("report the rowids") { $0.rowids.removeLast() },
             Answer("temporary triggers") { $0.runsTriggers = false },
-            Answer("each row that a DELETE removes") { $0.deletedRows = 0 }, Answer("is taken back") { $0.reportsFailures = false },
+            Answer("each row that a DELETE removes") { $0.deletedRows = 0 }, Answer("is rolled back") { $0.reportsFailures = false },
             Answer("ignore_check_constraints") { $0.ignoresChecks = false }, Answer("single thread") { $0.isThreadSafe = false },
         ])
     func unknown(answer: Answer) throws {

@@ -86,16 +86,16 @@ import Testing
         switch event {
         case 0: #expect(taker.ask(.dropTaken) == .done)
         // This shows only after the pages were exchanged.
-        case 1: #expect(taker.refusal(of: copy.dropLast(), from: copy.count - 1)?.hasPrefix("the copy is damaged") == true)
+        case 1: #expect(taker.refusal(of: copy.dropLast(), from: copy.count - 1)?.hasPrefix("the snapshot is damaged") == true)
         case 2:
             try taker.connection.execute("UPDATE __patina_cleanup SET cursor = cursor - 1")
-            #expect(taker.refusal(of: copy, from: copy.count - 1) == "the database was put back while the copy came")
+            #expect(taker.refusal(of: copy, from: copy.count - 1) == "the database was rolled back during the snapshot transfer")
         case 3:
             try taker.connection.execute("UPDATE \(try #require(taker.snapshots.incoming?.staged.first).description.name) SET k = 'twice'")
             #expect(taker.refusal(of: copy, from: copy.count - 1)?.contains("UNIQUE") == true)
         default:
             _ = try taker.applySchema([SchemaFile(path: "s", text: Self.usual.replacing(", v)", with: ", v, w AS (v || k))"))])
-            #expect(taker.ask(.write(offset: UInt64(copy.count - 1), [])) == .refused("table t was changed while the copy came"))
+            #expect(taker.ask(.write(offset: UInt64(copy.count - 1), [])) == .refused("table t was altered during the snapshot transfer"))
         }
         try expectClean(taker, rows: 1)
         try taker.learn(from: giver)

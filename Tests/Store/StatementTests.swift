@@ -146,7 +146,7 @@ struct StatementTests {
         defer { reader.close() }
         let cursor = try reader.prepare(Statement("SELECT * FROM t"))
         _ = try store.applySchema([SchemaFile(path: "schema.sql", text: "CREATE TABLE t (id TEXT NOT NULL PRIMARY KEY, v, w, x)")])
-        #expect(message { _ = try cursor.next() } == "the schema changed while the query began: ask again")
+        #expect(message { _ = try cursor.next() } == "the schema changed while the query was starting: try again")
         #expect(try reader.prepare(Statement("SELECT * FROM t")).next()?.count == 4)
     }
 
@@ -211,7 +211,7 @@ struct StatementTests {
         }
         try store.run(insert(60))
         let refusal = message { try store.run(insert(30), insert(1_000_000_000)) }
-        #expect(refusal.hasPrefix("the transaction changes more than 100 rows (perf.largest_transaction): make several of it"))
+        #expect(refusal.hasPrefix("the transaction changes more than 100 rows (perf.largest_transaction): split it into smaller transactions"))
         #expect(refusal.contains(#"WHERE ("a", "b") IN (SELECT "a", "b" FROM "t" WHERE … LIMIT 10)"#))
         #expect(store.failure == nil)
         #expect(try store.text("SELECT count(*) FROM t") == ["60"])

@@ -152,7 +152,7 @@ struct TransactTogetherTests {
             Issue.record("the savepoint of the group could be released: \(results[3])")
             return
         }
-        #expect(message == "savepoints with __patina in their names are not for users")
+        #expect(message == "savepoint names that contain __patina are reserved")
         try store.expectSound()
         try replicated(harness, store, results)
     }

@@ -113,8 +113,8 @@ struct VerifyTests {
         }
         #expect(
             violations == [
-                "version \(StoreHarness("").actor(1))/99 waits for a schema, and has no chunks",
-                "0 versions are counted as waiting for a schema, 1 are noted",
+                "version \(StoreHarness("").actor(1))/99 is deferred, but has no chunks",
+                "0 versions are counted as deferred, but 1 are stored",
             ])
     }
 

@@ -102,7 +102,7 @@ import Testing
         #expect(try reader.text("SELECT n FROM t") == writer.text("SELECT n FROM t"))
         // A SQLite that lets the store capture the default takes the statement; the others refuse it. The nodes agree either way.
         do { reader.take(try writer.run("INSERT OR REPLACE INTO t (id, n) VALUES (1, NULL)").chunks) } catch {
-            #expect("\(error)".contains("leave the column out"))
+            #expect("\(error)".contains("omit the column"))
         }
         #expect(try reader.text("SELECT n FROM t") == writer.text("SELECT n FROM t"))
     }

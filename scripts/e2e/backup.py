@@ -71,7 +71,7 @@ def test_backup_of_a_live_agent(workspace):
         check_equal(connection.execute("SELECT count(*) FROM __patina_meta WHERE key = 'site'").fetchone(), (0,), "identity")
         check_equal(connection.execute("SELECT count(*) FROM __patina_members").fetchone(), (0,), "members")
     refused = agent.cli("backup", path, expect=1)
-    check("there is a file already" in refused.stderr, f"refusal of an existing file: {refused.stderr}")
+    check("the file already exists" in refused.stderr, f"refusal of an existing file: {refused.stderr}")
     agent.cli("backup", expect=2)
     agent.check_alive("after the backup")
 
@@ -190,7 +190,7 @@ def test_streams(workspace):
     check_equal(answer, {"path": str(saved), "bytes": saved.stat().st_size}, "answer of backup --from-agent")
     with contextlib.closing(sqlite3.connect(f"file:{saved}?mode=ro", uri=True)) as connection:
         check_equal(connection.execute("SELECT count(*) FROM rows").fetchone(), (300,), "rows of the copy that the agent sent")
-    check("there is a file already" in agent.cli("backup", "--from-agent", saved, expect=1).stderr, "an existing file is replaced")
+    check("the file already exists" in agent.cli("backup", "--from-agent", saved, expect=1).stderr, "an existing file is replaced")
     piped(agent, "backup", "-", "--json", expect=2)
     write(agent, 1_000, 10, "later")
     check_equal(

@@ -333,5 +333,5 @@ def test_still_opened(workspace: Workspace) -> None:
     rows = rows_of(old)
     check("imports only the rows" in old.cli("import", "corrosion", old.database, "--dry-run", expect=1).stderr, "the dry run warns")
     check_equal(rows_of(old.start()), rows, "the rows")
-    check("history cannot be kept" in old.log_text(), f"the log says what is lost\n{old.log_end()}")
+    check("imported without its history" in old.log_text(), f"the log says what is lost\n{old.log_end()}")
     stop_and_check([host, old])

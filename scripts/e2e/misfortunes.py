@@ -95,7 +95,7 @@ def test_a_database_put_beside_a_newer_log_is_noticed(workspace):
     first.kill()
     shutil.copyfile(copy, first.database)
     first.start()
-    check("somebody has put another in its place" in first.log_text(), f"nothing is said of it\n{first.log_end()}")
+    check("was replaced and does not match" in first.log_text(), f"nothing is said of it\n{first.log_end()}")
 
     def rows(agent):
         with contextlib.closing(sqlite3.connect(f"file:{agent.database}?mode=ro", uri=True)) as database:

@@ -179,7 +179,7 @@ def test_a_backup_needs_no_links(workspace):
     with contextlib.closing(sqlite3.connect(copy)) as database:
         check_equal(database.execute("SELECT * FROM t").fetchall(), [(1, "row")], "rows of the copy")
     again = run([agent.patina, "--config", agent.configuration, "backup", copy], environment=agent.environment, expect=None)
-    check(again.returncode != 0 and "there is a file already" in again.stderr, f"a copy is not written over: {again.stderr}")
+    check(again.returncode != 0 and "the file already exists" in again.stderr, f"a copy is not written over: {again.stderr}")
 
 
 def test_an_interface_that_takes_no_large_packets_still_takes_batches(workspace):

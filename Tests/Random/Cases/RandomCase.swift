@@ -254,7 +254,7 @@ public final class RandomCase {
             // Some errors have ended the transaction already.
             try? plain.run("ROLLBACK")
             // Documented: keys that SQLite takes for the same and other nodes would not.
-            if refusal != nil || "\(error)".contains("write the integer") || "\(error)".contains("leave the column out") { return }
+            if refusal != nil || "\(error)".contains("write the integer") || "\(error)".contains("omit the column") { return }
             throw Problem(text: "the store refuses what SQLite takes: \(error)")
         }
         if let refusal {

@@ -21,7 +21,8 @@ extension Backup {
             let partial = database + ".restoring"
             guard !["", importedSuffix, BackupValidation.suffix].contains(where: { FileOperations.isSame(backup, partial + $0) }) else {
                 throw .unusable(
-                    path: backup, reason: "this path is used for a restore's temporary copy, and an interrupted restore may have left the file: "
+                    path: backup,
+                    reason: "this path is used for a restore's temporary copy, and an interrupted restore may have left the file: "
                         + "rename it first")
             }
             FileOperations.remove(partial)

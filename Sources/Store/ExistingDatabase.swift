@@ -59,7 +59,7 @@ struct ExistingDatabase {
         let bytes = try connection.integer("PRAGMA page_count") * connection.integer("PRAGMA page_size")
         let advice =
             "the file will never shrink. To change that, run this before the first start: sqlite3 '\(path)' 'PRAGMA "
-                + "auto_vacuum = INCREMENTAL; VACUUM'"
+            + "auto_vacuum = INCREMENTAL; VACUUM'"
         // VACUUM needs one temporary copy, and another in the WAL.
         guard freeBytes > 2 * bytes + bytes / 4 else {
             notes.append("\(path): there is not enough disk space to rewrite the database, so \(advice)")

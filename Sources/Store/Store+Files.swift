@@ -55,7 +55,7 @@ extension Store {
         .corrupt(
             message:
                 "\(connection.name) was rolled back to an earlier state or replaced while the agent had it open: versions that "
-                    + "it had are missing. The next start continues from its current content, and fetches the rest from other nodes")
+                + "it had are missing. The next start continues from its current content, and fetches the rest from other nodes")
     }
 
     /// Detects a restore that went through SQLite, which the file checks cannot see.

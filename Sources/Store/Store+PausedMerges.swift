@@ -26,7 +26,9 @@ extension Store {
         for var chunk in chunks where !PauseSwitches.isThrown(by: chunk.body) {
             if PauseMark.remove(from: &chunk), !ledger.contains(chunk.id), heldTables(of: chunk).isEmpty {
                 refusals.append(
-                    RefusedChunk(id: chunk.id, reason: "its sender has paused one of its tables, and this node has not yet; sync will fetch it later"))
+                    RefusedChunk(
+                        id: chunk.id, reason: "its sender has paused one of its tables, and this node has not yet; sync will fetch it later"
+                    ))
             } else {
                 rest.append(chunk)
             }

@@ -28,7 +28,9 @@ extension Store {
                 }
             case .install:
                 defer { dropIncomingSnapshot() }
-                guard let copy = snapshots.incoming else { throw snapshots.refusal ?? .snapshotRefused("the snapshot could not be written completely") }
+                guard let copy = snapshots.incoming else {
+                    throw snapshots.refusal ?? .snapshotRefused("the snapshot could not be written completely")
+                }
                 return .installed(try install(copy))
             case .dropTaken: dropIncomingSnapshot()
             case .estimate, .make, .read, .dropMade:

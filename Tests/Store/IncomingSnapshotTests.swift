@@ -130,7 +130,9 @@ import Testing
         try twin.run("INSERT INTO a (id) VALUES (2)")
         if isOverwritten { try twin.run("DELETE FROM a") }
         try giver.learn(from: twin)
-        #expect(taker.refusal(of: try giver.makeCopy()) == (isOverwritten ? nil : "version 1 of this node differs from the one in the snapshot"))
+        #expect(
+            taker.refusal(of: try giver.makeCopy()) == (isOverwritten ? nil : "version 1 of this node differs from the one in the snapshot")
+        )
         #expect(try taker.text("SELECT id FROM a") == ["1"])
         try taker.expectSound()
     }

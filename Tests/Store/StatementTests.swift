@@ -211,7 +211,8 @@ struct StatementTests {
         }
         try store.run(insert(60))
         let refusal = message { try store.run(insert(30), insert(1_000_000_000)) }
-        #expect(refusal.hasPrefix("the transaction changes more than 100 rows (perf.largest_transaction): split it into smaller transactions"))
+        #expect(
+            refusal.hasPrefix("the transaction changes more than 100 rows (perf.largest_transaction): split it into smaller transactions"))
         #expect(refusal.contains(#"WHERE ("a", "b") IN (SELECT "a", "b" FROM "t" WHERE … LIMIT 10)"#))
         #expect(store.failure == nil)
         #expect(try store.text("SELECT count(*) FROM t") == ["60"])

@@ -123,7 +123,9 @@ public final class SnapshotSink {
 
     /// Appends the next piece. Throws `BackupError.damaged` when the announced size is exceeded.
     public func append(_ piece: [UInt8]) throws(BackupError) {
-        guard received + Int64(piece.count) <= byteCount else { throw .damaged(reason: "received more than the announced \(byteCount) bytes") }
+        guard received + Int64(piece.count) <= byteCount else {
+            throw .damaged(reason: "received more than the announced \(byteCount) bytes")
+        }
         received += Int64(piece.count)
         sum.append(piece)
         guard let path else {

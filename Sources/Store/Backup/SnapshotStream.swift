@@ -70,7 +70,8 @@ extension SnapshotSink {
     public static func reading(_ descriptor: Int32, file path: String) throws(BackupError) -> SnapshotSink {
         let head = try read(descriptor, upTo: SnapshotHeader.encodedBytes)
         guard let header = SnapshotHeader(head) else {
-            throw .damaged(reason: head.count < SnapshotHeader.encodedBytes ? "received only \(head.count) bytes" : "it has no valid header")
+            throw .damaged(
+                reason: head.count < SnapshotHeader.encodedBytes ? "received only \(head.count) bytes" : "it has no valid header")
         }
         let sink = try SnapshotSink(byteCount: header.byteCount, fingerprint: header.fingerprint, file: path)
         while true {

@@ -102,8 +102,8 @@ final class CaptureContext {
             .tooLarge(
                 message:
                     "the transaction changes more than \(largestTransaction) rows (perf.largest_transaction): split it into "
-                        + "smaller transactions, by key range or by repeating it with … WHERE \(tuple) IN (SELECT \(key) FROM "
-                        + "\(quoted(table.name)) WHERE … LIMIT \(max(1, largestTransaction / 10))) until no row is left"))
+                    + "smaller transactions, by key range or by repeating it with … WHERE \(tuple) IN (SELECT \(key) FROM "
+                    + "\(quoted(table.name)) WHERE … LIMIT \(max(1, largestTransaction / 10))) until no row is left"))
     }
 
     private func stop(_ error: StoreError) {

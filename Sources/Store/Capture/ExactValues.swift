@@ -126,7 +126,7 @@ final class ExactValues {
         guard try DefaultValues().isRandomDefault(declared, in: shape) else { return "coalesce(\(new), (\(text)\n))" }
         let reason =
             "NOT NULL constraint failed: \(table.name).\(column.name), whose default is not constant: omit the column instead "
-                + "of passing NULL"
+            + "of passing NULL"
         return "coalesce(\(new), RAISE(ABORT, \(quotedText(reason))))"
     }
 }

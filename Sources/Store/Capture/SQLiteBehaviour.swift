@@ -65,7 +65,9 @@ struct SQLiteBehaviour: Hashable {
         }
         guard probe.deletedRows == 2 else { throw refuse("the preupdate hook does not show each row that a DELETE removes") }
         guard probe.reportsFailures else { throw refuse("it does not notify virtual tables when a failed statement is rolled back") }
-        guard probe.ignoresChecks else { throw refuse("ignore_check_constraints does not apply to exactly the statements compiled under it") }
+        guard probe.ignoresChecks else {
+            throw refuse("ignore_check_constraints does not apply to exactly the statements compiled under it")
+        }
         guard probe.isThreadSafe else { throw refuse("it was built for a single thread") }
     }
 }

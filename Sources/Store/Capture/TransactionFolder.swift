@@ -63,14 +63,15 @@ struct TransactionFolder {
             let table = tables[row.table].name
             if row.causalLength > CellRun.versionLimit {
                 throw .tooLarge(
-                    message: "table \(table): a row's key cannot be used again: a peer reports that it was used \(row.causalLength / 2) times")
+                    message:
+                        "table \(table): a row's key cannot be used again: a peer reports that it was used \(row.causalLength / 2) times")
             }
             guard let cell = row.cells.first(where: { $0.clock.columnVersion > CellRun.versionLimit }) else { continue }
             throw .tooLarge(
                 message:
                     "table \(table): column \(tables[row.table].columns[cell.clock.column].name) of a row cannot be changed "
-                        + "again: a peer reports that it was changed \(CellRun.versionLimit) times; delete the row and insert it "
-                        + "again")
+                    + "again: a peer reports that it was changed \(CellRun.versionLimit) times; delete the row and insert it "
+                    + "again")
         }
     }
 

@@ -157,7 +157,9 @@ extension Connection {
         let wasWhole = mark.flatMap { $0.salts == position.salts && $0.isWhole ? $0.frames : nil }
         if let wasWhole, wasWhole >= position.frames { return try checkpoint() }
         guard hasSpaceForCheckpoint else {
-            throw .sqlite(code: SQLITE_FULL, message: "the disk is full: there is no space to checkpoint the write-ahead log into the database", sql: nil)
+            throw .sqlite(
+                code: SQLITE_FULL, message: "the disk is full: there is no space to checkpoint the write-ahead log into the database",
+                sql: nil)
         }
         // The mark may only cover durable frames. With `full`, each commit has already synced them.
         if synchronous == .normal {

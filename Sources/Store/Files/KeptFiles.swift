@@ -70,8 +70,8 @@ enum KeptFiles {
             throw .corrupt(
                 message:
                     "\(database) is missing or empty, and \(saved) has the data that it contained when it was deleted or "
-                        + "emptied. To continue with that data: mv '\(saved)' '\(database)'. To start with an empty database: move "
-                        + "\(saved) away")
+                    + "emptied. To continue with that data: mv '\(saved)' '\(database)'. To start with an empty database: move "
+                    + "\(saved) away")
         }
         try moveLog(of: database)
     }
@@ -89,7 +89,7 @@ enum KeptFiles {
                     path: path,
                     description:
                         "\(path) is a write-ahead log that was discarded because it is damaged or belongs to another database "
-                            + "file. It may hold the only copy of the latest writes. Remove it if no rows are missing")
+                        + "file. It may hold the only copy of the latest writes. Remove it if no rows are missing")
             }
     }
 

@@ -15,12 +15,12 @@ enum LostLog {
         guard let generation else {
             return
                 "\(connection.name) is new, but the reservation file beside it belongs to actor \(found.actor): unless the "
-                    + "database was removed on purpose, its write-ahead log was deleted or not moved with it, and the data in that "
-                    + "log is lost"
+                + "database was removed on purpose, its write-ahead log was deleted or not moved with it, and the data in that "
+                + "log is lost"
         }
         guard found.actor == actor, found.generation > UInt64(generation) else { return nil }
         return
             "\(connection.name) is older than the last start: that start was interrupted, the write-ahead log was deleted or "
-                + "not moved with the database, or an old copy was restored. Missing data is fetched from other nodes if they have it"
+            + "not moved with the database, or an old copy was restored. Missing data is fetched from other nodes if they have it"
     }
 }

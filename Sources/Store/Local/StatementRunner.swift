@@ -148,7 +148,7 @@ final class StatementRunner {
                 throw .tooLarge(
                     message:
                         "the statements of a transaction return more than \(ReturnedRows.byteLimit >> 20) MiB: read the rows "
-                            + "with a separate query")
+                        + "with a separate query")
             }
             rows.append(row)
         }

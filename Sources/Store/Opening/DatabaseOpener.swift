@@ -63,7 +63,8 @@ struct DatabaseOpener {
 
     /// Gives the database a new identity if clone resolution has decided that its clone keeps the old one.
     private func leaveIdentityToClone() throws(StoreError) {
-        guard let floor = try Bookkeeping.readMeta(connection, CloneRecord.floorKey), let former = try Bookkeeping.readMeta(connection, "site"),
+        guard let floor = try Bookkeeping.readMeta(connection, CloneRecord.floorKey),
+            let former = try Bookkeeping.readMeta(connection, "site"),
             let generation = try Bookkeeping.readMeta(connection, "generation")
         else { return }
         try Bookkeeping.writeMeta(connection, CloneRecord.formerSiteKey, former)
@@ -82,7 +83,9 @@ struct DatabaseOpener {
     private func noteHome(floor: UInt64) throws(StoreError) -> [MemberLife.Home] {
         guard let home = options.simulated ? options.home : CloneRecord.home(connection) else { return [] }
         var known: [(home: Int64, floor: Int64)] = []
-        while known.count < MemberLife.homeLimit, let home = try Bookkeeping.readMeta(connection, CloneRecord.key(CloneRecord.homeKey, known.count)) {
+        while known.count < MemberLife.homeLimit,
+            let home = try Bookkeeping.readMeta(connection, CloneRecord.key(CloneRecord.homeKey, known.count))
+        {
             known.append((home, try Bookkeeping.readMeta(connection, CloneRecord.key(CloneRecord.homeFloorKey, known.count)) ?? 0))
         }
         if known.first?.home != home {

@@ -73,7 +73,9 @@ package final class SharedPages: @unchecked Sendable {
             _ = read(all, at: 0)
             return front.below.pointee.xWrite(file, all.baseAddress, Int32(all.count), 0)
         }
-        guard code == SQLITE_OK else { throw .sqlite(code: code, message: "\(connection.name): out of memory while sharing the database", sql: nil) }
+        guard code == SQLITE_OK else {
+            throw .sqlite(code: code, message: "\(connection.name): out of memory while sharing the database", sql: nil)
+        }
         front.remove(from: file)
         isHandedOver = true
         truncate(to: 0)

@@ -6,7 +6,9 @@ extension PauseState {
         tables: [TableReplication], waitingVersions: Int
     ) {
         var spreads = SortedDictionary<String, TableReplication>()
-        for table in catalog.tables where table.name != PauseSwitches.table { spreads[folded(table.name)] = TableReplication(name: table.name) }
+        for table in catalog.tables where table.name != PauseSwitches.table {
+            spreads[folded(table.name)] = TableReplication(name: table.name)
+        }
         let states = resumed.map { ($0, TableReplication.State.resuming) } + active.map { ($0.table, .paused($0)) }
         for (table, state) in states {
             spreads[table] = TableReplication(name: spreads[table]?.name ?? table, state: state, isOverflown: refused[table] != nil)

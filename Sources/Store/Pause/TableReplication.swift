@@ -39,7 +39,9 @@ package struct TableReplication: Hashable, Sendable {
 
     /// A description for the operator; nil when the table replicates normally.
     package var problem: String? {
-        let subject = waitingVersions == 1 ? "1 transaction of another node is deferred" : "\(waitingVersions) transactions of other nodes are deferred"
+        let subject =
+            waitingVersions == 1
+            ? "1 transaction of another node is deferred" : "\(waitingVersions) transactions of other nodes are deferred"
         let waiting = "\(subject) here" + (isOverflown ? ", and more remain on their writers" : "")
         switch state {
         case .flowing: return nil

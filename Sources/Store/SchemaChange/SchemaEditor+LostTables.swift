@@ -30,8 +30,9 @@ extension SchemaEditor {
             for table in lost {
                 if let present = table.present, !isDeclared(present) {
                     try connection.execute("ALTER TABLE \(quoted(present)) RENAME TO \(quoted(table.name))")
-                    notes.append("another program had renamed the table \(table.name) to \(present): its name has been restored, and its "
-                        + "rows are intact")
+                    notes.append(
+                        "another program had renamed the table \(table.name) to \(present): its name has been restored, and its "
+                            + "rows are intact")
                 } else {
                     try forget(table)
                     notes.append(

@@ -68,7 +68,9 @@ package final class SnapshotExporter {
                 return .made(bytes: spool.bytes.count, isWhole: true)
             }
             let (reader, clocks) = try beginReading()
-            do throws(StoreError) { making = (try SnapshotProducer(clocks, into: spool, blockBytes: scale.snapshotBlockBytes), reader) } catch {
+            do throws(StoreError) {
+                making = (try SnapshotProducer(clocks, into: spool, blockBytes: scale.snapshotBlockBytes), reader)
+            } catch {
                 Self.end(reader)
                 throw error
             }

@@ -343,7 +343,9 @@ struct SnapshotInstaller {
         clock: UnsafeRawBufferPointer, of key: UnsafeRawBufferPointer, _ target: Target, _ cells: UnsafeMutableBufferPointer<CellClock>
     ) throws(MalformedInput) {
         let (given, count) = try ClockRecord.decode(clock, keying: target.table.keying, sites: sites.count, into: cells)
-        if let hash = given.hash, hash != UInt32(truncatingIfNeeded: keyHash(key)) { throw MalformedInput("a clock belongs to another row") }
+        if let hash = given.hash, hash != UInt32(truncatingIfNeeded: keyHash(key)) {
+            throw MalformedInput("a clock belongs to another row")
+        }
         var sentinel = given.sentinel
         if let found = sentinel { sentinel?.site = found.isDerived ? sites[found.site] : try site(UInt64(found.site), of: found.version) }
         var (last, isSorted) = ((site: -1, version: UInt64(0), here: 0), true)

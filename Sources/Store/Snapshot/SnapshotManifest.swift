@@ -88,7 +88,9 @@ struct SnapshotManifest {
     /// For a block of rows or tombstones, the index of its table in `tables` and the offset of its records.
     func table(of block: [UInt8]) throws(StoreError) -> (place: Int, first: Int) {
         var reader = ByteReader(block.dropFirst())
-        guard let place = try? reader.readVarint(), place < UInt64(tables.count) else { throw .damagedSnapshot("a block names an unknown table") }
+        guard let place = try? reader.readVarint(), place < UInt64(tables.count) else {
+            throw .damagedSnapshot("a block names an unknown table")
+        }
         return (Int(place), block.count - reader.remaining)
     }
 }

@@ -90,7 +90,9 @@ final class SnapshotProducer {
         if table.keying == .rowid { appendVarint(UInt64(bitPattern: rowid), to: &block) }
         try key.withBytes { (key) throws(StoreError) in
             append(key)
-            guard try appendClock(row, of: table, rowid: rowid, key) else { throw .snapshotRefused("a row of table \(table.name) has no clock") }
+            guard try appendClock(row, of: table, rowid: rowid, key) else {
+                throw .snapshotRefused("a row of table \(table.name) has no clock")
+            }
         }
         for column in values..<row.columnCount {
             switch row.cell(column) {

@@ -88,7 +88,8 @@ struct SnapshotTransaction {
             wants = remaining
             bytes += more.reduce(0) { $0 + $1.body.count + MemoryLayout<Chunk>.size }
             guard bytes <= replica.options.limits.heldBytes else {
-                throw .snapshotRefused("this node has more than \(replica.options.limits.heldBytes) bytes of versions that the snapshot lacks")
+                throw .snapshotRefused(
+                    "this node has more than \(replica.options.limits.heldBytes) bytes of versions that the snapshot lacks")
             }
         }
         // They are served newest first, but with tombstone collection an update that precedes its row's insertion is refused.
@@ -133,7 +134,9 @@ struct SnapshotTransaction {
         }
         for empty in empties { try batch.apply(empty) }
         try batch.applyRefusedAgain(chunks)
-        if let refused = batch.refused.first { throw .snapshotRefused("version \(refused.id) cannot be merged with the snapshot: \(refused.reason)") }
+        if let refused = batch.refused.first {
+            throw .snapshotRefused("version \(refused.id) cannot be merged with the snapshot: \(refused.reason)")
+        }
         try batch.writeRanges()
     }
 }

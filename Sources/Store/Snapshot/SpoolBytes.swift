@@ -18,7 +18,8 @@ final class SpoolBytes {
 
     /// - Parameter memory: the most bytes to keep in memory. There is no limit for a database without a real file.
     init(beside location: StoreLocation, memory: Int) {
-        (directory, memoryLimit) = if case .file(let path) = location { (FileOperations.directory(of: path), UInt64(memory)) } else { ("", .max) }
+        (directory, memoryLimit) =
+            if case .file(let path) = location { (FileOperations.directory(of: path), UInt64(memory)) } else { ("", .max) }
     }
 
     deinit { closeFile() }

@@ -51,7 +51,9 @@ final class ReplicaState {
     /// The current row clocks and tombstones.
     var clocks: ClockTables { ClockTables(sites: sites, overlay: overlay, connection: connection, catalog: catalog) }
 
-    var rangeTarget: UnwrittenRanges.Target { UnwrittenRanges.Target(ledger: ledger, sites: sites, ownSite: ownSite, connection: connection) }
+    var rangeTarget: UnwrittenRanges.Target {
+        UnwrittenRanges.Target(ledger: ledger, sites: sites, ownSite: ownSite, connection: connection)
+    }
 
     /// Runs a transaction that writes ledger ranges and changes nothing else in memory. If it fails, the ranges count as unwritten again.
     func writeRanges(_ owner: some TransactionOwner, _ body: () throws(StoreError) -> Void) throws(StoreError) {

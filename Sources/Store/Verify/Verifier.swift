@@ -207,7 +207,9 @@ struct Verifier {
             violations.append(message)
             return
         }
-        if !stored.isEqual(to: store.overlay) { violations.append("the unflushed clocks in memory do not match those stored with the versions") }
+        if !stored.isEqual(to: store.overlay) {
+            violations.append("the unflushed clocks in memory do not match those stored with the versions")
+        }
     }
 
     private mutating func checkLedger() throws(StoreError) {

@@ -151,10 +151,10 @@ struct DroppedColumnTests {
         _ = try sync(late, from: writer)
         #expect(try late.text("SELECT * FROM t") == ["b|2|new"])
         // Somebody might have kept it.
-        harness.clock.nanoseconds += MissingCellTimeouts.patience / 2
+        harness.clock.nanoseconds += MissingCellTimeouts.timeout / 2
         _ = try sync(late, from: writer)
         #expect(try late.text("SELECT * FROM t") == ["b|2|new"])
-        harness.clock.nanoseconds += MissingCellTimeouts.patience
+        harness.clock.nanoseconds += MissingCellTimeouts.timeout
         for _ in 0..<2 { _ = try sync(late, from: writer) }
         #expect(try late.text("SELECT * FROM t ORDER BY id") == ["a|1|NULL", "b|2|new"])
         #expect(late.ledger == writer.ledger)
@@ -173,7 +173,7 @@ struct DroppedColumnTests {
         _ = try sync(dropper, from: keeper)
         try narrow(dropper)
         _ = try sync(late, from: dropper)
-        harness.clock.nanoseconds += MissingCellTimeouts.patience + 1
+        harness.clock.nanoseconds += MissingCellTimeouts.timeout + 1
         for _ in 0..<2 { _ = try sync(late, from: dropper) }
         #expect(try late.text("SELECT * FROM t ORDER BY id") == ["a|1|NULL", "b|1|NULL"])
         // Both of an actor that was known then and of another one.

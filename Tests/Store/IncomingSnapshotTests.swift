@@ -162,7 +162,7 @@ import Testing
         let taker = try harness.store(3, schema: reason == 0 ? Self.schema.replacing("'x'", with: "'y'") : Self.schema)
         if reason == 1 { try taker.connection.execute("ALTER TABLE b ADD COLUMN mine") }
         if reason == 2 { try taker.connection.execute("CREATE TRIGGER mine AFTER DELETE ON a BEGIN SELECT 1; END") }
-        #expect(taker.refusal(of: copy)?.contains(reason == 0 ? "other tables or columns" : "another program") == true)
+        #expect(taker.refusal(of: copy)?.contains(reason == 0 ? "different tables or columns" : "another program") == true)
     }
 
     /// Has row 2, and has forgotten the deletion of row 1.

@@ -136,7 +136,7 @@ struct PauseTests {
         reader.take(try #require(try origin.resume("t")).chunks)
         for store in [origin, reader] { try settle(store, harness) }
         #expect(refusals(reader, try origin.serve([.versions(origin.actor, 2...2)]).chunks).isEmpty)
-        harness.clock.nanoseconds += PauseState.patience
+        harness.clock.nanoseconds += PauseState.timeout
         try reader.finishUpkeep()
         #expect(try reader.text("SELECT count(*) FROM t") == ["30"] && reader.waitingVersions == 0)
         try reader.expectSound()
@@ -174,7 +174,7 @@ struct PauseTests {
         #expect(try settle(reader, harness) == StoreUpdate(mayAcceptRefused: true).encoded)
         #expect(try reader.text("SELECT v FROM t") == [])
         if isBrought { reader.take(try origin.serve([.versions(origin.actor, 3...3)]).chunks) }
-        if !isBrought { harness.clock.nanoseconds += PauseState.patience }
+        if !isBrought { harness.clock.nanoseconds += PauseState.timeout }
         try reader.finishUpkeep()
         #expect(try reader.text("SELECT v FROM seen") == [isBrought ? "mended" : "poison", "good"])
         #expect(!reader.isPausing)

@@ -216,7 +216,7 @@ struct TombstoneRuleTests {
         "tombstone rules: one that cannot be followed is told, and the others are followed (table, filter)",
         arguments: [
             ("short", "v = 1", "no such column: v"), ("short", "id LIKE", "syntax error"), ("nothing", "1", "there is no such table"),
-            ("short", "(WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) SELECT max(i) FROM n)", "steps of SQLite"),
+            ("short", "(WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) SELECT max(i) FROM n)", "SQLite instructions"),
         ])
     func faults(table: String, filter: String, words: String) throws {
         let cluster = try Cluster(2, [Self.rule(table, hours: 10, filter), Self.rule("long", hours: 10)])

@@ -151,7 +151,7 @@ def test_second_layout(workspace: Workspace) -> None:
         to_second_layout(host.database, 3, keeps_keys=False)
         host.start()
         said = host.log_text()
-        check("layout 2" in said and said.index("only by a hash of the key") < said.index("is taken over"), f"it says so first\n{said}")
+        check("layout 2" in said and said.index("only by a hash of the key") < said.index("has been imported"), f"it says so first\n{said}")
     hosts.append(Agent(workspace, "new", hosts[:1], schema=crsqlite_files.schema()).start())
     wait_for_rows(hosts, expected["rows"])
     # A row that is inserted over a hash is of a later life than the deletion, at every host.

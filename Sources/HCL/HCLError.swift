@@ -1,4 +1,4 @@
-/// Why a text is no HCL. `line` and `column` count from 1, the column in bytes.
+/// An HCL syntax error. `line` and `column` count from 1, and the column is in bytes.
 public struct HCLError: Error, Hashable, Sendable, CustomStringConvertible {
     public let line: Int
     public let column: Int

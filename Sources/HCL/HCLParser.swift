@@ -1,11 +1,11 @@
 import PatinaJSON
 
-/// Reads HCL, the language in which people write configurations of Consul: `name = value`, and blocks `name { … }`.
+/// Parses HCL, Consul's configuration language, which consists of `name = value` pairs and `name { … }` blocks.
 ///
-/// The result is what the same configuration is as JSON. A block is an object; several of one name are an array of objects; `a "b" { … }`
-/// is `a { b { … } }`.
+/// The result is the equivalent JSON. A block becomes an object, several blocks with one name become an array of objects, and `a "b" { … }`
+/// means `a { b { … } }`.
 public struct HCLParser {
-    /// Blocks and lists inside of each other.
+    /// The maximum nesting of blocks and lists.
     private static let deepest = 64
 
     private var scanner: HCLScanner
@@ -26,7 +26,7 @@ public struct HCLParser {
 
     private mutating func enter() throws(HCLError) {
         depth += 1
-        guard depth <= Self.deepest else { throw scanner.error("more than \(Self.deepest) blocks and lists are inside of each other") }
+        guard depth <= Self.deepest else { throw scanner.error("more than \(Self.deepest) nested blocks and lists") }
     }
 
     // MARK: Objects
@@ -38,28 +38,28 @@ public struct HCLParser {
             switch token {
             case .end:
                 guard let opening else { return found.members }
-                throw scanner.error("this block has no end: close it with }", at: opening)
+                throw scanner.error("this block is not closed: add }", at: opening)
             case .mark(UInt8(ascii: "}")) where opening != nil: return found.members
             case .word(let name), .string(let name):
                 let place = scanner.start
                 try advance()
                 let (value, isBlock) = try value(of: name)
                 guard found.add(name, value, isBlock: isBlock) else {
-                    throw scanner.error("'\(name)' has a value already: take one of them away", at: place)
+                    throw scanner.error("'\(name)' already has a value: remove one of them", at: place)
                 }
-                // As in lists: some write it so. Others have several on one line, and nothing in between.
+                // Members may be separated by commas, line breaks or nothing.
                 if isNext(",") { try advance() }
-            default: throw scanner.error("a name is wanted here, as in name = \"web\"")
+            default: throw scanner.error("expected a name, as in name = \"web\"")
             }
         }
     }
 
-    /// What comes behind a name, and whether it is a block.
+    /// Parses what follows a name, and reports whether it is a block.
     private mutating func value(of name: String) throws(HCLError) -> (JSONValue, isBlock: Bool) {
         if isNext("=") {
             try advance()
             let value = try value()
-            // Some write blocks with an equals sign.
+            // A block may also be written with an equals sign.
             if case .object = value { return (value, true) }
             return (value, false)
         }
@@ -69,9 +69,9 @@ public struct HCLParser {
             try enter()
             defer { depth -= 1 }
             try advance()
-            guard !isNext("=") else { throw scanner.error("a name is one word: put it in double quotes") }
+            guard !isNext("=") else { throw scanner.error("a name must be one word: put it in double quotes") }
             return (.members((label, try value(of: label).0)), true)
-        default: throw scanner.error("'\(name)' is followed by '=' and a value, or by { and a block")
+        default: throw scanner.error("'\(name)' must be followed by '=' and a value, or by { and a block")
         }
     }
 
@@ -96,10 +96,10 @@ public struct HCLParser {
         case .word("true"): value = .boolean(true)
         case .word("false"): value = .boolean(false)
         case .word("null"): value = .null
-        case .word(let word): throw scanner.error("'\(word)' is no value; put texts in double quotes: \"\(word)\"")
+        case .word(let word): throw scanner.error("'\(word)' is not a valid value; put strings in double quotes: \"\(word)\"")
         case .mark(UInt8(ascii: "{")): return try object()
         case .mark(UInt8(ascii: "[")): return try list()
-        case .mark, .end: throw scanner.error("a value is wanted here: a text in double quotes, a number, true, false, a list or a block")
+        case .mark, .end: throw scanner.error("expected a value: a string in double quotes, a number, true, false, a list or a block")
         }
         try advance()
         return value
@@ -112,12 +112,12 @@ public struct HCLParser {
         try advance()
         var elements: [JSONValue] = []
         while !isNext("]") {
-            guard token != .end else { throw scanner.error("this list has no end: close it with ]", at: opening) }
+            guard token != .end else { throw scanner.error("this list is not closed: add ]", at: opening) }
             elements.append(try value())
             if isNext(",") {
                 try advance()
             } else if !isNext("]") {
-                throw scanner.error("elements of a list are separated by commas, and ] ends it")
+                throw scanner.error("expected a comma or ] after a list element")
             }
         }
         try advance()
@@ -125,13 +125,13 @@ public struct HCLParser {
     }
 }
 
-/// The members of one block, of which several may have one name.
+/// The members of one block. Several may have the same name.
 private struct Members {
     private enum Kind {
         /// A text, a number, true or false.
         case single
         case block
-        /// As it was written, or made of what has the name.
+        /// A literal list, or several members with the same name.
         case list
     }
 
@@ -155,7 +155,7 @@ private struct Members {
         }
         let more = kind == .block ? [value] : value.array ?? []
         var parts = known == .block ? [members[index].value] : members[index].value.array ?? []
-        // Else each of thousands of blocks would copy those before it.
+        // Avoids a copy-on-write copy of the list for each added block.
         members[index].value = .null
         parts += more
         members[index].value = .array(parts)

@@ -1,4 +1,4 @@
-/// Reads the smallest parts of an HCL text: white space, comments, names, strings, heredocs and numbers. Never traps, whatever the bytes.
+/// The HCL tokenizer. It reads white space, comments, names, strings, heredocs and numbers, and never traps on any input.
 struct HCLScanner {
     enum Token: Hashable {
         /// A name, or a word such as `true`.
@@ -43,12 +43,12 @@ struct HCLScanner {
         case _ where Self.isLetter(first):
             while let byte = peek(), Self.isPartOfWord(byte) { position += 1 }
             return .word(String(decoding: bytes[start..<position], as: UTF8.self))
-        case UInt8(ascii: "'"): throw error("texts stand in double quotes, not in single ones")
-        case UInt8(ascii: ":"): throw error("a name and its value are joined by '=', not by ':'")
-        case UInt8(ascii: ";"): throw error("nothing stands behind a value: take the ';' away")
+        case UInt8(ascii: "'"): throw error("strings need double quotes, not single quotes")
+        case UInt8(ascii: ":"): throw error("use '=' between a name and its value, not ':'")
+        case UInt8(ascii: ";"): throw error("unexpected ';' after a value: remove it")
         default:
             let text = String(decoding: bytes[position...].prefix(4), as: UTF8.self).first.map { "'\($0)'" } ?? "this"
-            throw error("\(text) cannot stand here; texts stand in double quotes")
+            throw error("unexpected \(text); strings need double quotes")
         }
     }
 
@@ -78,7 +78,7 @@ struct HCLScanner {
                 let opening = position
                 position += 2
                 while !(peek() == UInt8(ascii: "*") && peek(1) == UInt8(ascii: "/")) {
-                    guard peek() != nil else { throw error("this comment has no end: close it with */", at: opening) }
+                    guard peek() != nil else { throw error("this comment is not closed: add */", at: opening) }
                     position += 1
                 }
                 position += 2
@@ -92,7 +92,7 @@ struct HCLScanner {
     private mutating func string() throws(HCLError) -> String {
         position += 1
         var text: [UInt8] = []
-        // What stands between ${ and } is kept as it is, quotes included.
+        // Everything between ${ and } is kept verbatim, including quotes.
         var depth = 0
         while let byte = peek(), byte != UInt8(ascii: "\n") || depth > 0 {
             switch byte {
@@ -113,7 +113,7 @@ struct HCLScanner {
             text.append(bytes[position])
             position += 1
         }
-        throw error("this text has no end: close it with a double quote on the same line")
+        throw error("this string is not closed: add a double quote on the same line")
     }
 
     private mutating func escape(into text: inout [UInt8]) throws(HCLError) {
@@ -132,25 +132,25 @@ struct HCLScanner {
         case .some(UInt8(ascii: "0")...UInt8(ascii: "7")):
             position -= 1
             guard let byte = digits(3, radix: 8).flatMap(UInt8.init(exactly:)) else {
-                throw error("\\ is followed by the 3 octal digits of a byte, up to 377", at: place)
+                throw error("\\ must be followed by the 3 octal digits of a byte, up to 377", at: place)
             }
             text.append(byte)
         case UInt8(ascii: "x"):
             guard let byte = digits(2, radix: 16).flatMap(UInt8.init(exactly:)) else {
-                throw error("\\x is followed by the 2 hexadecimal digits of a byte", at: place)
+                throw error("\\x must be followed by the 2 hexadecimal digits of a byte", at: place)
             }
             text.append(byte)
         case UInt8(ascii: "u"), UInt8(ascii: "U"):
             let count = letter == UInt8(ascii: "u") ? 4 : 8
             guard let scalar = digits(count, radix: 16).flatMap(Unicode.Scalar.init) else {
-                throw error("\\\(count == 4 ? "u" : "U") is followed by the \(count) hexadecimal digits of a character", at: place)
+                throw error("\\\(count == 4 ? "u" : "U") must be followed by the \(count) hexadecimal digits of a character", at: place)
             }
             text += Array(String(Character(scalar)).utf8)
-        default: throw error("a backslash stands before one of a b f n r t v x u \" \\; write \\\\ for a backslash", at: place)
+        default: throw error("a backslash must be followed by one of a b f n r t v x u \" \\; write \\\\ for a backslash", at: place)
         }
     }
 
-    /// A number of exactly so many digits, which are passed over; nil when they are not there.
+    /// Consumes exactly `count` digits and returns their value, or nil if they are missing.
     private mutating func digits(_ count: Int, radix: Int) -> UInt32? {
         let digits = bytes[min(position, bytes.count)...].prefix(count)
         guard digits.count == count, digits.allSatisfy({ $0 != UInt8(ascii: "+") && $0 != UInt8(ascii: "-") }) else { return nil }
@@ -158,30 +158,30 @@ struct HCLScanner {
         return UInt32(String(decoding: digits, as: UTF8.self), radix: radix)
     }
 
-    /// `<<END`, the lines up to one that says `END`, and the blanks before that; `<<-END` takes these away from each line instead, unless
-    /// one has less, if only an empty one.
+    /// Reads a heredoc. `<<END` includes the lines up to the `END` marker, and the marker's indentation. `<<-END` instead removes that
+    /// indentation from each line, unless any line, even an empty one, has less.
     private mutating func heredoc() throws(HCLError) -> String {
-        guard peek(1) == UInt8(ascii: "<") else { throw error("'<' cannot stand here; a text of several lines begins with <<END") }
+        guard peek(1) == UInt8(ascii: "<") else { throw error("unexpected '<'; a multi-line string begins with <<END") }
         position += 2
         let isIndented = peek() == UInt8(ascii: "-")
         if isIndented { position += 1 }
         let name = takeLine().filter { $0 != 0x0D && $0 != 0x20 && $0 != 0x09 }
         guard !name.isEmpty, name.allSatisfy(Self.isPartOfWord) else {
-            throw error("<< is followed by a word, such as <<END, and the text ends at a line with that word")
+            throw error("<< must be followed by a word, such as <<END; the string ends at a line with that word")
         }
         var lines: [ArraySlice<UInt8>] = []
         while position < bytes.count {
             let line = takeLine()
             let blanks = line.prefix(while: Self.isBlank)
             if line.dropFirst(blanks.count).filter({ $0 != 0x0D }) == name {
-                // The line's end belongs to what comes behind.
+                // Leave the line ending for the next token.
                 if bytes[position - 1] == UInt8(ascii: "\n") { position -= 1 }
                 let taken = isIndented && lines.allSatisfy { $0.starts(with: blanks) } ? blanks.count : 0
                 return String(decoding: lines.flatMap { $0.dropFirst(taken) + [0x0A] } + (isIndented ? [] : blanks), as: UTF8.self)
             }
             lines.append(line)
         }
-        throw error("this text has no end: close it with a line that says \(String(decoding: name, as: UTF8.self))")
+        throw error("this string is not closed: add a line with \(String(decoding: name, as: UTF8.self))")
     }
 
     private static func isBlank(_ byte: UInt8) -> Bool { byte == 0x20 || byte == 0x09 }
@@ -206,7 +206,7 @@ struct HCLScanner {
         }
         if digits.count > 1, digits.hasPrefix("0"), digits.utf8.allSatisfy(Self.isDigit) {
             guard text.count - digits.count <= 1, let number = Int64(digits, radix: 8) else {
-                throw error("'\(text)' is no number: one that begins with 0 has digits from 0 to 7, and is octal")
+                throw error("'\(text)' is not a valid number: a leading 0 means octal, which allows only the digits 0 to 7")
             }
             return .integer(isNegative ? -number : number)
         }
@@ -217,6 +217,6 @@ struct HCLScanner {
         {
             return .real(number)
         }
-        throw error("'\(text)' is no number; texts, and times such as \"10s\", stand in double quotes")
+        throw error("'\(text)' is not a valid number; strings and durations such as \"10s\" need double quotes")
     }
 }

@@ -1,8 +1,8 @@
-/// Bytes as letters, by the standard alphabet and with padding (RFC 4648, section 4).
+/// Base64 encoding with the standard alphabet and padding (RFC 4648, section 4).
 package enum Base64 {
     private static let letters = Array("ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/".utf8)
     private static let padding = UInt8(ascii: "=")
-    /// By letter; 64 for what is none.
+    /// The value of each character, or 64 for an invalid one.
     private static let digits = (0...UInt8.max).map { UInt8(letters.firstIndex(of: $0) ?? 64) }
 
     package static func text(_ bytes: [UInt8]) -> String { String(decoding: bytes.withUnsafeBytes { encoded($0) }, as: UTF8.self) }
@@ -19,7 +19,7 @@ package enum Base64 {
         return result
     }
 
-    /// Nil for a text with other letters, or without its padding.
+    /// Nil if the text has invalid characters or lacks its padding.
     package static func decoded(_ text: [UInt8]) -> [UInt8]? {
         guard text.count % 4 == 0 else { return nil }
         let (digits, end) = (digits, text.count - text.suffix(2).reversed().prefix { $0 == padding }.count)
@@ -38,7 +38,7 @@ package enum Base64 {
     }
 }
 
-/// How blobs stand in JSON.
+/// The representation of blobs in JSON.
 package enum BlobForm: Hashable, Sendable {
     /// `[1,2,3]`, as with Corrosion.
     case numbers

@@ -1,6 +1,6 @@
 import PatinaCore
 
-/// Writes JSON for people and scripts alike, indented by two spaces: reports, and the answers of commands.
+/// Writes JSON indented by two spaces, for reports and command output that both people and scripts read.
 package struct IndentedJSONWriter {
     package private(set) var text = ""
     private var depth = 0
@@ -30,7 +30,7 @@ package struct IndentedJSONWriter {
 
     package mutating func field(_ name: String, _ value: String) { field(name, number: IndentedJSONWriter.quote(value)) }
     package mutating func field(_ name: String, _ value: Bool) { field(name, number: value ? "true" : "false") }
-    /// Whole numbers are written without a fraction, `nil` and what is no number as null.
+    /// Whole numbers are written without a fraction. Nil and non-finite values are written as null.
     package mutating func field(_ name: String, _ value: Double?) {
         field(name, number: IndentedJSONWriter.number(value))
     }
@@ -55,7 +55,7 @@ package struct IndentedJSONWriter {
         isFirst = false
     }
 
-    /// A number as JSON has it.
+    /// Formats a number as JSON.
     package static func number(_ value: Double?) -> String {
         guard let value, value.isFinite else { return "null" }
         return value == value.rounded() && abs(value) < 1e15 ? "\(Int64(value))" : "\(value)"
@@ -64,7 +64,7 @@ package struct IndentedJSONWriter {
     /// Seconds with six decimals.
     package static func seconds(_ duration: Duration) -> Double { Double(duration.nanoseconds / 1_000) / 1_000_000 }
 
-    /// A string as JSON has it.
+    /// Quotes a string as JSON.
     package static func quote(_ text: String) -> String {
         var writer = JSONWriter()
         writer.string(text)

@@ -1,10 +1,10 @@
-/// The encodings in which people and their editors save JSON. RFC 8259 has UTF-8 without a mark; others put a byte order mark before it, or
-/// write UTF-16.
+/// Converts JSON input to plain UTF-8. RFC 8259 requires UTF-8 without a byte order mark, but some editors add one or write UTF-16.
 enum JSONEncoding {
-    /// Bytes of a text in UTF-16 that is read. It takes some times as many while it becomes UTF-8, and whoever sends more is a program.
+    /// The maximum size of UTF-16 input. Conversion needs several times as much memory, and larger bodies come from programs, which can
+    /// send UTF-8.
     static let largestUTF16 = 4 << 20
 
-    /// - Returns: the text as UTF-8, and how many bytes of that are a mark before it. What is no text stays as it is.
+    /// - Returns: the text as UTF-8, and the length of its byte order mark. Invalid input is returned unchanged.
     static func decoded(_ bytes: [UInt8]) -> (bytes: [UInt8], mark: Int) {
         if bytes.starts(with: [0xEF, 0xBB, 0xBF]) { return (bytes, 3) }
         guard isWide(bytes), bytes.count % 2 == 0, bytes.count <= largestUTF16 else { return (bytes, 0) }
@@ -18,7 +18,7 @@ enum JSONEncoding {
         return (Array(text.utf8), 0)
     }
 
-    /// Whether a text begins as UTF-16 does, and JSON in UTF-8 never: with a mark, or with half of a letter that is zero.
+    /// True if the input starts with a UTF-16 byte order mark or has a zero in its first two bytes, which UTF-8 JSON never does.
     static func isWide(_ bytes: [UInt8]) -> Bool {
         guard bytes.count >= 2 else { return false }
         return (bytes[0] == 0) != (bytes[1] == 0) || (bytes[0] == 0xFF && bytes[1] == 0xFE) || (bytes[0] == 0xFE && bytes[1] == 0xFF)

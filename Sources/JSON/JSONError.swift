@@ -1,6 +1,6 @@
-/// Why a JSON text was refused.
+/// Why JSON input was rejected, with the position of the problem.
 public struct JSONError: Error, Hashable, Sendable, CustomStringConvertible {
-    /// What kind of mistake it is: HTTP answers 400 to the first and 422 to the second.
+    /// The kind of error. The HTTP API responds with 400 to the first and 422 to the second.
     public enum Kind: Hashable, Sendable {
         /// The text is not JSON.
         case syntax
@@ -13,7 +13,7 @@ public struct JSONError: Error, Hashable, Sendable, CustomStringConvertible {
     public let reason: String
     /// Where, in bytes from the start of the text.
     public let offset: Int
-    /// Where, for people: both count from 1, columns in bytes.
+    /// Line and column both count from 1, and columns are in bytes.
     public let line: Int
     public let column: Int
 

@@ -1,15 +1,15 @@
 import PatinaCore
 
-/// Reads a JSON text (RFC 8259) from its start to its end, one value at a time, without building a tree.
+/// A streaming JSON parser (RFC 8259) that reads one value at a time without building a tree.
 ///
-/// Foundation's decoder cannot tell `1` from `1.0` nor say which numbers fit 64 bits, and both matter here: an integer
-/// is bound as INTEGER, everything else as REAL. Never traps, whatever the bytes; nesting is bounded by `depthLimit`. Takes a byte order
-/// mark, and UTF-16, as editors save them.
+/// Foundation's decoder can neither tell `1` from `1.0` nor say which numbers fit in 64 bits. Both matter here, because an integer is bound
+/// as INTEGER and every other number as REAL. The parser never traps on any input, limits nesting to `depthLimit`, and accepts a byte order
+/// mark and UTF-16.
 public struct JSONReader {
-    /// Arrays and objects inside each other at most.
+    /// The maximum nesting of arrays and objects.
     public static let depthLimit = 128
 
-    /// What the next value is, told by its first character.
+    /// The type of the next value, determined from its first character.
     public enum Kind: Hashable, Sendable {
         case null, boolean, number, string, array, object
 
@@ -26,16 +26,16 @@ public struct JSONReader {
         }
     }
 
-    /// A number as it was written: an integer that fits 64 bits with sign, or anything else.
+    /// A number, distinguishing signed 64-bit integers from all others.
     public enum Number: Hashable, Sendable {
         case integer(Int64)
         case real(Double)
     }
 
     private let bytes: [UInt8]
-    /// Bytes that were taken.
+    /// The number of bytes consumed.
     public private(set) var position: Int
-    /// Where the text begins, behind a mark.
+    /// The offset of the text after any byte order mark.
     private let start: Int
     private var depth = 0
 
@@ -45,17 +45,17 @@ public struct JSONReader {
         position = start
     }
 
-    /// What was taken since a position, as a whole number that fits 64 bits without a sign alone.
+    /// The bytes consumed since a position, parsed as an unsigned 64-bit integer.
     func unsigned(from start: Int) -> UInt64? { UInt64(String(decoding: bytes[start..<position], as: UTF8.self)) }
 
     // MARK: Values
 
-    /// Looks at the next value without taking it.
+    /// Returns the type of the next value without consuming it.
     public mutating func peek() throws(JSONError) -> Kind {
         skipWhitespace()
         guard position < bytes.count else { throw syntax("a value is missing: the text ends here") }
         if position == start, JSONEncoding.isWide(bytes) {
-            throw syntax("the text is UTF-16, and damaged or longer than \(JSONEncoding.largestUTF16 >> 20) MiB: save it as UTF-8")
+            throw syntax("the text is UTF-16 and is corrupted or longer than \(JSONEncoding.largestUTF16 >> 20) MiB: save it as UTF-8")
         }
         switch bytes[position] {
         case UInt8(ascii: "\""): return .string
@@ -68,7 +68,7 @@ public struct JSONReader {
         }
     }
 
-    // Each of these takes one value and throws a `shape` error, without taking anything, when the next value is of another kind.
+    // Each of these consumes one value. If the next value has another type, it throws a `shape` error and consumes nothing.
 
     public mutating func readNull() throws(JSONError) { try readWord("null", as: .null) }
 
@@ -101,7 +101,7 @@ public struct JSONReader {
         return Array(bytes[start..<position])
     }
 
-    /// Why a text is no JSON; nil when it is.
+    /// Why the input is not valid JSON, or nil if it is.
     public static func mistake(in text: [UInt8]) -> JSONError? {
         do throws(JSONError) {
             var reader = JSONReader(text)
@@ -134,14 +134,14 @@ public struct JSONReader {
             guard position < bytes.count, bytes[position] == UInt8(ascii: "\"") else { throw syntax("a key is missing: keys are strings") }
             let key = String(decoding: try scanString(), as: UTF8.self)
             skipWhitespace()
-            guard position < bytes.count, bytes[position] == UInt8(ascii: ":") else { throw syntax("a colon is missing behind a key") }
+            guard position < bytes.count, bytes[position] == UInt8(ascii: ":") else { throw syntax("a colon is missing after a key") }
             position += 1
             try member(&self, key)
             if try !takeComma(orClosing: UInt8(ascii: "}"), of: "object") { return }
         }
     }
 
-    /// Takes a value of any kind and forgets it. What is skipped must still be JSON.
+    /// Skips a value of any type. It must still be valid JSON.
     public mutating func skipValue() throws(JSONError) {
         switch try peek() {
         case .null: try readNull()
@@ -153,10 +153,10 @@ public struct JSONReader {
         }
     }
 
-    /// Demands that nothing but white space is left.
+    /// Requires that only white space remains.
     public mutating func finish() throws(JSONError) {
         skipWhitespace()
-        guard position == bytes.count else { throw syntax("unexpected characters behind the value") }
+        guard position == bytes.count else { throw syntax("unexpected characters after the value") }
     }
 
     /// The text is JSON so far, but not what is expected here.
@@ -175,7 +175,7 @@ public struct JSONReader {
 
     private mutating func expect(_ kind: Kind) throws(JSONError) {
         let found = try peek()
-        guard found == kind else { throw shape("\(kind.name) is expected, this is \(found.name)") }
+        guard found == kind else { throw shape("expected \(kind.name), found \(found.name)") }
     }
 
     private mutating func skipWhitespace() {
@@ -188,7 +188,7 @@ public struct JSONReader {
     }
 
     private mutating func enter() throws(JSONError) {
-        guard depth < Self.depthLimit else { throw syntax("more than \(Self.depthLimit) arrays and objects inside each other") }
+        guard depth < Self.depthLimit else { throw syntax("more than \(Self.depthLimit) nested arrays and objects") }
         depth += 1
         position += 1
     }
@@ -221,7 +221,7 @@ public struct JSONReader {
         let matches =
             position + length <= bytes.count
             && word.withUTF8Buffer { expected in (0..<length).allSatisfy { bytes[position + $0] == expected[$0] } }
-        guard matches else { throw syntax("an unknown word (only null, true and false are)") }
+        guard matches else { throw syntax("an unknown word (only null, true and false are valid)") }
         position += length
     }
 
@@ -252,7 +252,7 @@ public struct JSONReader {
             if position < bytes.count, bytes[position] == UInt8(ascii: "+") || bytes[position] == UInt8(ascii: "-") { position += 1 }
             try scanSomeDigits()
         }
-        // "-0" is no integer: it has a sign that only a float can keep.
+        // "-0" is not an integer, because only a float can keep its sign.
         if isInteger, !overflow, !(isNegative && magnitude == 0) {
             if !isNegative, magnitude <= UInt64(Int64.max) { return .integer(Int64(magnitude)) }
             if isNegative, magnitude <= UInt64(Int64.max) + 1 { return .integer(Int64(truncatingIfNeeded: 0 &- magnitude)) }
@@ -343,7 +343,7 @@ public struct JSONReader {
         guard position + 4 <= bytes.count else { throw syntax("the text ends inside a string") }
         var value: UInt32 = 0
         for _ in 0..<4 {
-            guard let digit = hexadecimalValue(bytes[position]) else { throw syntax("\\u wants four hexadecimal digits") }
+            guard let digit = hexadecimalValue(bytes[position]) else { throw syntax("\\u needs four hexadecimal digits") }
             value = value << 4 | UInt32(digit)
             position += 1
         }

@@ -1,4 +1,4 @@
-/// A JSON value as a tree: for small documents such as admin frames and configuration dumps. Rows are never held like this.
+/// A JSON value as a tree, for small documents such as admin frames and configuration dumps. Rows are never stored this way.
 public indirect enum JSONValue: Hashable, Sendable {
     case null
     case boolean(Bool)
@@ -25,7 +25,7 @@ public indirect enum JSONValue: Hashable, Sendable {
     /// An object from its members in order.
     public static func members(_ members: (String, JSONValue)...) -> JSONValue { .object(members.map { Member($0.0, $0.1) }) }
 
-    /// Reads one value; refuses anything behind it.
+    /// Parses one value and rejects any trailing input.
     public init(json: [UInt8]) throws(JSONError) {
         var reader = JSONReader(json)
         self = try JSONValue(&reader)
@@ -102,7 +102,7 @@ public indirect enum JSONValue: Hashable, Sendable {
         return writer.bytes
     }
 
-    /// Appends the value; `indentation` is the depth at which it stands, nil for no white space.
+    /// Appends the value. `indentation` is its nesting depth, or nil for compact output.
     public func write(to writer: inout JSONWriter, indentation: Int? = nil) {
         switch self {
         case .null: writer.null()

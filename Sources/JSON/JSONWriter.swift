@@ -5,13 +5,13 @@ public struct JSONWriter {
     /// What was written, as UTF-8.
     public private(set) var bytes: [UInt8] = []
 
-    /// - Parameter capacity: bytes for which room is made.
+    /// - Parameter capacity: the number of bytes to reserve.
     public init(capacity: Int = 0) { bytes.reserveCapacity(capacity) }
 
     /// Bytes that were written and not taken.
     public var count: Int { bytes.count }
 
-    /// What was written, which is forgotten here; room is made for as much again, within limits.
+    /// Returns the output and resets the writer, reserving a similar capacity up to a limit.
     public mutating func take() -> [UInt8] {
         var next: [UInt8] = []
         if bytes.count >= 4_096 { next.reserveCapacity(min(bytes.capacity, 1 << 20)) }
@@ -70,7 +70,7 @@ public struct JSONWriter {
     /// Seconds, as a real number.
     public mutating func seconds(_ duration: Duration) { real(Double(duration.nanoseconds) / 1e9) }
 
-    /// `ActorID.hexadecimal` without the arrays and the string that it makes: the answer of each transaction has it.
+    /// Writes `ActorID.hexadecimal` without allocating, because every transaction response contains it.
     package mutating func actor(_ actor: ActorID) {
         withUnsafeTemporaryAllocation(of: UInt8.self, capacity: 34) { text in
             text.initialize(repeating: UInt8(ascii: "\""))
@@ -93,7 +93,7 @@ public struct JSONWriter {
     /// As above.
     public mutating func text(_ utf8: UnsafeRawBufferPointer) {
         utf8.withMemoryRebound(to: UInt8.self) { text in
-            // Without a branch for each byte: nearly all text has nothing that is written otherwise.
+            // Scan without a branch per byte, because nearly all text needs no escaping.
             var special: UInt8 = 0
             for byte in text {
                 let isWrittenOtherwise = byte < 0x20 || byte == UInt8(ascii: "\"") || byte == UInt8(ascii: "\\")
@@ -146,7 +146,7 @@ public struct JSONWriter {
         if case .blob(let data) = value { data.withUnsafeBytes { blob($0, as: form) } } else { self.value(value) }
     }
 
-    /// Values that `ValueCodec` wrote, as an array. Ends early where they are damaged.
+    /// Writes values encoded by `ValueCodec` as an array. It stops early if they are corrupted.
     public mutating func values(encoded: [UInt8]) {
         var reader = ByteReader(encoded)
         bytes.append(UInt8(ascii: "["))
@@ -177,7 +177,7 @@ public struct JSONWriter {
         bytes.append(UInt8(ascii: "]"))
     }
 
-    /// An array of texts. Callers in other modules would run `array` without knowing its types, which takes ten times as long.
+    /// Writes an array of strings. From another module, `array` would run unspecialised and take ten times as long.
     public mutating func strings(_ texts: [String]) { array(texts) { $0.string($1) } }
 
     private mutating func quote(_ utf8: UnsafeBufferPointer<UInt8>) {

@@ -11,7 +11,7 @@ import PatinaCore
 ///
 /// In the last form `params` wins when both are given; other keys are ignored. `TypedStatement` is one more.
 public enum StatementDecoder {
-    /// Parameters of one statement. No SQLite that is built as usual takes more, and each costs many times the bytes of a digit.
+    /// The maximum number of parameters in a statement. Common SQLite builds accept no more, and each takes far more memory than its JSON.
     public static let parameterLimit = 250_000
 
     /// The body of `POST /v1/transactions`: an array of statements, which may be empty.
@@ -19,17 +19,17 @@ public enum StatementDecoder {
         var statements: [Statement] = []
         try readStatements(body) { next in
             var next = next
-            // Most are like the one before, but for their parameters: they share its text.
+            // Consecutive statements usually differ only in their parameters, so they share the SQL string.
             if let last = statements.last, last.sql == next.sql { next.sql = last.sql }
             statements.append(next)
         }
         return statements
     }
 
-    /// As above, for a large body: what becomes of it takes little more memory than its bytes, and so much for each statement.
+    /// As above, for a large body. It needs little more memory than the body, plus a constant per statement.
     ///
-    /// - Parameter limit: statements at most.
-    /// - Returns: nil when there are more.
+    /// - Parameter limit: the maximum number of statements.
+    /// - Returns: nil if there are more.
     public static func statements(_ body: [UInt8], atMost limit: Int) throws(JSONError) -> [Statement]? {
         var statements = StatementCollector()
         var isOver = false
@@ -42,7 +42,7 @@ public enum StatementDecoder {
     private static func readStatements(_ body: [UInt8], _ take: (Statement) -> Void) throws(JSONError) {
         var reader = JSONReader(body)
         let kind = try reader.peek()
-        guard kind == .array else { throw reader.shape("an array of statements is expected, this is \(kind.name)") }
+        guard kind == .array else { throw reader.shape("expected an array of statements, found \(kind.name)") }
         var room: Int? = TypedStatement.repeatedBytes
         try reader.readArray { (reader) throws(JSONError) in try read(&reader, room: &room, take) }
         try reader.finish()
@@ -64,7 +64,7 @@ public enum StatementDecoder {
         case .array: take(try arrayForm(&reader))
         case .object: try objectForm(&reader, room: &room, take)
         case .null, .boolean, .number:
-            throw reader.shape("a statement is a string, an array or an object, this is \(try reader.peek().name)")
+            throw reader.shape("a statement must be a string, an array or an object, not \(try reader.peek().name)")
         }
     }
 
@@ -81,13 +81,13 @@ public enum StatementDecoder {
             case (2, .object), (3, .object): fields.named = try named(&reader)
             case (2, .null), (3, .null): try reader.readNull()
             case (2, let kind):
-                throw reader.shape("parameters are an array or an object, this is \(kind.name): write [\"SELECT ?1, ?2\", [1, 2]]")
-            case (3, let kind): throw reader.shape("named parameters are an object, this is \(kind.name)")
+                throw reader.shape("parameters must be an array or an object, not \(kind.name): write [\"SELECT ?1, ?2\", [1, 2]]")
+            case (3, let kind): throw reader.shape("named parameters must be an object, not \(kind.name)")
             case (_, _): throw reader.shape("a statement has at most three parts: SQL, parameters, named parameters")
             }
         }
         guard let sql, count >= 2 else {
-            throw reader.shape("a statement as an array has parameters: write [\"SELECT ?1\", [1]], or the SQL alone as a string")
+            throw reader.shape("a statement in array form needs parameters: write [\"SELECT ?1\", [1]], or the SQL alone as a string")
         }
         return Statement(sql, fields.parameters)
     }
@@ -111,14 +111,14 @@ public enum StatementDecoder {
             case ("query", _): sql = try reader.readString()
             case (_, .null): try reader.readNull()
             case ("params", .array): fields.positional = try positional(&reader)
-            case ("params", let kind): throw reader.shape("\"params\" is an array, this is \(kind.name): names go to \"named_params\"")
+            case ("params", let kind): throw reader.shape("\"params\" must be an array, not \(kind.name): use \"named_params\" for names")
             case (_, .object): fields.named = try named(&reader)
-            case (_, let kind): throw reader.shape("\"named_params\" is an object, this is \(kind.name)")
+            case (_, let kind): throw reader.shape("\"named_params\" must be an object, not \(kind.name)")
             }
         }
         if let sql { return take(Statement(sql, fields.parameters)) }
         guard seen.isEmpty, try typed.read(room: &room, take) else {
-            throw reader.shape("a statement as an object has the key \"query\"")
+            throw reader.shape("a statement in object form needs the key \"query\"")
         }
     }
 

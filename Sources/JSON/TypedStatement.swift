@@ -1,15 +1,16 @@
 import PatinaCore
 
-/// The form of a statement in which blobs travel as such, and SQL once for many rows:
+/// The statement form that supports base64 blobs, and one SQL text for many rows:
 ///
 /// ```json
 /// {"sql": "INSERT INTO files VALUES (?, ?)", "args": [1, {"base64": "AQID"}]}
 /// {"sql": "DELETE FROM files WHERE id = ?", "many": [[1], [2]]}
 /// ```
 ///
-/// It lacks the key `query` on purpose. An agent that does not know it refuses it, where it would store an object as text.
+/// It deliberately has no `query` key, so that an older agent rejects it instead of storing a blob object as text.
 struct TypedStatement {
-    /// Bytes of SQL that `many` may stand for in one body: each statement's is looked at, also where nothing can end that.
+    /// The maximum total bytes of SQL that `many` may expand to in one body. Each statement's SQL is scanned, and that cannot always be
+    /// interrupted.
     static let repeatedBytes = 256 << 20
 
     // Where the values begin. They are read once it is known that the object is of this form.
@@ -18,7 +19,7 @@ struct TypedStatement {
     private var many: JSONReader?
     private var isTwice = false
 
-    /// Takes note of a member that the reader is about to pass over.
+    /// Remembers a member that the reader is about to skip.
     mutating func note(_ key: String, at reader: JSONReader) {
         switch key {
         case "sql": (isTwice, sql) = (isTwice || sql != nil, reader)
@@ -28,22 +29,22 @@ struct TypedStatement {
         }
     }
 
-    /// Gives its statements; false when the object is not of this form.
+    /// Passes each statement to `take`. Returns false if the object is not of this form.
     ///
-    /// - Parameter room: what is left of `repeatedBytes`; nil where one statement is expected.
+    /// - Parameter room: the remainder of `repeatedBytes`, or nil if only one statement is allowed.
     func read(room: inout Int?, _ take: (Statement) -> Void) throws(JSONError) -> Bool {
         guard var text = sql, var reader = one ?? many else { return false }
-        guard !isTwice else { throw reader.shape("a statement has \"sql\" once, and either \"args\" or \"many\"") }
+        guard !isTwice else { throw reader.shape("a statement needs \"sql\" exactly once, and either \"args\" or \"many\"") }
         let sql = try text.readString()
         guard many != nil else {
             take(Statement(sql, try Self.parameters(&reader)))
             return true
         }
-        guard var left = room else { throw reader.shape("\"many\" is for transactions: a query has \"args\"") }
+        guard var left = room else { throw reader.shape("\"many\" works only in transactions: use \"args\" in a query") }
         try reader.readArray { (reader) throws(JSONError) in
             left -= sql.utf8.count
             guard left >= 0 else {
-                throw reader.shape("\"many\" stands for more than \(Self.repeatedBytes >> 20) MiB of SQL: make several transactions of it")
+                throw reader.shape("\"many\" expands to more than \(Self.repeatedBytes >> 20) MiB of SQL: split it into several transactions")
             }
             take(Statement(sql, try Self.parameters(&reader)))
         }
@@ -55,12 +56,12 @@ struct TypedStatement {
         switch try reader.peek() {
         case .array: .positional(try StatementDecoder.positional(&reader, isTyped: true))
         case .object: .named(try StatementDecoder.named(&reader, isTyped: true))
-        case let kind: throw reader.shape("parameters are an array or an object, this is \(kind.name)")
+        case let kind: throw reader.shape("parameters must be an array or an object, not \(kind.name)")
         }
     }
 
     static func value(_ reader: inout JSONReader) throws(JSONError) -> Value {
-        guard try reader.peek() != .array else { throw reader.shape("beside \"sql\" a blob is {\"base64\": \"…\"}, and JSON is a string") }
+        guard try reader.peek() != .array else { throw reader.shape("with \"sql\", write a blob as {\"base64\": \"…\"} and JSON as a string") }
         return try StatementDecoder.cell(&reader)
     }
 }
@@ -69,7 +70,7 @@ extension StatementDecoder {
     /// A value of a row, whose blobs may be of either `BlobForm`.
     package static func cell(_ reader: inout JSONReader) throws(JSONError) -> Value {
         guard try reader.peek() == .object else { return try parameter(&reader) }
-        let expected = "an object is a blob here, {\"base64\": \"AQID\"} with padding and without line breaks; JSON is a string"
+        let expected = "an object must be a blob here, such as {\"base64\": \"AQID\"}, with padding and without line breaks; write JSON as a string"
         var blob: [UInt8]?
         try reader.readObject { (reader, key) throws(JSONError) in
             guard key == "base64", blob == nil, let bytes = Base64.decoded(try reader.readText()) else { throw reader.shape(expected) }

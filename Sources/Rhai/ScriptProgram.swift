@@ -1,11 +1,11 @@
-/// A script that has been read and can run, as often as wanted.
+/// A parsed script, which can be run any number of times.
 public struct ScriptProgram {
     let body: any ScriptNode
     let functions: [FunctionKey: ScriptFunction]
     let slotCount: Int
     /// Variables at the top of the script, by where they are.
     private let variables: [any PlaceNode]
-    /// Tags of a template that are never closed. They reach to its end, which is hardly ever meant.
+    /// Template tags that are never closed. They extend to the end of the template, which is rarely intended.
     public let unclosedTags: [ScriptPosition]
     private let limits: ScriptLimits
 
@@ -17,7 +17,7 @@ public struct ScriptProgram {
         case template
     }
 
-    /// Reads a script; throws what is wrong with it, and where.
+    /// Parses a script, and throws its first syntax error.
     public init(_ source: String, _ form: Form = .script, limits: ScriptLimits = ScriptLimits()) throws(ScriptError) {
         do {
             let lexer = ScriptLexer(source, limits: limits, isTemplate: form == .template)
@@ -72,7 +72,7 @@ public struct ScriptProgram {
 
     // MARK: Texts that a running script reads
 
-    /// A text for `eval`, which must not define functions.
+    /// Parses code for `eval`, which must not define functions.
     static func parse(evaluated text: String, _ frame: Frame) throws(Stop) -> ScriptProgram {
         let program = try parse(ScriptLexer(text.trimmed(), limits: frame.run.limits), frame)
         guard program.functions.count == frame.module.functions.count else {
@@ -98,7 +98,7 @@ public struct ScriptProgram {
         return try value(inner)
     }
 
-    /// Runs a script that another one imports, and collects what that one may see.
+    /// Runs an imported script and collects its exports.
     static func load(_ source: String, named name: String, _ run: Run) throws(Stop) -> ScriptModule {
         let program: ScriptProgram
         do {

@@ -1,7 +1,7 @@
-/// The text of a file as people and their editors save it: UTF-8, or UTF-16 of either byte order, with a byte order mark or without, and
-/// with the line ends of any system.
+/// Decodes text files as editors save them: UTF-8 or UTF-16 in either byte order, with or without a byte order mark, and with any line
+/// endings.
 public enum SavedText {
-    /// Why bytes are no text. `line` and `column` count from 1, the column in characters.
+    /// Why a file is not valid text. `line` and `column` count from 1, and the column is in characters.
     public struct Mistake: Error, Hashable, Sendable, CustomStringConvertible {
         public let line: Int
         public let column: Int
@@ -11,9 +11,9 @@ public enum SavedText {
         public var description: String { "line \(line), column \(column): \(reason)" }
     }
 
-    /// The text, with line feeds for line ends and without byte order marks.
+    /// Decodes the bytes, normalises line endings to line feeds, and removes byte order marks.
     ///
-    /// - Parameter keepsLineEnds: leaves line ends as they are.
+    /// - Parameter keepsLineEnds: leaves line endings unchanged.
     public static func decode(_ bytes: [UInt8], keepsLineEnds: Bool = false) throws(Mistake) -> String {
         let text = try decoded(bytes)
         return keepsLineEnds ? String(text.unicodeScalars.drop { $0 == "\u{FEFF}" }) : cleaned(text)
@@ -25,12 +25,12 @@ public enum SavedText {
         }
         if bytes.starts(with: [0xFF, 0xFE]) { return try decode16(bytes[2...], littleEndian: true) }
         if bytes.starts(with: [0xFE, 0xFF]) { return try decode16(bytes[2...], littleEndian: false) }
-        // No text begins with a NUL, or has one as its second byte, unless these are halves of a letter.
+        // A NUL in one of the first two bytes indicates UTF-16.
         if bytes.count >= 2, bytes.count % 2 == 0, (bytes[0] == 0) != (bytes[1] == 0) {
             return try decode16(bytes[...], littleEndian: bytes[1] == 0)
         }
         guard let text = String(validating: bytes, as: UTF8.self) else { throw invalid(bytes) }
-        if let place = bytes.firstIndex(of: 0) { throw mistake("a NUL byte: this is no text file", at: place, in: bytes) }
+        if let place = bytes.firstIndex(of: 0) { throw mistake("unexpected NUL byte: this is not a text file", at: place, in: bytes) }
         return text
     }
 
@@ -42,13 +42,13 @@ public enum SavedText {
             return littleEndian ? second << 8 | first : first << 8 | second
         }
         if bytes.count % 2 == 0, !units.contains(0), let text = String(validating: units, as: UTF16.self) { return text }
-        // The first character that is none: what comes before it says where it is.
+        // Find the first invalid code unit. The text before it gives its position.
         var decoder = UTF16()
         var iterator = units.makeIterator()
         var before = ""
         while case .scalarValue(let scalar) = decoder.decode(&iterator), scalar.value != 0 { before.unicodeScalars.append(scalar) }
         let text = Array(before.utf8)
-        throw mistake("the file is UTF-16 and damaged here; save it as UTF-8", at: text.count, in: text)
+        throw mistake("the file is UTF-16 and is corrupted here; save it as UTF-8", at: text.count, in: text)
     }
 
     // MARK: UTF-8
@@ -58,10 +58,10 @@ public enum SavedText {
         let byte = bytes[place]
         let digits = String(byte, radix: 16, uppercase: true)
         guard let letter = windowsLetter(byte) else {
-            return mistake("the byte 0x\(digits) is no UTF-8 text; save the file as UTF-8", at: place, in: bytes)
+            return mistake("the byte 0x\(digits) is not valid UTF-8; save the file as UTF-8", at: place, in: bytes)
         }
         return mistake(
-            "the byte 0x\(digits) is no UTF-8 text; the file looks like Windows-1252, where it is '\(letter)': save it as UTF-8", at: place,
+            "the byte 0x\(digits) is not valid UTF-8; the file looks like Windows-1252, where it is '\(letter)': save it as UTF-8", at: place,
             in: bytes)
     }
 
@@ -74,7 +74,7 @@ public enum SavedText {
         return min(count, bytes.count - 1)
     }
 
-    /// What the bytes from 0x80 to 0x9F are in Windows-1252; a space where they are nothing.
+    /// The Windows-1252 characters for the bytes 0x80 to 0x9F, with a space for unassigned bytes.
     private static let windowsLetters = Array("€ ‚ƒ„…†‡ˆ‰Š‹Œ Ž  ‘’“”•–—˜™š›œ žŸ")
 
     private static func windowsLetter(_ byte: UInt8) -> Character? {
@@ -98,7 +98,7 @@ public enum SavedText {
         return Mistake(line: line, column: column, reason: reason)
     }
 
-    /// One line end, and no byte order marks: one in the midst of a text was the beginning of a file that was appended.
+    /// Normalises line endings and removes all byte order marks. One in the middle of a text comes from concatenating files.
     private static func cleaned(_ text: String) -> String {
         let hasMark = text.utf8.contains(0xEF) && text.unicodeScalars.contains("\u{FEFF}")
         guard hasMark || text.utf8.contains(0x0D) else { return text }

@@ -1,9 +1,8 @@
-/// Finds what somebody meant to write.
+/// Suggests the intended word for a misspelt key or name.
 public enum Spelling {
-    /// The candidate with the smallest edit distance to `word`; nil when none is near enough to be worth a guess. The first
-    /// of equals wins.
+    /// The candidate with the smallest edit distance to `word`, or nil if none is close enough. Ties go to the first.
     ///
-    /// - Parameter slips: this many edits are always near enough; a third of the word's bytes is, too.
+    /// - Parameter slips: this many edits always count as close enough, as does a third of the word's length in bytes.
     public static func nearest(to word: String, among candidates: [String], slips: Int = 2) -> String? {
         var best: (distance: Int, candidate: String)?
         for candidate in candidates {

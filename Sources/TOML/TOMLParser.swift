@@ -1,19 +1,19 @@
-/// Parses TOML 1.1 (https://toml.io/en/v1.1.0), which has everything that TOML 1.0 has.
+/// Parses TOML 1.1 (https://toml.io/en/v1.1.0), which is a superset of TOML 1.0.
 public enum TOMLParser {
-    /// Tables and arrays inside each other, and parts of a key, at most.
+    /// The maximum nesting of tables and arrays, and the maximum number of parts in a key.
     public static let depthLimit = 64
 
-    /// - Throws: `TOMLError` with the place of the first mistake.
+    /// - Throws: `TOMLError` with the position of the first error.
     public static func parse(_ text: String) throws(TOMLError) -> TOMLTable {
         var document = Document(scanner: TOMLScanner(text))
         try document.parse()
         return document.root.value
     }
 
-    /// A table while it is being built, and how it came to be: that decides what may still be added to it.
+    /// A table under construction. How it was defined determines what may still be added to it.
     private final class Node {
         enum Origin {
-            /// A step on the way to another table: `[a.b]` makes `a`. Its own header may follow.
+            /// Implied by a nested table, as `a` is by `[a.b]`. Its own header may follow.
             case implied
             /// `[a]`
             case header
@@ -32,7 +32,7 @@ public enum TOMLParser {
 
         var origin: Origin
         var keys: [(name: String, line: Int)] = []
-        /// By the code points of their keys, which is how TOML compares them. To Swift two texts are equal that look the same.
+        /// Keyed by bytes, because TOML compares keys by code point, whereas Swift strings use canonical equivalence.
         private var contents: [[UInt8]: Content] = [:]
 
         init(_ origin: Origin) { self.origin = origin }
@@ -72,7 +72,7 @@ public enum TOMLParser {
                 if byte == UInt8(ascii: "[") { current = try header() } else { try pair(into: current) }
                 scanner.skipBlanks()
                 try scanner.skipComment()
-                guard try scanner.takeLineEnd() || scanner.isAtEnd else { throw scanner.error("the line should end here") }
+                guard try scanner.takeLineEnd() || scanner.isAtEnd else { throw scanner.error("expected the end of the line") }
             }
         }
 
@@ -82,7 +82,7 @@ public enum TOMLParser {
             var path = [try scanner.key()]
             scanner.skipBlanks()
             while scanner.take(UInt8(ascii: ".")) {
-                guard path.count < depthLimit else { throw scanner.error("a key of more than \(depthLimit) parts") }
+                guard path.count < depthLimit else { throw scanner.error("a key has more than \(depthLimit) parts") }
                 scanner.skipBlanks()
                 path.append(try scanner.key())
                 scanner.skipBlanks()
@@ -97,7 +97,7 @@ public enum TOMLParser {
             scanner.skipBlanks()
             let (path, start) = try keyPath()
             guard scanner.take(UInt8(ascii: "]")), !isArray || scanner.take(UInt8(ascii: "]")) else {
-                throw scanner.error("the header of a table is not closed")
+                throw scanner.error("the table header is not closed")
             }
             let line = scanner.line(at: opening)
             var node = root
@@ -109,7 +109,7 @@ public enum TOMLParser {
                     let next = Node(.implied)
                     node.insert(name, .table(next), line: line)
                     node = next
-                case .table, .value: throw scanner.error("\(name) has a value already and is no table", at: start)
+                case .table, .value: throw scanner.error("\(name) already has a value that is not a table", at: start)
                 }
             }
             let name = path[path.count - 1]
@@ -137,9 +137,9 @@ public enum TOMLParser {
         /// `a.b = 1`. `depth` counts the values around it.
         private mutating func pair(into table: Node, depth: Int = 0) throws(TOMLError) {
             let (path, start) = try keyPath()
-            guard scanner.take(UInt8(ascii: "=")) else { throw scanner.error("a = is missing behind the key") }
+            guard scanner.take(UInt8(ascii: "=")) else { throw scanner.error("expected = after the key") }
             guard depth + path.count <= depthLimit else {
-                throw scanner.error("more than \(depthLimit) tables inside each other", at: start)
+                throw scanner.error("more than \(depthLimit) nested tables", at: start)
             }
             scanner.skipBlanks()
             let line = scanner.line(at: start)
@@ -151,7 +151,7 @@ public enum TOMLParser {
                     let next = Node(.dotted)
                     node.insert(name, .table(next), line: line)
                     node = next
-                case .table, .tables, .value: throw scanner.error("\(name) is defined already and cannot be added to here", at: start)
+                case .table, .tables, .value: throw scanner.error("\(name) is already defined and cannot be extended here", at: start)
                 }
             }
             let name = path[path.count - 1]
@@ -174,35 +174,35 @@ public enum TOMLParser {
         }
 
         private mutating func array(depth: Int) throws(TOMLError) -> [TOMLValue] {
-            guard depth <= depthLimit else { throw scanner.error("more than \(depthLimit) arrays and tables inside each other") }
+            guard depth <= depthLimit else { throw scanner.error("more than \(depthLimit) nested arrays and tables") }
             let opening = scanner.position
             scanner.advance()
             var elements: [TOMLValue] = []
             while true {
                 try scanner.skipLines()
-                guard !scanner.isAtEnd else { throw scanner.error("an array that is not closed", at: opening) }
+                guard !scanner.isAtEnd else { throw scanner.error("the array is not closed", at: opening) }
                 if scanner.take(UInt8(ascii: "]")) { return elements }
                 elements.append(try value(depth: depth))
                 try scanner.skipLines()
                 if scanner.take(UInt8(ascii: ",")) { continue }
-                guard scanner.take(UInt8(ascii: "]")) else { throw scanner.error("a comma or the end of the array is missing") }
+                guard scanner.take(UInt8(ascii: "]")) else { throw scanner.error("expected a comma or the end of the array") }
                 return elements
             }
         }
 
         private mutating func inlineTable(depth: Int) throws(TOMLError) -> Node {
-            guard depth <= depthLimit else { throw scanner.error("more than \(depthLimit) arrays and tables inside each other") }
+            guard depth <= depthLimit else { throw scanner.error("more than \(depthLimit) nested arrays and tables") }
             let opening = scanner.position
             scanner.advance()
             let table = Node(.header)
             while true {
                 try scanner.skipLines()
-                guard !scanner.isAtEnd else { throw scanner.error("a table that is not closed", at: opening) }
+                guard !scanner.isAtEnd else { throw scanner.error("the inline table is not closed", at: opening) }
                 if scanner.take(UInt8(ascii: "}")) { break }
                 try pair(into: table, depth: depth)
                 try scanner.skipLines()
                 if scanner.take(UInt8(ascii: ",")) { continue }
-                guard scanner.take(UInt8(ascii: "}")) else { throw scanner.error("a comma or the end of the table is missing") }
+                guard scanner.take(UInt8(ascii: "}")) else { throw scanner.error("expected a comma or the end of the table") }
                 break
             }
             close(table)

@@ -13,13 +13,13 @@ extension TOMLScanner {
         default: break
         }
         if let number = try number(word, at: start) { return number }
-        // A date and a time may be apart by a space.
+        // A space may separate a date from a time.
         if isDate(word), next == UInt8(ascii: " "), let hour = byte(after: 1), isDigit(hour) {
             let end = position
             advance()
             let time = self.word()
             if isTime(time, zone: true) { return .dateTime("\(word) \(time)") }
-            throw error("\"\(time)\" is no time", at: end + 1, showing: "\(time)")
+            throw error("\"\(time)\" is not a valid time", at: end + 1, showing: "\(time)")
         }
         if isDate(word) || isTime(word, zone: false) { return .dateTime(word) }
         if let separator = word.firstIndex(where: { $0 == "T" || $0 == "t" }), isDate(String(word[..<separator])),
@@ -27,10 +27,10 @@ extension TOMLScanner {
         {
             return .dateTime(word)
         }
-        throw error("\"\(word.prefix(60))\" is no value; texts stand in quotes", at: start, showing: "\(word.prefix(60))")
+        throw error("\"\(word.prefix(60))\" is not a valid value; strings must be quoted", at: start, showing: "\(word.prefix(60))")
     }
 
-    /// What belongs to one scalar without quotes.
+    /// Reads one unquoted scalar.
     private mutating func word() -> String {
         let start = position
         while let byte = next, Self.isBare(byte) || [UInt8(ascii: "+"), UInt8(ascii: "."), UInt8(ascii: ":")].contains(byte) { advance() }
@@ -46,10 +46,10 @@ extension TOMLScanner {
         if first == UInt8(ascii: "0"), digits.count > 1, let radix = Self.radix(digits[digits.startIndex + 1]) {
             let body = digits.dropFirst(2)
             guard !hasSign, areSeparatedDigits(body, where: { hasValue($0, below: radix) }) else {
-                throw error("\"\(word)\" is no number", at: start, showing: word)
+                throw error("\"\(word)\" is not a valid number", at: start, showing: word)
             }
             guard let value = Int64(Self.withoutSeparators(body), radix: radix) else {
-                throw error("\(word) does not fit 64 bits", at: start, showing: word)
+                throw error("\(word) does not fit in 64 bits", at: start, showing: word)
             }
             return .integer(value)
         }
@@ -63,24 +63,24 @@ extension TOMLScanner {
         }
         if rest.isEmpty {
             guard let value = Int64(Self.withoutSeparators(text[...])) else {
-                throw error("\(word) does not fit 64 bits", at: start, showing: word)
+                throw error("\(word) does not fit in 64 bits", at: start, showing: word)
             }
             return .integer(value)
         }
         if rest.first == UInt8(ascii: ".") {
             let fraction = rest.dropFirst().prefix { isDigit($0) || $0 == UInt8(ascii: "_") }
-            guard areSeparatedDigits(fraction, where: isDigit) else { throw error("\"\(word)\" is no number", at: start, showing: word) }
+            guard areSeparatedDigits(fraction, where: isDigit) else { throw error("\"\(word)\" is not a valid number", at: start, showing: word) }
             rest = rest[fraction.endIndex...]
         }
         if let mark = rest.first {
             var exponent = rest.dropFirst()
             if exponent.first == UInt8(ascii: "+") || exponent.first == UInt8(ascii: "-") { exponent = exponent.dropFirst() }
             guard mark | 0x20 == UInt8(ascii: "e"), areSeparatedDigits(exponent, where: isDigit) else {
-                throw error("\"\(word)\" is no number", at: start, showing: word)
+                throw error("\"\(word)\" is not a valid number", at: start, showing: word)
             }
         }
         guard let value = Double(Self.withoutSeparators(text[...])) else {
-            throw error("\"\(word)\" is no number", at: start, showing: word)
+            throw error("\"\(word)\" is not a valid number", at: start, showing: word)
         }
         return .float(value)
     }
@@ -108,7 +108,7 @@ extension TOMLScanner {
         }
     }
 
-    /// At least one digit; underscores stand between digits only.
+    /// True if there is at least one digit, and underscores appear only between digits.
     private func areSeparatedDigits(_ text: ArraySlice<UInt8>, where isDigit: (UInt8) -> Bool) -> Bool {
         var last = UInt8(ascii: "_")
         for byte in text {

@@ -1,7 +1,6 @@
-/// Reads the smallest parts of a TOML text: white space, comments, keys, strings, numbers and dates.
+/// The TOML tokenizer. It reads white space, comments, keys, strings, numbers and dates.
 ///
-/// Never traps, whatever the bytes. toml++ asserts in places what a text may well not be (the first character of a header's
-/// key, the digits of a time), which ends the process: hence a reader of our own.
+/// It never traps on any input. That is why Patina does not use toml++, which aborts on some malformed headers and times.
 struct TOMLScanner {
     let bytes: [UInt8]
     /// Where each line starts.
@@ -12,7 +11,7 @@ struct TOMLScanner {
         let bytes = Array(text.utf8)
         self.bytes = bytes
         lineStarts = [0] + bytes.indices.filter { bytes[$0] == UInt8(ascii: "\n") }.map { $0 + 1 }
-        // The mark of the byte order.
+        // Skip the byte order mark.
         if bytes.starts(with: [0xEF, 0xBB, 0xBF]) { position = 3 }
     }
 
@@ -37,33 +36,33 @@ struct TOMLScanner {
         }
     }
 
-    /// - Parameter value: text of a value that the reason has in it.
+    /// - Parameter value: the text of a value that appears in the reason.
     func error(_ reason: String, at offset: Int? = nil, showing value: String? = nil) -> TOMLError {
         let offset = min(offset ?? position, bytes.count)
         let line = line(at: offset)
         return TOMLError(line: line, column: offset - lineStarts[line - 1] + 1, reason: reason + stray(at: offset), value: value)
     }
 
-    /// Names what a page or a word processor has put in place of a blank or a quote: the eye does not find it.
+    /// Describes a look-alike character that a web page or word processor has substituted for a space or a quote, since it is hard to spot.
     private func stray(at offset: Int) -> String {
         guard let scalar = String(decoding: bytes[offset...].prefix(4), as: UTF8.self).unicodeScalars.first, !scalar.isASCII else {
             return ""
         }
         let advice: String
         switch scalar.properties.generalCategory {
-        case .spaceSeparator, .lineSeparator, .paragraphSeparator: advice = "no plain space: write one"
-        case .initialPunctuation, .finalPunctuation: advice = "no plain quote: write \""
-        case .openPunctuation where scalar.properties.isQuotationMark: advice = "no plain quote: write \""
-        case .dashPunctuation: advice = "no plain hyphen: write -"
-        case .format: advice = "not to be seen: remove it"
+        case .spaceSeparator, .lineSeparator, .paragraphSeparator: advice = "not a plain space: replace it with one"
+        case .initialPunctuation, .finalPunctuation: advice = "not a plain quote: write \""
+        case .openPunctuation where scalar.properties.isQuotationMark: advice = "not a plain quote: write \""
+        case .dashPunctuation: advice = "not a plain hyphen: write -"
+        case .format: advice = "invisible: remove it"
         default: return ""
         }
         let number = String(scalar.value, radix: 16, uppercase: true)
         let name = scalar == "\u{A0}" ? " (no-break space)" : ""
-        return "; here stands U+\(String(repeating: "0", count: max(0, 4 - number.count)))\(number)\(name), which is \(advice)"
+        return "; found U+\(String(repeating: "0", count: max(0, 4 - number.count)))\(number)\(name), which is \(advice)"
     }
 
-    /// The line, from 1, that a byte stands in: how many lines start at or before it.
+    /// The number of the line that contains a byte, counting from 1.
     func line(at offset: Int) -> Int {
         var (low, high) = (0, lineStarts.count)
         while low < high {
@@ -121,17 +120,17 @@ struct TOMLScanner {
     mutating func key() throws(TOMLError) -> String {
         switch next {
         case UInt8(ascii: "\""):
-            guard !starts(with: "\"\"\"") else { throw error("a key of several lines") }
+            guard !starts(with: "\"\"\"") else { throw error("a key cannot span several lines") }
             return try basicString()
         case UInt8(ascii: "'"):
-            guard !starts(with: "'''") else { throw error("a key of several lines") }
+            guard !starts(with: "'''") else { throw error("a key cannot span several lines") }
             return try literalString()
         case let byte? where Self.isBare(byte):
             let start = position
             while let byte = next, Self.isBare(byte) { position += 1 }
             return String(decoding: bytes[start..<position], as: UTF8.self)
         default:
-            throw error("a key is missing: letters, digits, _ and -, or text in quotes")
+            throw error("expected a key: letters, digits, _ and -, or a quoted string")
         }
     }
 
@@ -156,12 +155,12 @@ struct TOMLScanner {
                 position += 1
                 try escape(into: &text)
             case UInt8(ascii: "\n"), UInt8(ascii: "\r"):
-                throw error("a text that is not closed", at: opening)
+                throw error("the string is not closed", at: opening)
             default:
                 try character(into: &text)
             }
         }
-        throw error("a text that is not closed", at: opening)
+        throw error("the string is not closed", at: opening)
     }
 
     private mutating func literalString() throws(TOMLError) -> String {
@@ -172,7 +171,7 @@ struct TOMLScanner {
             if take(UInt8(ascii: "'")) { return String(decoding: text, as: UTF8.self) }
             try character(into: &text)
         }
-        throw error("a text that is not closed", at: opening)
+        throw error("the string is not closed", at: opening)
     }
 
     private mutating func longString(quote: UInt8) throws(TOMLError) -> String {
@@ -196,7 +195,7 @@ struct TOMLScanner {
                 try character(into: &text)
             }
         }
-        throw error("a text that is not closed", at: opening)
+        throw error("the string is not closed", at: opening)
     }
 
     /// After a backslash at the end of a line everything up to the next visible character is left out.
@@ -214,7 +213,7 @@ struct TOMLScanner {
     private mutating func character(into text: inout [UInt8]) throws(TOMLError) {
         let byte = bytes[position]
         guard byte >= 0x20 || byte == 0x09, byte != 0x7F else {
-            throw error("a control character in a text; write it as \\u and four digits")
+            throw error("a control character in a string; write it as \\u and four digits")
         }
         text.append(byte)
         position += 1
@@ -222,7 +221,7 @@ struct TOMLScanner {
 
     private mutating func escape(into text: inout [UInt8]) throws(TOMLError) {
         let start = position - 1
-        guard let byte = next else { throw error("a text that is not closed", at: start) }
+        guard let byte = next else { throw error("the string is not closed", at: start) }
         position += 1
         switch byte {
         case UInt8(ascii: "b"): text.append(0x08)
@@ -237,11 +236,11 @@ struct TOMLScanner {
             guard position + count <= bytes.count,
                 let value = UInt32(String(decoding: bytes[position..<(position + count)], as: UTF8.self), radix: 16),
                 bytes[position] != UInt8(ascii: "+"), let scalar = Unicode.Scalar(value)
-            else { throw error("an escape that is no character: \\x wants 2 hexadecimal digits, \\u 4, \\U 8", at: start) }
+            else { throw error("invalid character escape: \\x needs 2 hexadecimal digits, \\u 4 and \\U 8", at: start) }
             text.append(contentsOf: String(Character(scalar)).utf8)
             position += count
         default:
-            throw error("an unknown escape in a text; write a backslash as \\\\", at: start)
+            throw error("unknown escape in a string; write a backslash as \\\\", at: start)
         }
     }
 }

@@ -1,6 +1,6 @@
-/// TOML that is written, not read.
+/// Helpers for generating TOML.
 public enum TOMLText {
-    /// The text as a basic string, with its quotes; what a string of JSON may hold as well.
+    /// Quotes a text as a TOML basic string, which is also a valid JSON string.
     public static func quote(_ text: String) -> String {
         var result = "\""
         for scalar in text.unicodeScalars {

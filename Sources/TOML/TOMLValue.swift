@@ -10,7 +10,7 @@ public indirect enum TOMLValue: Hashable, Sendable {
     case table(TOMLTable)
 }
 
-/// A table of a TOML document: its keys in the order of their first appearance, each with the line that it stands in.
+/// A TOML table. It keeps its keys in order of first appearance, each with its line number.
 public struct TOMLTable: Hashable, Sendable {
     public struct Entry: Hashable, Sendable {
         public var key: String
@@ -27,12 +27,12 @@ public struct TOMLTable: Hashable, Sendable {
     public subscript(key: String) -> TOMLValue? { entries.first { $0.key.utf8.elementsEqual(key.utf8) }?.value }
 }
 
-/// Why a text is not TOML. Line and column count from 1, columns in bytes.
+/// A TOML syntax error. Line and column count from 1, and columns are in bytes.
 public struct TOMLError: Error, Hashable, Sendable, CustomStringConvertible {
     public let line: Int
     public let column: Int
     public let reason: String
-    /// The text of a value that `reason` has in it, for those who do not show values; nil when it has none.
+    /// The text of a value that appears in `reason`, if any, so that callers can redact it.
     public var value: String?
 
     public var description: String { "line \(line), column \(column): \(reason)" }

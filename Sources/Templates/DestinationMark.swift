@@ -2,13 +2,13 @@ import Glibc
 import PatinaCore
 import PatinaIO
 
-/// How a destination looked when its text was right, and what has become of it since.
+/// Records the state of a destination after it was written, in order to detect later edits, deletion or replacement.
 struct DestinationMark {
     enum Change {
         case none
-        /// The same file in the same place has been changed: by hand, or by another program.
+        /// The file was modified in place, by hand or by another program.
         case edited
-        /// It is gone, or another one: behind a link that was set anew, in a folder that was replaced or mounted.
+        /// The file was deleted or replaced, for example through a changed symlink, a replaced directory or a new mount.
         case moved
     }
 
@@ -27,32 +27,32 @@ struct DestinationMark {
     /// Whether there was a destination at all.
     var isThere: Bool { file != .none }
 
-    /// What a look at the destination finds now.
+    /// How the destination has changed since it was recorded.
     var change: Change {
         if isThere, FileMark(path) == file { return .none }
         let now = DestinationMark(path)
         guard now.isThere else {
-            // Its command may have taken it away. While its whole folder is gone, somebody is at work there.
+            // The template's command may have removed the file. If the whole directory is missing, wait until it returns.
             return isThere && Files.exists(Files.parent(of: path) ?? "/") ? .moved : .none
         }
         guard now.place == place, now.folder == folder, now.file.device == file.device else { return .moved }
         return switch place {
         case .file: .edited
-        // A file that is standard output grows with all that the process says.
+        // A file that is standard output grows with everything that the process prints.
         case .output: .none
         default: .moved
         }
     }
 }
 
-/// When a destination is looked at again: ever less often while somebody else keeps moving it, so that two do not chase each other.
+/// Schedules the checks of a destination. It backs off while another program keeps replacing the file, so that the two do not race.
 struct DestinationLooks {
     static let pauses = Duration.seconds(2)...Duration.seconds(300)
 
     private var pause = pauses.lowerBound
     private var next = Instant.zero
 
-    /// Whether a look at this time finds that the destination has moved.
+    /// True if a check is due and finds that the destination has moved.
     mutating func findsMove(at now: Instant, _ hasMoved: () -> Bool) -> Bool {
         guard now >= next else { return false }
         let isMoved = hasMoved()

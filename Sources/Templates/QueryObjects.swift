@@ -1,7 +1,7 @@
 import PatinaCore
 import PatinaRhai
 
-/// What a template gets from `sql(...)`: rows that it can go over as often as it likes.
+/// The result of `sql(...)` in a template. Its rows can be iterated any number of times.
 final class QueryRows: ScriptObject {
     let typeName = "QueryResponse"
     var text: String { typeName }
@@ -42,7 +42,7 @@ final class QueryRows: ScriptObject {
     }
 }
 
-/// Items that are made from their number.
+/// An iterator that creates each item from its index.
 private final class ObjectItems: ScriptItems {
     private let count: Int
     private let make: (Int) -> any ScriptObject
@@ -60,6 +60,7 @@ private final class ObjectItems: ScriptItems {
     }
 }
 
+/// One row of a query result in a template.
 final class QueryRow: ScriptObject {
     let typeName = "Row"
     var text: String { typeName }
@@ -73,7 +74,7 @@ final class QueryRow: ScriptObject {
         self.values = values
     }
 
-    /// The cell of a column; of several with one name, the last.
+    /// The cell of a column. If several columns have the name, the last one is used.
     func property(_ name: String) throws(ScriptFault) -> ScriptValue? {
         guard let index = columns.lastIndex(where: { $0.utf8.elementsEqual(name.utf8) }) else {
             throw ScriptFault("no such column: \(name)")
@@ -86,6 +87,7 @@ final class QueryRow: ScriptObject {
     }
 }
 
+/// One cell of a row in a template, with its column name and value.
 final class QueryCell: ScriptObject {
     let typeName = "Cell"
     var text: String { SQLiteValue(value).text }
@@ -107,7 +109,7 @@ final class QueryCell: ScriptObject {
     }
 }
 
-/// The value of a cell. It is no number and no text of the script: `parse_int(row.port.to_json())` gives a number.
+/// The value of a cell. It is not a script number or string; use `parse_int(row.port.to_json())` to get a number.
 final class SQLiteValue: ScriptObject {
     let typeName = "SqliteValue"
     let value: Value
@@ -149,9 +151,9 @@ final class SQLiteValue: ScriptObject {
 
     var isMissing: Bool { value == .null }
 
-    /// A cell is compared with nothing, and calculated with neither.
+    /// Cells support neither comparison nor arithmetic.
     func advice(for other: ScriptValue) -> String? {
-        // JSON puts text between quotes, in which no number is found.
+        // `to_json` would quote a string, which then does not parse as a number.
         let text = if case .text = value { "row.column.to_string()" } else { "row.column.to_json()" }
         let (kind, wanted): (String, String)
         switch other {
@@ -159,12 +161,12 @@ final class SQLiteValue: ScriptObject {
         case .float: (kind, wanted) = ("number", "parse_float(\(text))")
         case .bool: (kind, wanted) = ("bool", "\(text) == \"1\"")
         case .string, .character: (kind, wanted) = ("text", "row.column.to_string()")
-        case .unit: return "a cell is never (), also where it is NULL: write row.column.is_null()"
-        case .object: return "cells are not compared with each other: write to_json() behind both, or compare in SQL"
+        case .unit: return "a cell is never (), even if it is NULL: write row.column.is_null()"
+        case .object: return "cells cannot be compared with each other: call to_json() on both, or compare in SQL"
         default: return nil
         }
-        guard !isMissing else { return "a cell is no \(kind), and this one is NULL: ask row.column.is_null() first, or compare in SQL" }
-        return "a cell is no \(kind) here: write \(wanted) for it, or compare in SQL"
+        guard !isMissing else { return "a cell cannot be used as a \(kind), and this one is NULL: test row.column.is_null() first, or compare in SQL" }
+        return "a cell cannot be used as a \(kind): write \(wanted), or compare in SQL"
     }
 
     static func hexadecimal(_ bytes: [UInt8]) -> String {

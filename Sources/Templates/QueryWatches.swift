@@ -3,27 +3,28 @@ import PatinaCore
 import PatinaIO
 import PatinaRhai
 
-/// Follows the queries of a template, and asks anew each time it is rendered: what it shows is never older than the change that woke it.
+/// Subscribes to the queries of a template and reruns them for each rendering, so that the output is never older than the change that
+/// triggered it.
 final class WatchingDatabase: TemplateDatabase {
-    /// How many queries one template may follow.
+    /// The maximum number of subscriptions per template.
     static let limit = 1_000
 
     private let client: AgentClient
     private let plain: PlainDatabase
-    /// Rung when a result changes.
+    /// Signalled when a result changes.
     private let bell: TemplateBell
     private var watches: [Statement: QueryWatch] = [:]
     private var used: Set<Statement> = []
-    /// The statements stay in memory with their watches, so they count against the rendering that asks them.
+    /// The statements stay in memory with their watches, so they count against the budget of the rendering that runs them.
     private var statementReceipts: [MemoryReceipt] = []
-    /// Why queries of the last rendering are not followed.
+    /// Why some queries of the last rendering could not be subscribed to.
     private(set) var uncapturedTables: [String] = []
 
     init(_ client: AgentClient, _ bell: TemplateBell) {
         var client = client
         // Agents restart; a template waits for them as long as it takes.
         client.reconnect.attempts = .max
-        // One that is not there at all is told at once: the template asks again by itself.
+        // Report an unreachable agent immediately, because the template retries by itself.
         client.retries = 0
         self.client = client
         plain = PlainDatabase(client)
@@ -37,7 +38,7 @@ final class WatchingDatabase: TemplateDatabase {
         uncapturedTables = []
     }
 
-    /// Forgets queries that the last rendering did not ask.
+    /// Unsubscribes from the queries that the last rendering did not run.
     func endRendering() {
         statementReceipts = []
         for (statement, watch) in watches where !used.contains(statement) {
@@ -50,7 +51,7 @@ final class WatchingDatabase: TemplateDatabase {
         if used.insert(statement).inserted { statementReceipts.append(MemoryReceipt(budget, bytes: statement.allocatedBytes)) }
         if watches[statement]?.hasEnded ?? true {
             guard watches.count < Self.limit else {
-                throw TemplateFault("the template asks more than \(Self.limit) different queries; join them, or ask one for all rows")
+                throw TemplateFault("the template runs more than \(Self.limit) different queries; join them, or fetch all rows with one query")
             }
             let watch = QueryWatch(client, statement, bell)
             watches[statement] = watch
@@ -59,9 +60,9 @@ final class WatchingDatabase: TemplateDatabase {
                 try watch.begin(within: budget.remainingTime)
             } catch {
                 guard !error.isTemporary else { throw error }
-                // Some queries can be asked and not followed; what is wrong with the others, the agent says better when they are asked.
+                // Some valid queries cannot be subscribed to. For an invalid one, running it gives the better error message.
                 let rows = try plain.rows(of: statement, within: budget)
-                uncapturedTables.append("changes of this query are not noticed: \(error.description) (\(statement.sql))")
+                uncapturedTables.append("cannot subscribe to this query, so its changes do not trigger a rendering: \(error.description) (\(statement.sql))")
                 return rows
             }
         }
@@ -79,12 +80,12 @@ extension Statement {
     }
 }
 
-/// Wakes the thread of a template.
+/// Wakes a template's thread when a query result changes, a reload is requested or the worker must stop.
 final class TemplateBell: Sendable {
     struct State {
         var hasRung = false
         var isOver = false
-        /// Whether a person rang.
+        /// True if an operator requested a rendering.
         var isAsked = false
     }
 
@@ -92,7 +93,7 @@ final class TemplateBell: Sendable {
 
     func ring() { state.withLockSignalling { $0.hasRung = true } }
 
-    /// Rings for a person.
+    /// Requests a rendering on behalf of an operator.
     func ask() {
         state.withLockSignalling {
             $0.hasRung = true
@@ -100,7 +101,7 @@ final class TemplateBell: Sendable {
         }
     }
 
-    /// Whether a person has rung since the last call.
+    /// True if an operator has requested a rendering since the last call.
     func takeQuestion() -> Bool {
         state.withLock { state in
             defer { state.isAsked = false }
@@ -111,7 +112,7 @@ final class TemplateBell: Sendable {
     func end() { state.withLockSignalling { $0.isOver = true } }
     var isOver: Bool { state.withLock { $0.isOver } }
 
-    /// Waits until it rings, but no longer than until the deadline; whether it rang.
+    /// Waits for a signal until the deadline. Returns true if there was one.
     func wait(until deadline: Instant) -> Bool {
         state.waitWithDeadline { state -> Monitor<State>.Outcome<Bool> in
             guard state.hasRung || state.isOver else { return .waiting(until: deadline) }
@@ -121,7 +122,7 @@ final class TemplateBell: Sendable {
     }
 }
 
-/// One query that is followed.
+/// The subscription to one query of a template.
 private final class QueryWatch: Sendable {
     private enum State: Sendable {
         case starting
@@ -143,7 +144,7 @@ private final class QueryWatch: Sendable {
 
     var hasEnded: Bool { state.withLock { if case .ended = $0 { true } else { false } } }
 
-    /// Blocks until the agent follows the query. When the time is up first, the watch ends.
+    /// Blocks until the subscription is established. If the time runs out first, the watch ends.
     func begin(within time: Duration?) throws(TemplateFault) {
         let task = Task { [self] in await follow() }
         self.task.withLock { $0 = task }

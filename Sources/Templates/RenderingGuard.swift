@@ -1,4 +1,4 @@
-/// Surrounds each rendering of a `TemplateWorker`, on the thread that renders.
+/// Hooks that run before and after each rendering of a `TemplateWorker`, on its thread.
 package struct RenderingGuard: Sendable {
     /// Returns false when the template must not be rendered now. The worker asks again shortly.
     let begin: @Sendable () -> Bool

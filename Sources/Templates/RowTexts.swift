@@ -2,11 +2,11 @@ import PatinaCore
 import PatinaJSON
 import PatinaRhai
 
-/// `to_json` of a result: an array of rows, each an object or an array.
+/// Implements `to_json` for a query result: an array of rows, each an object or an array.
 struct RowsJSON {
     var isPretty = false
     var rowsAreArrays = false
-    /// Nothing in it ends a `<script>`: `<`, `>` and `&` are written as `\u003c` and so on.
+    /// Escapes `<`, `>` and `&` as `\u003c` and so on, so that the output cannot close a `<script>` element.
     var isForHTML = false
 
     func text(_ columns: [String], _ rows: [[Value]], _ budget: ScriptBudget) -> String {
@@ -25,7 +25,7 @@ struct RowsJSON {
             }
         }
         let text = String(decoding: writer.bytes, as: UTF8.self)
-        // They stand in texts only.
+        // These characters occur only inside strings.
         guard isForHTML, budget.allows(text: text.utf8.reduce(0) { $0 + ("<>&".utf8.contains($1) ? 6 : 1) }) else { return text }
         return SafeText.escaped(text) { "<>&".unicodeScalars.contains($0) ? "\\u00" + String($0.value, radix: 16) : nil }
     }
@@ -62,9 +62,9 @@ struct RowsJSON {
     }
 }
 
-/// `to_csv` of a result: a line of names, then one for each row, quoted only where they must be.
+/// Implements `to_csv` for a query result: a header line and one line per row, quoted only where necessary.
 struct CSV {
-    /// Texts that a spreadsheet would take for a formula begin with an apostrophe.
+    /// Prefixes an apostrophe to strings that a spreadsheet would interpret as a formula.
     var isForSpreadsheets = false
 
     func text(_ columns: [String], _ rows: [[Value]], _ budget: ScriptBudget) -> String {
@@ -73,7 +73,7 @@ struct CSV {
         return text
     }
 
-    /// One value, as it stands between commas.
+    /// Formats one value as a CSV field.
     func cell(_ value: Value) -> String { Self.quoted(field(value)) }
 
     private func plain(_ text: String) -> String {
@@ -89,7 +89,7 @@ struct CSV {
     }
 
     private func line(_ fields: [String]) -> String {
-        // An empty line would be none.
+        // An empty line would not be read as a row.
         if fields == [""] { return "\"\"\n" }
         return fields.map(Self.quoted).joined(separator: ",") + "\n"
     }

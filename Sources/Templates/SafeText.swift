@@ -1,10 +1,10 @@
 import PatinaCore
 import PatinaRhai
 
-/// Keeps text of rows text, whatever it is written into: who may write a row has no say in what the file means.
+/// Escaping and validation functions for templates. They prevent row data from injecting syntax into the generated file.
 enum SafeText {
-    /// A text with other words for some of its scalars. Never by `Character`: a quote beside a mark that is drawn with it is one character
-    /// together with the mark, equal to no quote, and whoever reads the file sees the quote.
+    /// Replaces some scalars of a string. It must not work by `Character`: a quote followed by a combining mark is a single character that
+    /// does not equal a quote, but a parser of the file still sees the quote.
     static func escaped(_ text: String, _ word: (Unicode.Scalar) -> String?) -> String {
         var result = String.UnicodeScalarView()
         for scalar in text.unicodeScalars {
@@ -28,7 +28,7 @@ enum SafeText {
         }
     }
 
-    /// Between double quotes, with a backslash before each one and before backslashes.
+    /// Escapes double quotes and backslashes with a backslash.
     static func betweenQuotes(_ text: String) -> String {
         "\"" + escaped(text) { "\"\\".unicodeScalars.contains($0) ? "\\\($0)" : nil } + "\""
     }
@@ -42,30 +42,30 @@ enum SafeText {
         return String(decoding: bytes, as: UTF8.self)
     }
 
-    /// A word in double quotes, as nginx, HAProxy, TOML, YAML, JSON and shells read it alike.
+    /// A double-quoted string that nginx, HAProxy, TOML, YAML, JSON and shells all read the same way.
     static func quoted(_ text: String) throws(ScriptFault) -> String {
         for scalar in text.unicodeScalars
         where "$`\u{2028}\u{2029}".unicodeScalars.contains(scalar) || scalar.properties.generalCategory == .control {
             throw ScriptFault(
-                "quoted: \(text.debugDescription) has a character that means something between quotes, too: \(scalar.debugDescription)")
+                "quoted: \(text.debugDescription) contains a character that is special even inside quotes: \(scalar.debugDescription)")
         }
         return betweenQuotes(text)
     }
 
-    /// Whether a text is one plain word wherever it stands: an address, a host, a path, a number, a name.
+    /// True if a string is a single token in any context, such as an address, host, path, number or name.
     static func isWord(_ text: String) -> Bool {
         !text.isEmpty && !text.hasPrefix("-") && text.utf8.allSatisfy { isLetter($0) || "._-:/[]@+,=".utf8.contains($0) }
     }
 
-    /// Whether a text is an IP address with a port: what every proxy takes for a server, without asking anybody for a name.
+    /// True if a string is an IP address with a port, which every proxy accepts as a server without a DNS lookup.
     static func isAddress(_ text: String) -> Bool { Address(text).map { $0.port > 0 } ?? false }
 
     private static func isLetter(_ byte: UInt8) -> Bool { byte &- 0x30 < 10 || (byte | 0x20) &- 0x61 < 26 }
 
-    /// The functions of templates, each of one value.
+    /// The names of these functions in templates. Each takes one value.
     static let names = ["html", "urlquery", "csv", "quoted", "word", "is_word", "is_address"]
 
-    /// What such a function gives.
+    /// Calls one of these functions.
     static func call(_ name: String, _ value: ScriptValue, _ budget: ScriptBudget) throws(ScriptFault) -> ScriptValue? {
         let text = value.text
         // An escape has at most five bytes, and a text that grows is in memory twice.

@@ -1,7 +1,7 @@
 import PatinaJSON
 import PatinaRhai
 
-/// Runs a script that is described as JSON, and describes what came of it: for `patina dev rhai` and for tests.
+/// Runs a script that is described as JSON and returns its result as JSON, for `patina dev rhai` and for tests.
 package enum ScriptTrial {
     /// - Parameter request: has `script`, and may have `mode`, `scope`, `modules` and `limits`.
     package static func answer(_ request: JSONValue) -> JSONValue {

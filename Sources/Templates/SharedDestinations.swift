@@ -1,16 +1,16 @@
 import PatinaIO
 
 extension TemplateRule {
-    /// The files that several templates write, as after a copied block: a sentence each. Looks where links lead.
+    /// A warning for each file that several templates write, which often results from a copied configuration block. Symlinks are resolved.
     public static func sharedDestinations(of rules: [TemplateRule]) -> [String] {
         var sources: [String: [String]] = [:]
         for rule in rules {
-            // A pipe or a device takes what several say.
+            // A pipe or a device may have several writers.
             guard case .file(let path)? = try? FileDestination(rule.destination) else { continue }
             sources[path, default: []].append(rule.source)
         }
         return sources.filter { $0.value.count > 1 }.sorted { $0.key < $1.key }.map { path, sources in
-            "\(sources.count) templates write \(path), which has the text of any of them by chance: give each a destination of its own "
+            "\(sources.count) templates write \(path) and overwrite each other: give each its own destination "
                 + "(\(sources.joined(separator: ", ")))"
         }
     }

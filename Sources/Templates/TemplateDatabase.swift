@@ -3,13 +3,13 @@ import PatinaCore
 import PatinaIO
 import PatinaRhai
 
-/// Answers the queries of a template while it is rendered.
+/// Runs the queries of a template during rendering.
 protocol TemplateDatabase: AnyObject {
     /// Gives up when the rows or the wait exceed the budget.
     func rows(of statement: Statement, within budget: ScriptBudget) throws(TemplateFault) -> QueryRows
 }
 
-/// Asks the agent, and remembers nothing.
+/// Sends each query to the agent, without subscribing to it.
 final class PlainDatabase: TemplateDatabase {
     /// The agent's own timeout for one row.
     private static let rowTimeout = Duration.seconds(60)
@@ -44,7 +44,7 @@ extension TemplateFault {
     init(_ error: AgentClientError) {
         switch error {
         case .refused(_, 401, _):
-            self.init("the agent demands a token, and knows none that it was shown: see --token-file, or token_name under [[template]]")
+            self.init("the agent requires a valid token: see --token-file, or token_name under [[template]]")
         case .refused(_, let status, let reason) where status < 500: self.init(reason)
         case .lost(_, let reason): self.init(reason)
         default: self.init(error.description, isTemporary: error.isTemporary)
@@ -52,7 +52,7 @@ extension TemplateFault {
     }
 }
 
-/// What a template can do beside what the language has: `sql`, `hostname`, `import`, output, and what keeps text text.
+/// The functions that Patina adds to the template language: `sql`, `hostname`, `import`, output and escaping.
 struct TemplateFunctions {
     let database: any TemplateDatabase
     let budget: ScriptBudget
@@ -61,7 +61,7 @@ struct TemplateFunctions {
     /// Takes lines of `print` and `debug`.
     let print: (String) -> Void
 
-    /// - Parameter note: told why a query failed, which the script's own error says in fewer words.
+    /// - Parameter note: receives the full reason when a query fails. The script's own error is shorter.
     func environment(note: @escaping (TemplateFault) -> Void, imported: @escaping (String) -> Void) -> ScriptEnvironment {
         var environment = ScriptEnvironment.system
         environment.budget = budget
@@ -100,11 +100,11 @@ struct TemplateFunctions {
         return environment
     }
 
-    /// Nil when nothing fits: one array, one map, or nothing.
+    /// Accepts one array, one map or no argument, and returns nil otherwise.
     private func parameters(_ arguments: ArraySlice<ScriptValue>) -> Statement.Parameters? {
         guard let argument = arguments.first else { return Statement.Parameters.none }
         guard arguments.count == 1 else { return nil }
-        // Items that share one text each get a copy of it.
+        // Items that share one string each get a copy of it.
         var bytes = 0
         func value(_ item: ScriptValue) -> Value {
             guard budget.allows(text: bytes) else { return .null }
@@ -115,14 +115,14 @@ struct TemplateFunctions {
         switch argument {
         case .array(let values, _): return .positional(values.map(value))
         case .map(let map, _):
-            // Without its sigil a name means none.
+            // A name without a sigil matches no parameter.
             let named = map.items.filter { ":$@".contains($0.key.prefix(1)) && !$0.key.isEmpty }
             return .named(named.map { Statement.NamedValue(name: $0.key, value: value($0.value)) })
         default: return nil
         }
     }
 
-    /// What the database has for a value of the language.
+    /// Converts a script value to an SQL value.
     static func value(_ value: ScriptValue) -> Value {
         switch value {
         case .unit: .null

@@ -2,26 +2,26 @@ import Glibc
 import PatinaCore
 import PatinaIO
 
-/// Where the text of a template goes, and the command that tells others of it. The destination is found anew each time, because links,
+/// Writes a template's output to its destination and runs its reload command. The destination is resolved each time, because symlinks,
 /// mounts and directories change.
 struct TemplateOutput {
-    /// How long a pipe may have no reader, or one that reads nothing.
+    /// How long to wait for a pipe that has no reader or is not being read.
     static let patience = Duration.seconds(5)
 
     private let source: String
     private let destination: String
     private let command: [String]
-    /// Where the text went last.
+    /// The destination of the last write.
     private var place: FileDestination?
-    /// How the destination looked when all was done.
+    /// The state of the destination after the last write and command.
     private var known: DestinationMark?
     /// The owner and mode that the file had last. A file that was deleted must not come back readable by more users.
     private var ownership: FileOwnership?
-    /// Of the text that it got last; nil before the first, and after one that failed on its way.
+    /// A hash of the last output. Nil before the first write and after a failed one.
     private var written: Int?
-    /// Whether the file has been changed by hand or by another program, and was left so.
+    /// True if the file was edited externally and has been left that way.
     private(set) var isEdited = false
-    /// Whether the command has to run; nil: only the mark beside the file can tell.
+    /// Whether the command must run. If nil, only the marker file can tell.
     private var isDue: Bool?
     /// Whether the command has ever been started, however it ended.
     private(set) var hasStartedCommand = false
@@ -32,14 +32,14 @@ struct TemplateOutput {
         command = rule.command
     }
 
-    /// What the file has now; nil when there is none, or something that cannot be read twice.
+    /// The file's current contents. Nil if it is missing or cannot be reread.
     var present: [UInt8]? {
         guard case .file(let path)? = try? FileDestination(destination) else { return nil }
         return try? Files.read(path)
     }
 
-    /// Looks whether the destination is gone, or another one. One that was only edited stays as it is: whoever did that in an emergency
-    /// knows more than the template.
+    /// True if the destination was deleted or replaced. A file that was only edited is left alone, because an operator may have changed it
+    /// in an emergency.
     mutating func hasMoved() -> Bool {
         guard let known else { return true }
         ownership = FileOwnership(of: destination) ?? ownership
@@ -53,28 +53,28 @@ struct TemplateOutput {
         }
     }
 
-    /// Has the next text written over what somebody edited.
+    /// Makes the next write overwrite external edits.
     mutating func overruleEdits() { if case .file? = place { written = nil } }
 
     /// Whether the command has still to be run for what was written.
     var isPending: Bool { !command.isEmpty && (isDue ?? mark.map(Files.exists) ?? false) }
 
-    /// A file beside the destination that is there while its command has not succeeded, so that a new process can tell.
+    /// A marker file next to the destination. It exists until the command has succeeded, so that a restarted process knows to run it.
     private var mark: String? {
         guard case .file(let path)? = place ?? (try? FileDestination(destination)) else { return nil }
         return "\(Files.parent(of: path) ?? "/")/.\(Files.name(of: path)).pending"
     }
 
-    /// Writes the text if it is a new one, or if the destination has moved and has another one. Whoever reads a file has all of the old or
-    /// all of the new, where the system allows that; a pipe or a device gets what it has not got from here.
+    /// Writes the text if it has changed, or if the destination has moved and has other contents. Files are replaced atomically where the
+    /// system allows it. A pipe or device receives the text unless this process has already sent it.
     ///
-    /// - Parameter patience: how long a pipe or a device may take nothing.
-    /// - Returns: whether it was written.
+    /// - Parameter timeout: how long a pipe or device may block.
+    /// - Returns: true if the text was written.
     mutating func write(_ text: String, patience: Duration = patience) throws(TemplateFault) -> Bool {
         let bytes = Array(text.utf8)
         let digest = Self.digest(bytes)
         if written == digest, !hasMoved() { return false }
-        // What gets there in part has to be written again.
+        // A partial write must be repeated.
         written = nil
         let isNew: Bool
         do throws(SystemError) {
@@ -107,7 +107,7 @@ struct TemplateOutput {
         let folder = Files.parent(of: path) ?? "/"
         ownership = FileOwnership(of: path) ?? ownership
         guard (try? Files.read(path)) != bytes else {
-            // Where no mark can be made, nobody knows whether an earlier process got as far as the command.
+            // Without a marker file, it is unknown whether an earlier process ran the command.
             if isFirst, !Files.takesNewFiles(folder) { isDue = true }
             return false
         }
@@ -125,21 +125,21 @@ struct TemplateOutput {
 
     private static func reason(_ error: SystemError) -> String {
         switch error.code {
-        case 0: "it is \(error.call), and the text belongs into a file of its own"
-        case ENXIO: "nobody reads from this pipe; it gets its text once a program does"
-        case EPIPE: "who reads from this pipe has ended before the end of the text"
-        case ETIMEDOUT: "who reads from it takes nothing more"
-        case EACCES, EPERM: "\(error.reason): this process needs the right to write to the file, or to make files in its folder"
+        case 0: "it is \(error.call); the output needs a separate file"
+        case ENXIO: "the pipe has no reader; the output will be written once a process opens it"
+        case EPIPE: "the pipe's reader exited before the end of the output"
+        case ETIMEDOUT: "its reader has stopped reading"
+        case EACCES, EPERM: "\(error.reason): this process needs permission to write to the file, or to create files in its directory"
         default: error.reason
         }
     }
 
     /// Runs the command and waits for it.
     ///
-    /// - Throws: when it could not be started, failed, or took longer than `limit`, after which it is ended.
+    /// - Throws: if it cannot be started, fails, or is killed for exceeding `limit`.
     mutating func runCommand(limit: Duration = .seconds(300)) throws(TemplateFault) {
         guard let program = command.first else { return }
-        // It may well change the file itself, or take it away.
+        // The command may change or remove the file.
         defer { known = DestinationMark(destination) }
         let words = command.joined(separator: " ")
         let process: pid_t
@@ -150,12 +150,12 @@ struct TemplateOutput {
         }
         hasStartedCommand = true
         guard let status = waitForProcess(process, atMost: limit).status else {
-            throw TemplateFault("'\(words)' ended, and the system does not tell how")
+            throw TemplateFault("'\(words)' exited with an unknown status")
         }
         let signal = status & 0x7f
         guard status == 0 else {
             throw TemplateFault(
-                "'\(words)' " + (signal == 0 ? "failed with exit code \(status >> 8 & 0xff)" : "was ended by signal \(signal)"))
+                "'\(words)' " + (signal == 0 ? "failed with exit code \(status >> 8 & 0xff)" : "was killed by signal \(signal)"))
         }
         isDue = false
         if let mark { unlink(mark) }

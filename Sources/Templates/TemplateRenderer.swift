@@ -3,15 +3,15 @@ import PatinaCore
 import PatinaIO
 import PatinaRhai
 
-/// One template: read again when its file has changed, and rendered whenever asked.
+/// Renders one template, and parses it again whenever its file has changed.
 final class TemplateRenderer {
     let rule: TemplateRule
     private let pool: ScriptMemoryPool?
     private var program: (text: String, program: ScriptProgram)?
-    /// Files that the last rendering was made of, and how they looked.
+    /// The source files of the last rendering, with their state at that time.
     private var files: [String: FileMark] = [:]
 
-    /// What is legal in the template and hardly ever meant, as far as it has been read and rendered. Each place is named once.
+    /// Warnings about constructs that are valid but probably unintended. Each position is reported once.
     private(set) var warnings: [String] = []
     /// How many of them are kept.
     private static let warningsMaximum = 20
@@ -22,10 +22,10 @@ final class TemplateRenderer {
         self.pool = pool
     }
 
-    /// Whether a file that the text is made of looks otherwise than it did.
+    /// True if a source file has changed since the last rendering.
     var hasChangedFiles: Bool { files.contains { FileMark($0.key) != $0.value } }
 
-    /// Reads the template, and says what is wrong with it.
+    /// Reads and parses the template.
     func load() throws(TemplateFault) {
         warnings = []
         files = [rule.source: FileMark(rule.source)]
@@ -47,7 +47,7 @@ final class TemplateRenderer {
         if warnings.count < Self.warningsMaximum, !warnings.contains(warning) { warnings.append(warning) }
     }
 
-    /// The text, from rows as they are now. `load` comes first.
+    /// Renders the template from the current rows. Call `load` first.
     func render(from database: any TemplateDatabase, print: @escaping (String) -> Void) throws(TemplateFault) -> String {
         guard let (text, program) = program else { return "" }
         let budget = ScriptBudget(rule.limits, pool: pool)
@@ -70,7 +70,7 @@ final class TemplateRenderer {
         return writer.text
     }
 
-    /// That of the template, and the working directory, which may be anybody's.
+    /// The directories that are searched for imports: the template's own, and the working directory, which may be arbitrary.
     private var folders: [String] {
         let own = Files.parent(of: rule.source) ?? "/"
         return own == "." ? ["."] : [own, "."]
@@ -87,9 +87,9 @@ final class TemplateRenderer {
     }
 }
 
-/// What changes with a file. Of a pipe or a device it is only which one it is.
+/// The metadata that changes when a file changes. For a pipe or device, only its identity is used.
 struct FileMark: Hashable {
-    /// That of a file which is not there.
+    /// The value for a missing file.
     static let none = FileMark(stat())
 
     let device: UInt64

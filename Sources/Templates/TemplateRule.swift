@@ -1,14 +1,14 @@
 import PatinaIO
 import PatinaRhai
 
-/// What to render, where to, and what to run when that has changed.
+/// The configuration of one template: its source, its destination, and the command to run when the output changes.
 public struct TemplateRule: Hashable, Sendable {
     public var source: String
     public var destination: String
     /// A program and its arguments; empty: nothing is run.
     public var command: [String] = []
     public var limits = ScriptLimits.templates
-    /// Of a template that an agent keeps: the named token whose rights it has; nil: it may read everything.
+    /// For a template that an agent renders, the named token whose rights it has. If nil, it may read everything.
     package var tokenName: String?
     public static let limitNames = ScriptLimits.names
 
@@ -25,7 +25,7 @@ public struct TemplateRule: Hashable, Sendable {
     /// Replaces the limits with the defaults for a process that may use so many bytes.
     package mutating func resetLimits(memory: Int) { limits = .templates(memory: memory) }
 
-    /// A template that is only read: `SOURCE`, or what `init(argument:)` takes.
+    /// A template that is only validated: `SOURCE`, or any form that `init(argument:)` accepts.
     public init(checked argument: String) throws(TemplateFault) {
         guard !argument.contains(":") else {
             try self.init(argument: argument)
@@ -38,16 +38,16 @@ public struct TemplateRule: Hashable, Sendable {
     public init(argument: String) throws(TemplateFault) {
         let parts = argument.split(separator: ":", maxSplits: 2, omittingEmptySubsequences: false).map(String.init)
         guard parts.count >= 2, !parts[0].isEmpty, !parts[1].isEmpty else {
-            throw TemplateFault("'\(argument)' is no template: write SOURCE:DESTINATION or SOURCE:DESTINATION:COMMAND")
+            throw TemplateFault("'\(argument)' is not a valid template argument: write SOURCE:DESTINATION or SOURCE:DESTINATION:COMMAND")
         }
         try self.init(source: parts[0], destination: parts[1], command: parts.count > 2 && !parts[2].isEmpty ? parts[2] : nil)
     }
 }
 
-/// Why a template could not be rendered, as sentences for whoever wrote it.
+/// Why a template could not be rendered, as a message for its author.
 public struct TemplateFault: Error, Hashable, Sendable, CustomStringConvertible {
     public let description: String
-    /// Whether it may help to try again: the agent did not answer.
+    /// True if a retry may help, because the agent did not respond.
     public var isTemporary = false
     /// The limit that the rendering reached, with its value: `seconds = 60`.
     public var limit: String?
@@ -77,7 +77,7 @@ extension ScriptLimits {
     }
 }
 
-/// A command line as a shell would cut it: white space separates, quotes and backslashes keep it. Nothing is expanded.
+/// Splits a command line into words as a shell does, honouring quotes and backslashes. Nothing is expanded.
 package enum ShellWords {
     package static func split(_ text: String) throws(TemplateFault) -> [String] {
         var words: [String] = []
@@ -87,7 +87,7 @@ package enum ShellWords {
         while let character = characters.next() {
             if character == "\\", quote != "'" {
                 guard let next = characters.next() else { throw TemplateFault("the command ends with a backslash: \(text)") }
-                // Between double quotes a backslash stands for itself, unless it protects something.
+                // Inside double quotes a backslash is literal, unless it escapes a special character.
                 word = (word ?? "") + (quote != nil && !"\"\\$`".contains(next) ? "\\" : "") + String(next)
             } else if let open = quote {
                 if character == open { quote = nil } else { word = (word ?? "") + String(character) }

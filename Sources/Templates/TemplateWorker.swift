@@ -3,7 +3,7 @@ import PatinaCore
 import PatinaIO
 import PatinaRhai
 
-/// What happens to templates, for whoever looks after them.
+/// An event that a `TemplateWorker` reports to its owner for logging.
 public enum TemplateEvent: Sendable, Hashable {
     case written(path: String, bytes: Int)
     case warned(String)
@@ -12,11 +12,11 @@ public enum TemplateEvent: Sendable, Hashable {
     case printed(String)
 }
 
-/// Keeps one file in step with its template, on a thread of its own, until it is stopped. Whatever goes wrong is said and tried again.
+/// Keeps one file up to date with its template, on a dedicated thread, until it is stopped. Failures are reported and retried.
 public final class TemplateWorker: Sendable {
-    /// How long changes are gathered that come together.
+    /// How long to wait for further changes before rendering.
     static let gathering = Duration.milliseconds(2)
-    /// How often the template's file is looked at.
+    /// How often the template's files are polled.
     static let looking = Duration.milliseconds(500)
     /// Between attempts, doubled each time.
     static let pauses = Duration.milliseconds(250)...Duration.seconds(30)
@@ -42,10 +42,10 @@ public final class TemplateWorker: Sendable {
 
     package func start(guardedBy gate: RenderingGuard) { startThread(named: "template") { self.run(gate) } }
 
-    /// Renders at once, and writes the text also over what somebody edited.
+    /// Renders immediately and overwrites external edits.
     public func lookAgain() { bell.ask() }
 
-    /// Ends the thread when it is done with what it does.
+    /// Stops the thread after its current work.
     public func stop() { bell.end() }
 
     /// A sentence for the status while the last attempt has failed. It leaves the reason to the log: a reason can quote rows that readers
@@ -62,7 +62,7 @@ public final class TemplateWorker: Sendable {
         let database = WatchingDatabase(client, bell)
         var output = TemplateOutput(rule)
         var looks = DestinationLooks()
-        // What the last attempt complained of; the same is not repeated for each.
+        // The problems of the last attempt, so that they are not reported again.
         var said: [TemplateEvent] = []
         var pause = Self.pauses.lowerBound
         while !bell.isOver {
@@ -107,8 +107,8 @@ public final class TemplateWorker: Sendable {
 
     private var editNotice: TemplateEvent {
         .warned(
-            "\(rule.destination) was changed by hand or by another program. It stays so until the template gives another text; "
-                + "'patina reload' has an agent write its files at once")
+            "\(rule.destination) was changed by hand or by another program. It is left alone until the template's output "
+                + "changes; 'patina reload' makes an agent rewrite its files immediately")
     }
 
     private func publish(_ text: String, _ output: inout TemplateOutput) throws(TemplateFault) {
@@ -118,8 +118,8 @@ public final class TemplateWorker: Sendable {
     }
 
     /// - Parameters:
-    ///   - retry: when to go on in any case, after a failure.
-    ///   - noteEdit: called while the destination is one that somebody edited.
+    ///   - retry: when to continue regardless, after a failure.
+    ///   - noteEdit: called while the destination has external edits.
     private func waitForChange(
         _ renderer: TemplateRenderer, _ output: inout TemplateOutput, _ looks: inout DestinationLooks, _ retry: Instant?,
         noteEdit: () -> Void
@@ -127,7 +127,7 @@ public final class TemplateWorker: Sendable {
         while !bell.isOver {
             let look = Instant.now + Self.looking
             if bell.wait(until: retry.map { min($0, look) } ?? look) {
-                // What one transaction changed in several queries comes within moments.
+                // The changes of one transaction to several queries arrive close together.
                 _ = bell.wait(until: .now + Self.gathering)
                 return
             }
@@ -143,14 +143,14 @@ public final class TemplateWorker: Sendable {
 }
 
 extension TemplateRule {
-    /// Renders once, writes and runs the command.
+    /// Renders once, writes the output and runs the command.
     ///
-    /// - Returns: what is worth a look.
+    /// - Returns: warnings.
     public func renderOnce(_ client: AgentClient, print: @escaping (String) -> Void) throws(TemplateFault) -> [String] {
         try renderOnce(client, commandMayFail: false, print: print)
     }
 
-    /// - Parameter commandMayFail: a command that was started and has failed is worth a look, and no more.
+    /// - Parameter commandMayFail: if true, a command that starts but fails causes only a warning.
     package func renderOnce(
         _ client: AgentClient, commandMayFail: Bool, print: @escaping (String) -> Void
     ) throws(TemplateFault) -> [String] {
@@ -168,18 +168,18 @@ extension TemplateRule {
         return renderer.warnings
     }
 
-    /// Reads the template and nothing else.
+    /// Only parses the template.
     ///
-    /// - Returns: what is worth a look.
+    /// - Returns: warnings.
     public func check() throws(TemplateFault) -> [String] {
         let renderer = TemplateRenderer(self)
         try renderer.load()
         return renderer.warnings
     }
 
-    /// What rendering would change in the destination, line by line; empty when nothing.
+    /// A diff of what rendering would change in the destination. Empty if nothing would change.
     ///
-    /// - Parameter warn: told what is worth a look.
+    /// - Parameter warn: receives warnings.
     public func difference(
         _ client: AgentClient, print: @escaping (String) -> Void, warn: (String) -> Void = { _ in }
     ) throws(TemplateFault) -> String {

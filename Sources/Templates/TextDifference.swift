@@ -1,4 +1,4 @@
-/// What is different between two texts, as `diff -u` shows it.
+/// Computes the difference between two texts in the format of `diff -u`.
 enum TextDifference {
     private enum Line {
         case same(Substring)
@@ -53,7 +53,7 @@ enum TextDifference {
         return "@@ -\(range(oldStart, oldLine)) +\(range(newStart, newLine)) @@\n" + body
     }
 
-    /// Lines with their ends.
+    /// Splits a text into lines, keeping the line endings.
     private static func split(_ text: String) -> [Substring] {
         var lines: [Substring] = []
         var start = text.startIndex

@@ -1,7 +1,7 @@
 import PatinaIO
 import PatinaTOML
 
-/// Files as people save them.
+/// Reads template source files in any encoding that `SavedText` supports.
 enum TextFile {
     /// The largest template, in bytes.
     static let limit = 64 << 20

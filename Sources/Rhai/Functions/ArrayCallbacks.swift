@@ -1,4 +1,4 @@
-/// Functions of arrays that call a function for each item.
+/// Array functions that take a callback.
 extension NativeFunctions {
     static let arrayCallbacks: [NativeFunction] = [
         each("map") { items, pointer, call in
@@ -195,7 +195,7 @@ extension NativeCall {
         return try apply(pointer, to: &item, extra: [.int(Int64(index))])
     }
 
-    /// What a function says of two items. Its errors count as no answer, but for those that end the script.
+    /// Calls a comparison function. An error counts as no result, unless it terminates the script.
     fileprivate func compare(_ pointer: FunctionPointer, _ left: ScriptValue, _ right: ScriptValue, _ stop: inout Stop?) -> ScriptValue? {
         guard stop == nil else { return nil }
         do {

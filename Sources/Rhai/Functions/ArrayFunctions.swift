@@ -109,7 +109,7 @@ extension NativeFunctions {
         return .array(rest)
     }
 
-    /// Where a value is. Values of one type that knows no equality cannot be looked for.
+    /// The index of a value. Values of a type without equality cannot be searched for.
     private static func index(of value: ScriptValue, in items: [ScriptValue], from start: Int, _ call: NativeCall) throws(Stop) -> Int? {
         try call.run.step(call.position, items.count / 64)
         if let first = items.first { call.frame.remark(first, value, call.position) }

@@ -32,7 +32,7 @@ extension NativeFunctions {
         throw call.run.outOfBounds(.bitFieldBounds, index, 64, call.position)
     }
 
-    /// The place and the mask of some bits; nil when there are none.
+    /// The offset and mask of a bit field, or nil if it is empty.
     private static func field(_ part: (start: Int64, length: Int64), _ call: NativeCall) throws(Stop) -> (shift: Int64, mask: Int64)? {
         guard part.length > 0 else { return nil }
         let shift = Int64(try bit(part.start, call))
@@ -96,7 +96,7 @@ extension Run {
         return stop
     }
 
-    /// An index that is not there.
+    /// Fails with an out-of-bounds error.
     func outOfBounds(_ kind: ScriptError.Kind, _ index: Int64, _ count: Int, _ position: ScriptPosition) -> Stop {
         let (name, item, whole) =
             switch kind {

@@ -1,5 +1,5 @@
 extension NativeFunctions {
-    /// Functions that are called with nothing at all.
+    /// Functions without arguments.
     static let withoutArguments: [String: @Sendable (NativeCall) throws -> ScriptValue] = [
         "timestamp": { .timestamp($0.run.environment.now()) },
         "E": { _ in .float(2.718281828459045) },

@@ -1,4 +1,4 @@
-/// What `parse_json` does: reads JSON as RFC 8259 defines it. The text is data from rows, so it never reaches the parser of scripts.
+/// Implements `parse_json` for RFC 8259 JSON. The input is row data, so it must never reach the script parser.
 struct JSONTextParser {
     private let bytes: [UInt8]
     private let run: Run
@@ -136,7 +136,7 @@ struct JSONTextParser {
         ("\"", "\""), ("\\", "\\"), ("/", "/"), ("b", "\u{8}"), ("f", "\u{c}"), ("n", "\n"), ("r", "\r"), ("t", "\t"),
     ]
 
-    /// Half of a surrogate pair is valid JSON but no character, and becomes U+FFFD.
+    /// An unpaired surrogate is valid JSON but not a character, and becomes U+FFFD.
     private mutating func escaped() throws(Stop) -> Unicode.Scalar {
         for escape in Self.escapes where take(escape.sign) { return escape.meaning }
         guard take("u") else { throw malformed("unknown escape sequence") }

@@ -46,7 +46,7 @@ extension NativeFunctions {
         NativeFunction(name, .float, isProperty: isProperty) { value, _, _ in .float(function(value.double)) }
     }
 
-    /// Decimal numbers and the three special ones; Swift would take more.
+    /// Accepts only decimal numbers and the three special values. Swift's parser would accept more.
     private static func number(_ text: String) -> Double? {
         let word = text.drop { $0 == "-" || $0 == "+" }.lowercased()
         let isSpecial = ["inf", "infinity", "nan"].contains(word)

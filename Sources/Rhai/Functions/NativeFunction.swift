@@ -1,4 +1,4 @@
-/// Types of arguments, for telling functions of one name apart.
+/// A set of argument types, used to resolve overloaded functions.
 struct ScriptKinds: OptionSet {
     let rawValue: UInt32
 
@@ -43,7 +43,7 @@ struct ScriptKinds: OptionSet {
     }
 }
 
-/// Who calls a built-in function, and from where.
+/// The context of a call to a built-in function.
 struct NativeCall {
     let name: String
     let frame: Frame
@@ -54,14 +54,14 @@ struct NativeCall {
     func fail(_ kind: ScriptError.Kind, _ text: String) -> Stop { run.fail(kind, text, position) }
 }
 
-/// A function of the language: for one type of its first argument, which stands before the dot in `text.len()`.
+/// One overload of a built-in function. Its first argument is the receiver, as in `text.len()`.
 struct NativeFunction: Sendable {
     typealias Body = @Sendable (inout ScriptValue, [ScriptValue], NativeCall) throws -> ScriptValue
 
     let name: String
     let subject: ScriptKinds
     let others: [ScriptKinds]
-    /// Whether it may change its first argument, and so is none for constants.
+    /// True if it may modify its first argument, and so cannot be called on a constant.
     let changes: Bool
     /// Whether it can be read like a property: `text.len`.
     let isProperty: Bool
@@ -99,7 +99,7 @@ struct NativeFunction: Sendable {
     }
 }
 
-/// All functions of the language, by name. Of several that fit, the first one counts.
+/// The table of built-in functions by name. The first matching overload wins.
 enum NativeFunctions {
     static let all: [NativeFunction] =
         core + numbers + mathematics + texts + textParts + arrays + arrayCallbacks + sorting + maps + blobs + blobNumbers + bits + ranges
@@ -118,7 +118,7 @@ enum NativeFunctions {
     }
 }
 
-/// Where something begins and how long it is, cut to what is there: a negative start counts from the end, a negative length is none.
+/// Clamps a start and a length to a collection. A negative start counts from the end, and a negative length is empty.
 func clipped(_ count: Int, start: Int64, length: Int64) -> Range<Int> {
     let from: Int
     if start < 0 {
@@ -130,14 +130,14 @@ func clipped(_ count: Int, start: Int64, length: Int64) -> Range<Int> {
     return from..<(from + (length <= 0 ? 0 : Int(min(length, Int64(count - from)))))
 }
 
-/// The place that an index means, counted from the end when it is negative; nil outside.
+/// Resolves an index, counting from the end if it is negative. Nil if it is out of bounds.
 func offset(_ index: Int64, in count: Int) -> Int? {
     if index >= 0 { return index < count ? Int(index) : nil }
     return index.magnitude <= UInt64(count) ? count - Int(index.magnitude) : nil
 }
 
 extension ScriptValue {
-    /// Lends an array out to be changed where it lies. The caller updates its receipt afterwards.
+    /// Modifies an array in place. The caller updates its memory charge afterwards.
     mutating func changeArray<Result, Fault: Error>(_ body: (inout [ScriptValue]) throws(Fault) -> Result) throws(Fault) -> Result? {
         guard case .array(var items, let receipt) = self else { return nil }
         self = .unit
@@ -166,7 +166,7 @@ extension ScriptValue {
         return try body(&text)
     }
 
-    // What a signature has made sure of; a wrong type gives something empty.
+    // Accessors for arguments whose type the signature has checked. A wrong type gives an empty value.
     var integer: Int64 { if case .int(let value) = self { value } else { 0 } }
     var double: Double { if case .float(let value) = self { value } else { Double(integer) } }
     var truth: Bool { if case .bool(let value) = self { value } else { false } }

@@ -1,6 +1,6 @@
 import Glibc
 
-/// What stands between two values.
+/// A binary operator and its semantics for each combination of types.
 enum ScriptOperator: String {
     case add = "+"
     case subtract = "-"
@@ -39,7 +39,7 @@ enum ScriptOperator: String {
         }
     }
 
-    /// The result, or a failure that says why there is none. Numbers of both kinds mix; else the types must fit.
+    /// Applies the operator. Integers and floats can be mixed; other types must match.
     func apply(_ left: ScriptValue, _ right: ScriptValue, _ run: Run, _ position: ScriptPosition) throws(Stop) -> ScriptValue {
         switch (left, right) {
         case (.int(let left), .int(let right)): return try integers(left, right, run, position)
@@ -106,7 +106,7 @@ enum ScriptOperator: String {
         return (result, false)
     }
 
-    /// To the left, or with a negative count to the right. All bits may go.
+    /// Shifts left, or right for a negative count. All bits may be shifted out.
     private static func shift(_ value: Int64, by count: Int64) -> Int64 {
         if count >= 64 { return 0 }
         if count <= -64 { return value < 0 ? -1 : 0 }
@@ -179,7 +179,7 @@ enum ScriptOperator: String {
         case (.string(let left, _), _) where self == .add: return .string(left + right.text)
         case (_, .string(let right, _)) where self == .add: return .string(left.text + right)
         default:
-            // Things of different types are never equal, and neither comes first. Numbers that only a blob gives are compared with none.
+            // Values of different types are unequal and unordered. Bytes from a blob cannot be compared with other numbers.
             guard left.typeName != right.typeName, !(left.isNumber && right.isNumber) else { return nil }
             return self == .notEqual ? .bool(true) : comparison(false)
         }
@@ -211,7 +211,7 @@ enum ScriptOperator: String {
         }
     }
 
-    /// Seconds come and go; the distance of two times is in seconds.
+    /// Timestamp arithmetic: seconds can be added and subtracted, and a difference is in seconds.
     private func time(_ left: Int64, _ right: ScriptValue) -> ScriptValue? {
         let nanoseconds: Int64
         switch right {
@@ -240,7 +240,7 @@ enum ScriptOperator: String {
 }
 
 extension ScriptValue {
-    /// Deep, and by value: 1 equals 1.0. Nil when the type knows no equality.
+    /// Compares deeply by value, so that 1 equals 1.0. Nil if the type has no equality.
     static func areEqual(_ left: ScriptValue, _ right: ScriptValue) -> Bool? {
         // Copies share their storage, so comparing small values can take any time.
         guard left.receipt?.budget.allowsWork() ?? true else { return false }

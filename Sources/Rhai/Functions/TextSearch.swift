@@ -1,7 +1,7 @@
-/// Searching texts byte by byte: code points count, not what looks alike.
+/// Byte-wise string search, which compares code points instead of using canonical equivalence.
 extension String {
-    /// Reports where a text occurs in this one, as offsets of bytes, without overlaps, until `found` returns false. An empty text occurs
-    /// between all characters. Both texts may come from rows, so the time is linear (Knuth, Morris and Pratt).
+    /// Reports the byte ranges of non-overlapping matches until `found` returns false. An empty pattern matches between all characters.
+    /// Both strings may come from rows, so this uses the linear-time Knuth-Morris-Pratt algorithm.
     func findOccurrences(of pattern: String, from start: Int = 0, _ found: (Range<Int>) -> Bool) {
         guard pattern.utf8.count <= utf8.count else { return }
         let text = Array(utf8)
@@ -58,7 +58,7 @@ extension String {
         return String(decoding: result, as: UTF8.self)
     }
 
-    /// What lies between places of this text.
+    /// The substrings between the given ranges.
     func pieces(between places: [Range<Int>]) -> [String] {
         let text = Array(utf8)
         var pieces: [String] = []

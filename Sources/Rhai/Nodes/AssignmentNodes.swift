@@ -1,4 +1,4 @@
-/// `=`, or one like `+=`.
+/// An assignment operator: `=`, or a compound one such as `+=`.
 struct Assignment {
     /// Nil for the plain one.
     let operation: ScriptOperator?
@@ -45,9 +45,10 @@ extension Run {
     }
 }
 
+/// An assignment to a variable, a property or an element.
 final class AssignmentNode: ScriptNode {
     let target: any ScriptNode
-    // What the target is, found out once.
+    // The kind of target, determined once.
     private let chain: ChainNode?
     private let local: LocalNode?
     private let place: (any PlaceNode)?
@@ -72,7 +73,7 @@ final class AssignmentNode: ScriptNode {
             return .unit
         }
         if let local {
-            // What loops are made of.
+            // A fast path for loop counters.
             if assignment.operation == .add, case .int(let old) = frame.slots[local.slot], case .int(let new) = new {
                 let (sum, overflow) = old.addingReportingOverflow(new)
                 if !overflow {
@@ -90,10 +91,10 @@ final class AssignmentNode: ScriptNode {
     }
 }
 
-/// `let` and `const`.
+/// A `let` or `const` declaration.
 final class DeclarationNode: ScriptNode {
     let name: String
-    /// Nil in a text that `eval` runs: the variable stays when the text is done.
+    /// Nil in code run by `eval`, whose variables outlive it.
     let slot: Int?
     let initial: (any ScriptNode)?
     let isConstant: Bool
@@ -131,7 +132,7 @@ final class DeclarationNode: ScriptNode {
     }
 }
 
-/// `export x as y`: what importers of the script see.
+/// An `export x as y` statement, which makes a variable visible to importers.
 final class ExportNode: ScriptNode {
     let variable: any PlaceNode
     let alias: String
@@ -153,7 +154,7 @@ final class ExportNode: ScriptNode {
     }
 }
 
-/// `import "path" as name`.
+/// An `import "path" as name` statement.
 final class ImportNode: ScriptNode {
     let path: any ScriptNode
     let name: String?
@@ -181,7 +182,7 @@ final class ImportNode: ScriptNode {
         let receipt = try run.receipt(forSource: source, position)
         let module = try ScriptProgram.load(source, named: path, run)
         module.receipt = receipt
-        // What the script itself imports, its functions know as well.
+        // Top-level imports are also visible in the script's functions.
         if frame.isOutermost { frame.module.imports.append((name ?? "", module)) } else { frame.imports.append((name ?? "", module)) }
         return .unit
     }

@@ -1,4 +1,4 @@
-/// `name(arguments)`.
+/// A function call, `name(arguments)`.
 final class CallNode: ScriptNode {
     let name: String
     let path: [String]
@@ -6,9 +6,9 @@ final class CallNode: ScriptNode {
     let position: ScriptPosition
     /// Where the path begins.
     let pathStart: ScriptPosition
-    /// The first argument, when a function of the language may change it.
+    /// The first argument, if a built-in function may modify it.
     private let subject: (any PlaceNode)?
-    /// The function of the script, once all of them are known.
+    /// The script function, resolved after the whole script has been parsed.
     var function: ScriptFunction?
     /// With `name!(arguments)` the function sees the variables around the call.
     let visible: [any PlaceNode]?
@@ -35,7 +35,7 @@ final class CallNode: ScriptNode {
         }
         if !path.isEmpty { return try qualified(frame) }
         guard !arguments.isEmpty else { return try frame.callWithoutArguments(name, position) }
-        // A function of the language may change a variable that is its first argument.
+        // A built-in function may modify a variable that is its first argument.
         if let subject, subject.isOpen(frame) {
             let others = try values(frame, from: 1)
             return try subject.change(frame) { (value: inout ScriptValue, _: Bool) throws(Stop) -> ScriptValue in
@@ -68,7 +68,7 @@ final class CallNode: ScriptNode {
 }
 
 extension ScriptScope {
-    /// Variables that are visible at some place, as others can find them by name.
+    /// Creates a scope in which the given variables can be looked up by name.
     convenience init(_ places: [any PlaceNode], _ frame: Frame) throws(Stop) {
         self.init()
         for variable in frame.named?.variables ?? [] { add(variable.name, variable.value) }
@@ -76,11 +76,11 @@ extension ScriptScope {
     }
 }
 
-/// Words that look like functions, and that the language answers itself.
+/// A call of a keyword that looks like a function, such as `eval`, and is implemented by the interpreter.
 final class KeywordNode: ScriptNode {
     let name: String
     let arguments: [any ScriptNode]
-    /// The variables that exist here, for those that ask.
+    /// The variables in scope, for the keywords that need them.
     let visible: [any PlaceNode]
     let position: ScriptPosition
 

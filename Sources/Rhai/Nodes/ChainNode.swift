@@ -1,4 +1,4 @@
-/// `a.b[c].d(e)`: a value, and the way from it to what is wanted. Whatever lies on the way is read or changed where it is.
+/// A chain of property accesses, indexing and method calls, such as `a.b[c].d(e)`. Intermediate values are read or modified in place.
 final class ChainNode: ScriptNode {
     struct Step {
         enum Kind {
@@ -8,7 +8,7 @@ final class ChainNode: ScriptNode {
         }
 
         let kind: Kind
-        /// With `?.` and `?[`, nothing stays nothing.
+        /// True for `?.` and `?[`, which propagate `()`.
         let isOptional: Bool
         /// Where the dot or the bracket is.
         let sign: ScriptPosition
@@ -43,7 +43,7 @@ final class ChainNode: ScriptNode {
         return try follow(&value, 0, false, arguments, frame)
     }
 
-    /// What the steps need, from left to right, before anything is touched.
+    /// Evaluates the arguments of all steps from left to right, before anything is accessed.
     private func arguments(_ frame: Frame) throws(Stop) -> [[ScriptValue]] {
         guard hasArguments else { return [] }
         var arguments: [[ScriptValue]] = []
@@ -81,7 +81,7 @@ final class ChainNode: ScriptNode {
         }
     }
 
-    /// Lends out what a property or an index means. When it is only read, a copy does.
+    /// Accesses a property or element in place. A copy suffices if it is only read.
     private func enter(
         _ value: inout ScriptValue, _ step: Step, _ argument: ScriptValue?, _ frame: Frame, reads: Bool,
         _ body: (inout ScriptValue) throws(Stop) -> ScriptValue

@@ -1,4 +1,4 @@
-/// A part of a text, a number or a blob: a value of its own that must be put back to be changed.
+/// A part of a string, integer or blob. It is a separate value, which must be written back after modification.
 struct Element {
     private enum Kind { case character, slice, byte, bit, field }
 
@@ -43,7 +43,7 @@ struct Element {
         }
     }
 
-    /// A range of a text, cut to what is there.
+    /// Clamps a range to a string.
     private static func clip(_ range: ScriptRange, _ length: Int) -> Range<Int> {
         func offset(_ index: Int64) -> Int { index >= 0 ? Int(min(index, Int64(length))) : max(0, length - Int(clamping: index.magnitude)) }
         let start = offset(range.start)
@@ -71,7 +71,7 @@ struct Element {
         }
     }
 
-    /// Puts the element back into what it is from. Only a value of the same kind fits.
+    /// Writes the element back into its container. The value must have the same type.
     func store(in whole: inout ScriptValue, _ run: Run, _ position: ScriptPosition) throws(Stop) {
         switch (kind, whole, value) {
         case (.character, .string(let text, _), .character(let new)):

@@ -1,7 +1,7 @@
-/// `{ ... }`: its value is that of the last statement.
+/// A `{ ... }` block. Its value is that of its last statement.
 final class BlockNode: ScriptNode {
     let statements: [any ScriptNode]
-    /// Whether something in it makes names that end with it: `eval` and `import` do.
+    /// True if the block contains `eval` or `import`, which define names at run time.
     let makesNames: Bool
     let position: ScriptPosition
 
@@ -22,7 +22,7 @@ final class BlockNode: ScriptNode {
         return try run(frame)
     }
 
-    /// Without the end of the block: at the end of a script everything stays.
+    /// Runs the statements without closing the scope, so that a script's variables remain afterwards.
     func run(_ frame: Frame) throws(Stop) -> ScriptValue {
         var value = ScriptValue.unit
         for statement in statements {
@@ -33,6 +33,7 @@ final class BlockNode: ScriptNode {
     }
 }
 
+/// An `if` expression with an optional `else` branch.
 final class IfNode: ScriptNode {
     let condition: any ScriptNode
     let body: BlockNode
@@ -52,12 +53,12 @@ final class IfNode: ScriptNode {
     }
 }
 
-/// `while`, `loop`, and `do` with its condition at the end.
+/// A `while`, `loop` or `do` loop.
 final class LoopNode: ScriptNode {
     let condition: (any ScriptNode)?
     let body: BlockNode
     let isTestedLast: Bool
-    /// What the condition must be for another turn: false for `until`.
+    /// The value of the condition that continues the loop. It is false for `until`.
     let goesOn: Bool
     let position: ScriptPosition
 
@@ -80,14 +81,14 @@ final class LoopNode: ScriptNode {
             } catch .exitLoop {
                 return frame.run.carried
             } catch .nextTurn {
-                // `continue` of a `do` begins the next turn without asking.
+                // In a `do` loop, `continue` skips the condition.
                 isFirst = isTestedLast
             }
         }
     }
 }
 
-/// `for x in items` and `for (x, i) in items`. The variables are the same ones in every turn.
+/// A `for x in items` or `for (x, i) in items` loop. All iterations share the same variables.
 final class ForNode: ScriptNode {
     let slot: Int
     let counter: Int?
@@ -152,7 +153,7 @@ final class ForNode: ScriptNode {
     }
 }
 
-/// `break`, `continue`, `return` and `throw`.
+/// A `break`, `continue`, `return` or `throw` statement.
 final class JumpNode: ScriptNode {
     enum Kind { case exitLoop, nextTurn, returned, thrown }
 
@@ -180,9 +181,10 @@ final class JumpNode: ScriptNode {
     }
 }
 
+/// A `try` statement with its `catch` block.
 final class TryNode: ScriptNode {
     let body: BlockNode
-    /// Where the error goes.
+    /// The slot of the catch variable.
     let slot: Int?
     let handler: BlockNode
     let position: ScriptPosition
@@ -218,7 +220,7 @@ final class TryNode: ScriptNode {
 }
 
 extension ScriptError {
-    /// What cannot be caught: limits, and text that was no script when it was read with this one.
+    /// Exceeded limits, and syntax errors in the script itself, cannot be caught.
     var isCatchable: Bool { !cause.isFinal || isAboutData || (cause == .parsing && !calls.isEmpty) }
 
     /// The error as `catch` sees it.

@@ -14,7 +14,7 @@ final class BinaryNode: ScriptNode {
     func value(_ frame: Frame) throws(Stop) -> ScriptValue {
         let left = try left.value(frame)
         let right = try right.value(frame)
-        // What loops are made of.
+        // A fast path for integers.
         if case .int(let left) = left, case .int(let right) = right {
             switch operation {
             case .add:
@@ -39,7 +39,7 @@ final class BinaryNode: ScriptNode {
     }
 }
 
-/// `!a`, `-a` and `+a`.
+/// A unary operation: `!a`, `-a` or `+a`.
 final class UnaryNode: ScriptNode {
     let sign: ScriptSymbol
     let operand: any ScriptNode
@@ -67,7 +67,7 @@ final class UnaryNode: ScriptNode {
     }
 }
 
-/// `&&` and `||`: the right side only runs when it matters.
+/// A short-circuiting `&&` or `||` operation.
 final class LogicNode: ScriptNode {
     let isAnd: Bool
     let operands: [any ScriptNode]
@@ -86,7 +86,7 @@ final class LogicNode: ScriptNode {
     }
 }
 
-/// `a ?? b`: the first that is something.
+/// The operation `a ?? b`, which yields the first operand that is not `()`.
 final class CoalesceNode: ScriptNode {
     let operands: [any ScriptNode]
     let position: ScriptPosition
@@ -111,7 +111,7 @@ final class CoalesceNode: ScriptNode {
     }
 }
 
-/// `a in b`: asks `b` whether it contains `a`.
+/// The operation `a in b`, which calls `contains` on `b`.
 final class ContainsNode: ScriptNode {
     let item: any ScriptNode
     let container: any ScriptNode

@@ -1,11 +1,11 @@
-/// Something that can stand on the left of `=`: a variable, or `this`.
+/// An assignable expression: a variable or `this`.
 protocol PlaceNode: ScriptNode {
     var name: String { get }
-    /// Lends the value out to be changed where it lies. Nobody else can touch it meanwhile.
+    /// Modifies the value in place, with exclusive access.
     func change(_ frame: Frame, _ body: (inout ScriptValue, _ isConstant: Bool) throws(Stop) -> ScriptValue) throws(Stop) -> ScriptValue
-    /// Makes it a value that a closure has in common with the code around it.
+    /// Converts the variable into one that is shared with a closure.
     func share(_ frame: Frame) throws(Stop) -> SharedValue
-    /// Whether functions may change it where it lies: not when it is constant, or also belongs to a closure.
+    /// True if functions may modify it in place, which excludes constants and captured variables.
     func isOpen(_ frame: Frame) -> Bool
 }
 
@@ -28,7 +28,7 @@ extension SharedValue {
     }
 }
 
-/// A variable of the function that runs.
+/// A local variable of the current function.
 final class LocalNode: PlaceNode {
     let name: String
     let slot: Int
@@ -69,7 +69,7 @@ final class LocalNode: PlaceNode {
     }
 }
 
-/// A variable from around a closure, in its body.
+/// A captured variable, as seen from inside the closure.
 final class CapturedNode: PlaceNode {
     let name: String
     let index: Int
@@ -97,7 +97,7 @@ final class CapturedNode: PlaceNode {
     func share(_ frame: Frame) throws(Stop) -> SharedValue { shared(frame) }
 }
 
-/// A name that the parser did not know: a function, what the program put there, or what `eval` made.
+/// A name that is resolved at run time: a function, a variable from the host, or one created by `eval`.
 final class NamedNode: PlaceNode {
     let name: String
     let position: ScriptPosition
@@ -128,7 +128,7 @@ final class NamedNode: PlaceNode {
     func share(_ frame: Frame) throws(Stop) -> SharedValue { try find(frame) }
 }
 
-/// What a method was called on. Changes stay.
+/// The receiver of a method, `this`. Modifications are visible to the caller.
 final class ThisNode: PlaceNode {
     let name = "this"
     let position: ScriptPosition
@@ -164,7 +164,7 @@ final class ThisNode: PlaceNode {
     }
 }
 
-/// `module::NAME` and `global::NAME`: values that nobody changes from here.
+/// A read-only qualified name: `module::NAME` or `global::NAME`.
 final class QualifiedNode: PlaceNode {
     let path: [String]
     let name: String

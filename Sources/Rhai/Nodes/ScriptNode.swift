@@ -1,6 +1,6 @@
-/// A piece of a script that knows how to run. The parser makes them; a run changes none of them.
+/// A node of the syntax tree, which evaluates itself. Nodes are immutable once the script has been parsed.
 protocol ScriptNode: AnyObject {
-    /// Where the piece is, as messages name it: an operator stands where its sign is.
+    /// The position used in error messages. For an operation, it is that of the operator.
     var position: ScriptPosition { get }
     /// Where it begins.
     var start: ScriptPosition { get }
@@ -17,15 +17,15 @@ extension ScriptNode {
     }
 }
 
-/// A function of a script, or a closure.
+/// A function or closure that is defined in a script.
 final class ScriptFunction {
     let name: String
     let parameterCount: Int
-    /// The only type of `this` that it is for; nil for all.
+    /// The required type of `this`, or nil for any type.
     let thisType: String?
     let isPrivate: Bool
     let isClosure: Bool
-    /// Set once, when its end has been read.
+    /// Set once, after the body has been parsed.
     fileprivate(set) var body: any ScriptNode
     fileprivate(set) var slotCount = 0
 
@@ -45,16 +45,16 @@ final class ScriptFunction {
     }
 }
 
-/// What tells functions of a script apart.
+/// The signature that identifies a script function.
 struct FunctionKey: Hashable {
     let name: String
     let parameterCount: Int
     var thisType: String?
 }
 
-/// One running script with its functions, the constants that they may see, and what it gives to those who import it.
+/// A loaded script with its functions, global constants and exports.
 final class ScriptModule {
-    /// How others call it; empty for the script that runs.
+    /// The name under which it was imported. Empty for the main script.
     let name: String
     let functions: [FunctionKey: ScriptFunction]
     /// Names of functions, whatever their parameters.
@@ -74,7 +74,7 @@ final class ScriptModule {
         functionNames = names
     }
 
-    /// A method for one type, here or in what is imported: those are known everywhere.
+    /// Finds a typed method in this module or its imports. Such methods need no qualification.
     func method(_ key: FunctionKey) -> (function: ScriptFunction, module: ScriptModule)? {
         if let function = functions[key] { return (function, self) }
         for imported in imports.reversed() { if let function = imported.module.functions[key] { return (function, imported.module) } }
@@ -82,6 +82,7 @@ final class ScriptModule {
     }
 }
 
+/// A literal value.
 final class ConstantNode: ScriptNode {
     let constant: ScriptValue
     let position: ScriptPosition
@@ -94,6 +95,7 @@ final class ConstantNode: ScriptNode {
     func value(_ frame: Frame) throws(Stop) -> ScriptValue { constant }
 }
 
+/// A backtick string with `${}` interpolations.
 final class InterpolationNode: ScriptNode {
     let parts: [any ScriptNode]
     let position: ScriptPosition
@@ -115,6 +117,7 @@ final class InterpolationNode: ScriptNode {
     }
 }
 
+/// An array literal.
 final class ArrayNode: ScriptNode {
     let items: [any ScriptNode]
     let position: ScriptPosition
@@ -132,6 +135,7 @@ final class ArrayNode: ScriptNode {
     }
 }
 
+/// An object map literal.
 final class MapNode: ScriptNode {
     let items: [(key: String, value: any ScriptNode)]
     let position: ScriptPosition
@@ -148,7 +152,7 @@ final class MapNode: ScriptNode {
     }
 }
 
-/// `|a, b| a + b`: a function, with the variables around it that its body names. From now on they are one for both.
+/// A closure expression such as `|a, b| a + b`. Evaluating it shares the captured variables with the enclosing scope.
 final class ClosureNode: ScriptNode {
     let function: ScriptFunction
     let captures: [(name: String, place: any PlaceNode)]

@@ -17,7 +17,7 @@ final class SwitchNode: ScriptNode {
         self.position = position
     }
 
-    /// Exact values first, then ranges; no value is converted, but ranges hold broken numbers too.
+    /// Exact values are matched before ranges. No value is converted, but ranges also match floats.
     func value(_ frame: Frame) throws(Stop) -> ScriptValue {
         let subject = try subject.value(frame)
         if subject.isObject, let first = cases.first?.values.first { frame.remark(subject, first, position) }

@@ -1,4 +1,4 @@
-/// Where a template's text goes: `__tpl_writer` in its script.
+/// The output buffer of a template, which its script sees as `__tpl_writer`.
 public final class ScriptWriter: ScriptObject {
     /// What has been written so far.
     public private(set) var text = ""
@@ -7,7 +7,7 @@ public final class ScriptWriter: ScriptObject {
 
     public init() {}
 
-    /// Appends a value as scripts print it, but characters in arrays and maps stand in quotes.
+    /// Appends a value as `print` would, except that characters inside arrays and maps are quoted.
     public func write(_ value: ScriptValue) {
         switch value {
         case .string(let text, _): self.text += text
@@ -31,7 +31,8 @@ public final class ScriptWriter: ScriptObject {
     }
 }
 
-/// Text of a template, and `<%= value %>`. The writer is a variable of the script: functions do not see it, closures take it along.
+/// Writes literal template text or a `<%= value %>` tag. The writer is a script variable, so closures capture it but functions cannot see
+/// it.
 final class WriteNode: ScriptNode {
     static let writerName = "__tpl_writer"
 

@@ -1,19 +1,19 @@
-/// Scripts take what the surrounding program lends them for numbers, texts and truth. To compare the two is legal and never true, so the
-/// program is told; to calculate with it is an error, which then says what to write.
+/// Diagnostics for scripts that mistake a host object for a number, string or boolean. Comparing the two is valid but never true, so it
+/// causes a warning. Arithmetic is an error, to which a suggested fix is added.
 extension Frame {
-    /// Tells the surrounding program when one side of a comparison should have been something else.
+    /// Warns the host if one side of a comparison has an unsuitable type.
     func remark(_ left: ScriptValue, _ right: ScriptValue, _ position: ScriptPosition) {
         guard left.isObject || right.isObject else { return }
         run.remark(RemarkedPlace(position: position, module: module.name)) { Self.advice(left, right) }
     }
 
-    /// Adds to the last failure what to write.
+    /// Adds a suggested fix to the last failure.
     func advise(_ stop: Stop, _ left: ScriptValue, _ right: ScriptValue) -> Stop {
         if stop == .failure, let advice = Self.advice(left, right) { run.failure.text += ": \(advice)" }
         return stop
     }
 
-    /// Adds to the last failure what to write for arguments of a function that the language has for other types.
+    /// Adds a suggested fix to the last failure, for a built-in function that exists only for other argument types.
     func advise(_ stop: Stop, _ name: String, _ arguments: [ScriptValue]) -> Stop {
         for function in NativeFunctions.byName[name] ?? [] where function.others.count + 1 == arguments.count {
             for (kinds, argument) in zip([function.subject] + function.others, arguments) where argument.isObject && kinds != .any {
@@ -31,6 +31,7 @@ extension Frame {
     }
 }
 
+/// A source position that has caused a warning, so that the warning is not repeated.
 struct RemarkedPlace: Hashable {
     let position: ScriptPosition
     let module: String

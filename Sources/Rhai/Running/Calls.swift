@@ -1,6 +1,6 @@
-/// How functions are found and run: those of the script first, then those of the language, then those of the surrounding program.
+/// Function resolution and calls. Script functions take precedence over built-in ones, and those over the host's.
 extension Frame {
-    /// Runs a function of a script. What it does to `this` stays.
+    /// Calls a script function. Its changes to `this` are kept.
     func run(
         _ function: ScriptFunction, _ module: ScriptModule, _ arguments: [ScriptValue], captured: [ScriptValue] = [],
         this: inout ScriptValue?, named: ScriptScope? = nil, _ position: ScriptPosition
@@ -32,7 +32,7 @@ extension Frame {
         }
     }
 
-    /// Calls a function that a value stands for. With `this`, it is called as a method of that.
+    /// Calls a function pointer, as a method if `this` is given.
     func call(
         _ pointer: FunctionPointer, _ arguments: [ScriptValue], this: inout ScriptValue?, isConstant: Bool = false,
         _ position: ScriptPosition
@@ -80,7 +80,7 @@ extension Frame {
         return advise(stop, name, arguments)
     }
 
-    /// A function of the language or of the surrounding program; nil when none fits.
+    /// Calls a built-in or host function. Returns nil if none matches.
     func callNative(
         _ name: String, on subject: inout ScriptValue, isConstant: Bool, _ others: [ScriptValue], _ position: ScriptPosition
     ) throws(Stop) -> ScriptValue? {
@@ -164,7 +164,7 @@ extension Frame {
         throw notFound(name, [target] + arguments, position)
     }
 
-    /// A function of the script that takes a value as `this`: one for its type before one for all types.
+    /// Finds a script function to call as a method, preferring one that is declared for the receiver's type.
     private func method(_ name: String, _ parameterCount: Int, _ type: String) -> (function: ScriptFunction, module: ScriptModule)? {
         if module.functions.isEmpty, module.imports.isEmpty, imports.isEmpty { return nil }
         let typed = FunctionKey(name: name, parameterCount: parameterCount, thisType: type)
@@ -191,14 +191,14 @@ extension Frame {
 }
 
 extension NativeCall {
-    /// The function that an argument stands for: itself, or a text that names one.
+    /// Converts an argument, which is a function or a function's name, to a function pointer.
     func pointer(_ value: ScriptValue) -> FunctionPointer {
         if case .function(let pointer) = value { return pointer }
         return FunctionPointer(name: value.string, function: frame.module.functionNames[value.string], module: frame.module)
     }
 
-    /// Calls a function for an item. It gets what it has parameters for: the item, then how far it is; without a parameter for the item,
-    /// that is `this`. `place` says where the item stands among the arguments; nil when it is `this` always.
+    /// Calls a callback for an item. The callback receives the item and its index if it has parameters for them, and otherwise the item as
+    /// `this`. `place` is the item's position among the arguments, or nil if it is always `this`.
     func apply(
         _ pointer: FunctionPointer, to item: inout ScriptValue, _ arguments: [ScriptValue] = [], extra: [ScriptValue] = [], place: Int? = 0
     ) throws(Stop) -> ScriptValue {
@@ -230,7 +230,7 @@ extension NativeCall {
         return try frame.call(pointer, arguments, this: &this, position)
     }
 
-    /// The name of a function of the language takes the item as its first argument.
+    /// A built-in function that is given by name receives the item as its first argument.
     private func applyByName(
         _ pointer: FunctionPointer, to item: inout ScriptValue, _ arguments: [ScriptValue], withItem: [ScriptValue]
     ) throws(Stop) -> ScriptValue {

@@ -1,7 +1,7 @@
-/// The variables of one run that functions refer to.
+/// Tracks the variables that closures have captured during one run.
 ///
-/// They are the only values that change while others refer to them. Only they can therefore close a cycle, or make a chain that is longer
-/// than the nesting limit.
+/// They are the only values that can change while others refer to them. Only they can therefore form a reference cycle, or a chain that is
+/// longer than the nesting limit.
 final class CapturedVariables {
     private var variables: [ObjectIdentifier: Unmanaged<SharedValue>] = [:]
     private var unreleased: [ScriptValue] = []
@@ -25,7 +25,7 @@ final class CapturedVariables {
         isReleasing = false
     }
 
-    /// Empties every variable, which opens all cycles.
+    /// Empties every variable, which breaks all cycles.
     func clear() {
         let all = variables.values.map { $0.takeUnretainedValue() }
         withExtendedLifetime(all) { for variable in all { variable.value = .unit } }

@@ -2,7 +2,7 @@
 extension Run {
     /// An item of an array, and what a function holds for it while it builds the array.
     private static let bytesPerNewItem = 64
-    /// The syntax tree of a script takes up to so many times the bytes of its source.
+    /// An upper bound on the size of a syntax tree per byte of source.
     private static let bytesPerSourceByte = 64
 
     /// Fails when the budget has been exceeded.
@@ -10,7 +10,7 @@ extension Run {
         if let limit = budget.exceeded { throw fail(limit, position) }
     }
 
-    /// Fails when the stack has no room for another level, or the budget has been exceeded.
+    /// Fails if the stack is exhausted or the budget has been exceeded.
     func descend(_ position: ScriptPosition) throws(Stop) {
         if !budget.allowsRecursion() { try checkBudget(position) }
     }
@@ -58,7 +58,7 @@ extension Run {
     /// The most items that `reserve(items:)` accepts.
     var itemRoom: Int { min(limits.arraySize > 0 ? limits.arraySize : .max, budget.freeBytes / Self.bytesPerNewItem) }
 
-    /// Fails unless a new array may have so many items.
+    /// Fails unless a new array may have this many items.
     func reserve(items count: Int, _ position: ScriptPosition) throws(Stop) {
         try check(items: count, position)
         try reserve(count, times: Self.bytesPerNewItem, position)

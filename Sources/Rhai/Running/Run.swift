@@ -1,15 +1,15 @@
-/// Why evaluation goes back up. What belongs to it lies in the run, so that going up costs nothing.
+/// Why evaluation unwinds. Any payload is stored in the run, so that throwing does not allocate.
 enum Stop: Error {
-    /// `Run.failure` says what happened.
+    /// The error is in `Run.failure`.
     case failure
-    /// `Run.carried` is the value of these.
+    /// The value of these cases is in `Run.carried`.
     case exitLoop
     case returned
     case exited
     case nextTurn
 }
 
-/// One run of a script: what it has used so far, and what it says to the outside.
+/// The state of one execution of a script: its resource usage, its environment and any pending error.
 public final class Run {
     let limits: ScriptLimits
     let environment: ScriptEnvironment
@@ -18,12 +18,12 @@ public final class Run {
     var callLevel = 0
     var modulesLoaded = 0
     var failure = ScriptError(.runtime, "")
-    /// The value of a `return`, `break` or `exit` that is on its way, or what a script threw.
+    /// The value of a pending `return`, `break`, `exit` or `throw`.
     var carried = ScriptValue.unit
-    /// Where something was remarked on already: a loop says the same a million times.
+    /// The positions that already have a warning, so that a loop does not repeat it.
     private var remarked: Set<RemarkedPlace> = []
     private static let remarksMaximum = 100
-    /// Modules that are being loaded, so that none loads itself for ever.
+    /// The modules that are being loaded, to detect import cycles.
     var loading: [String] = []
 
     init(limits: ScriptLimits, environment: ScriptEnvironment) {
@@ -44,13 +44,13 @@ public final class Run {
     func fail(
         _ kind: ScriptError.Kind, _ text: String, _ position: ScriptPosition = .none, details: [(String, ScriptError.Detail)] = []
     ) -> Stop {
-        // Whatever gave up because of the budget may have caused this error.
+        // This error may be a consequence of an exceeded budget.
         if let limit = budget.exceeded { return fail(limit, position) }
         failure = ScriptError(kind, text, position, details: details)
         return .failure
     }
 
-    /// What the surrounding program refused.
+    /// Fails with an error from the host.
     func fail(_ fault: ScriptFault, _ position: ScriptPosition) -> Stop {
         carried = .string(fault.text)
         budget.admit(&carried)
@@ -71,7 +71,7 @@ public final class Run {
         fail(.dataRace, "Data race detected\(place.isEmpty ? "" : " on \(place)")", details: [("variable", .text(place))])
     }
 
-    /// Tells the surrounding program of a place, once.
+    /// Sends a warning to the host, once per position.
     func remark(_ place: RemarkedPlace, _ advice: () -> String?) {
         guard remarked.count < Self.remarksMaximum, !remarked.contains(place), let advice = advice() else { return }
         remarked.insert(place)
@@ -81,28 +81,28 @@ public final class Run {
     /// Keeps a value of a module. Functions refer to their module, so the value can be part of a cycle.
     func capture(_ value: ScriptValue) -> SharedValue { budget.captures.add(SharedValue(value)) }
 
-    /// Sets where a failure is, when it does not know by itself.
+    /// Sets the position of a failure that has none.
     func place(_ stop: Stop, at position: ScriptPosition) -> Stop {
         if stop == .failure, !failure.position.isKnown { failure.position = position }
         return stop
     }
 }
 
-/// What a running function sees: its variables, `this`, and the functions of its script.
+/// The activation record of a function: its variables, `this`, and its module.
 final class Frame {
     let run: Run
     let module: ScriptModule
     var slots: [ScriptValue]
-    /// What a closure took from where it was made.
+    /// The variables that a closure captured.
     let captured: [ScriptValue]
     var this: ScriptValue?
-    /// Variables that are found by name: those that the program put there, and those that `eval` made. Nil in functions until `eval` runs.
+    /// Variables that are looked up by name, because the host or `eval` defined them. In functions it is nil until `eval` runs.
     var named: ScriptScope?
-    /// What `import` made known here, by name.
+    /// The modules imported in this frame.
     var imports: [(name: String, module: ScriptModule)] = []
     /// Variables that importers of the script see, and the names they see them by.
     var exported: [(name: String, slot: Int)] = []
-    /// Whether this is the script itself and none of its functions.
+    /// True for the top level of the script.
     var isOutermost = false
 
     init(run: Run, module: ScriptModule, slotCount: Int, captured: [ScriptValue] = [], this: ScriptValue? = nil, named: ScriptScope? = nil)
@@ -116,7 +116,7 @@ final class Frame {
     }
 }
 
-/// Variables that a program gives to a script, and gets back from it.
+/// Named variables that the host passes to a script and reads back afterwards.
 public final class ScriptScope {
     private(set) var variables: [(name: String, value: SharedValue)] = []
 
@@ -124,7 +124,7 @@ public final class ScriptScope {
 
     var count: Int { variables.count }
 
-    /// Adds a variable; one of the same name is hidden.
+    /// Adds a variable, shadowing any with the same name.
     public func set(_ name: String, _ value: ScriptValue, isConstant: Bool = false) {
         variables.append((name, SharedValue(value, isConstant: isConstant)))
     }
@@ -138,22 +138,22 @@ public final class ScriptScope {
     func add(_ name: String, _ value: SharedValue) { variables.append((name, value)) }
 }
 
-/// What a script reaches outside of itself. By default: nothing.
+/// The host's functions and services that a script may use. By default there are none.
 public struct ScriptEnvironment {
-    /// Functions that belong to no value; nil as an answer means that the arguments do not fit.
+    /// Global functions. A nil result means that the arguments do not match.
     public var functions: [String: ([ScriptValue]) throws(ScriptFault) -> ScriptValue?] = [:]
     /// The source of what `import "name"` asks for; nil when there is none.
     public var source: (String) -> String? = { _ in nil }
-    /// What `print` says.
+    /// Receives the output of `print`.
     public var print: (String) -> Void = { _ in }
-    /// What `debug` says, and where it stands in the script.
+    /// Receives the output of `debug`, with its position.
     public var debug: (String, ScriptPosition) -> Void = { _, _ in }
-    /// Told what is legal and hardly ever meant, where it stands, and in which imported script (empty: in the script itself). Each
-    /// place comes once in a run.
+    /// Receives warnings about valid but probably unintended code, with the position and the module name, which is empty for the main
+    /// script. Each position is reported once per run.
     public var remark: (String, ScriptPosition, String) -> Void = { _, _, _ in }
-    /// Nanoseconds of a clock that only moves forward.
+    /// The monotonic time in nanoseconds.
     public var now: () -> Int64 = { 0 }
-    /// For a program that counts its own memory and waiting against the limits of the run; nil: the run makes one.
+    /// Lets the host count its own memory and waiting against the run's limits. If nil, the run creates a budget.
     public var budget: ScriptBudget?
     /// Waits; for `sleep`.
     public var sleep: (Duration) -> Void = { _ in }

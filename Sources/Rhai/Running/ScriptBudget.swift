@@ -8,14 +8,14 @@ import Synchronization
 public final class ScriptBudget {
     enum Limit { case memory, sharedMemory, seconds, stringSize, nesting, stack }
 
-    /// The clock is read at every so many checks.
+    /// The number of checks between two reads of the clock.
     private static let clockPeriod = 16
 
     let limits: ScriptLimits
     let pool: ScriptMemoryPool?
     let captures = CapturedVariables()
     private(set) var exceeded: Limit?
-    /// The bytes of all receipts that exist.
+    /// The total of all live memory charges.
     public private(set) var usedBytes = 0
     /// Nanoseconds of the monotonic clock.
     private let deadline: Int?
@@ -64,13 +64,13 @@ public final class ScriptBudget {
 
     var freeBytes: Int { limits.memory > 0 ? max(0, limits.memory - usedBytes) : .max }
 
-    /// Whether so many more bytes fit. Ask before an allocation that can be much larger than its inputs.
+    /// True if this many more bytes fit. Call it before an allocation that can be much larger than its inputs.
     public func allows(bytes: Int) -> Bool {
         if bytes > freeBytes { exceed(.memory) }
         return allowsWork()
     }
 
-    /// Whether a text that is being built may have so many bytes.
+    /// True if a string under construction may have this many bytes.
     public func allows(text bytes: Int) -> Bool {
         if limits.stringSize > 0, bytes > limits.stringSize { exceed(.stringSize) }
         return allows(bytes: bytes)
@@ -92,7 +92,7 @@ public final class ScriptBudget {
     }
 }
 
-/// Bounds the sum of the memory of runs on several threads.
+/// Limits the total memory of scripts that run concurrently on several threads.
 public final class ScriptMemoryPool: Sendable {
     /// A run that uses less than this fraction of the pool never fails because of the others.
     private static let smallShare = 64

@@ -1,4 +1,4 @@
-/// Why a script did not come to its end, and where.
+/// A syntax or run-time error of a script, with its position and call stack.
 public struct ScriptError: Error, Equatable, Sendable {
     public enum Kind: String, Sendable {
         case parsing = "ErrorParsing"
@@ -27,7 +27,7 @@ public struct ScriptError: Error, Equatable, Sendable {
         case dataTooLarge = "ErrorDataTooLarge"
         case timeout = "ErrorTerminated"
 
-        /// Limits and errors of syntax end the script, whatever it tries.
+        /// Exceeded limits and syntax errors always terminate the script.
         var isFinal: Bool {
             switch self {
             case .parsing, .tooManyOperations, .tooManyVariables, .tooManyModules, .stackOverflow, .dataTooLarge, .timeout: true
@@ -36,7 +36,7 @@ public struct ScriptError: Error, Equatable, Sendable {
         }
     }
 
-    /// One call on the way from the error to the script.
+    /// One frame of the call stack.
     public struct Call: Equatable, Sendable {
         /// Nil for a closure.
         public let function: String?
@@ -45,13 +45,13 @@ public struct ScriptError: Error, Equatable, Sendable {
         public var position: ScriptPosition
     }
 
-    /// What belongs to the error beside its text, as `catch` sees it.
+    /// Additional data about the error, which `catch` exposes.
     public enum Detail: Equatable, Sendable {
         case text(String)
         case number(Int64)
     }
 
-    /// What went wrong first.
+    /// The kind of the original error.
     public let cause: Kind
     /// What the parser missed, for errors of syntax.
     public internal(set) var syntaxCause: String?
@@ -61,9 +61,9 @@ public struct ScriptError: Error, Equatable, Sendable {
     public internal(set) var origin: ScriptPosition
     /// The limit that was reached, with its value: `seconds = 60`.
     public internal(set) var limit: String?
-    /// Whether the error of syntax is in data that the script reads, and not in a script.
+    /// True if the syntax error is in data that the script parses, not in a script.
     var isAboutData = false
-    /// From the inside out.
+    /// Innermost first.
     public internal(set) var calls: [Call] = []
     var details: [(String, Detail)] { detailNames.indices.map { (detailNames[$0], detailValues[$0]) } }
     private var detailNames: [String] = []
@@ -101,7 +101,7 @@ public struct ScriptError: Error, Equatable, Sendable {
         set { if calls.isEmpty { origin = newValue } else { calls[calls.count - 1].position = newValue } }
     }
 
-    /// All of it: the text, and the calls on lines of their own, each with its place.
+    /// The complete message, with one line for each call and its position.
     public var message: String {
         var message = text
         if let source = calls.first?.source, !source.isEmpty { message += " @ '\(source)'" }
@@ -125,7 +125,7 @@ public struct ScriptError: Error, Equatable, Sendable {
         let lines = source.unicodeScalars.split(separator: "\n", maxSplits: origin.line, omittingEmptySubsequences: false)
         guard origin.line <= lines.count else { return nil }
         let line = lines[origin.line - 1].prefix { $0 != "\r" }
-        // A long line is cut around the place, and a tab stays one, so that the caret stands below it on every terminal.
+        // Cut a long line around the position, and preserve tabs so that the caret lines up on every terminal.
         let first = max(0, origin.column - 80)
         let shown = line.dropFirst(first).prefix(160)
         let before = shown.prefix(max(0, origin.column - 1 - first)).map { $0 == "\t" ? "\t" : " " }.joined()

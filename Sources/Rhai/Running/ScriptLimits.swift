@@ -1,12 +1,12 @@
-/// What a script may cost. Whoever reaches a bound gets an error that scripts cannot catch; 0 means no bound, except where said.
+/// The resource limits of a script. Exceeding one raises an error that scripts cannot catch. Unless noted otherwise, 0 means unlimited.
 public struct ScriptLimits: Hashable, Sendable {
-    /// Steps: statements, turns of loops, calls and items that functions go over.
+    /// Statements, loop iterations, calls, and items that built-in functions process.
     public var operations = 0
-    /// Time by the clock, waiting included.
+    /// Wall clock time, including waits.
     public var seconds = 0
-    /// Bytes of all values that exist at one time, with what the surrounding program holds for the script.
+    /// The bytes of all live values, including memory that the host holds for the script.
     public var memory = 0
-    /// Calls inside of each other; 0 forbids calls.
+    /// The maximum call depth. 0 forbids calls.
     public var callLevels = 64
     /// Bytes of one text.
     public var stringSize = 0
@@ -22,10 +22,10 @@ public struct ScriptLimits: Hashable, Sendable {
     /// How deep an expression may be, in the script and in its functions.
     public var expressionDepth = 64
     public var functionExpressionDepth = 32
-    /// Whether names that nothing defined are errors before the script runs.
+    /// If true, undefined names are errors at parse time.
     public var strictVariables = false
 
-    /// Levels of arrays, maps and functions inside each other. It is fixed, because printing, comparing and releasing are recursive.
+    /// The maximum nesting of arrays, maps and functions. It is fixed, because printing, comparing and releasing are recursive.
     public static let nesting = 1_024
     static let nestingSetting = "nesting = \(nesting)"
 

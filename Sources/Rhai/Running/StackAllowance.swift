@@ -1,6 +1,6 @@
 import Glibc
 
-/// A part of the current thread's stack, counted from where it is created. Recursion that no count bounds stops at its end.
+/// A limit on the current thread's stack usage, measured from where this value is created. It stops recursion that no other limit bounds.
 struct StackAllowance {
     /// The size of a thread's stack, which follows `ulimit -s`.
     static let threadBytes: Int = {

@@ -1,7 +1,7 @@
 import Glibc
 
 extension ScriptEnvironment {
-    /// With the clock of this machine, and no way out of the script but that.
+    /// An environment with the system clock and no other access to the host.
     public static var system: ScriptEnvironment {
         var environment = ScriptEnvironment()
         environment.now = {

@@ -1,4 +1,4 @@
-/// What a name means where the parser is: variables of the function that it reads, and those that a closure takes from around it.
+/// Resolves variable names while a function is parsed: its locals, and the variables that a closure captures.
 final class FunctionScope {
     enum Kind { case script, function, closure, evaluated }
 
@@ -9,12 +9,12 @@ final class FunctionScope {
     }
 
     let kind: Kind
-    /// Around a closure.
+    /// The enclosing scope of a closure.
     let parent: FunctionScope?
     private var variables: [Variable] = []
     private(set) var slotCount = 0
     private(set) var captures: [(name: String, position: ScriptPosition)] = []
-    /// Whether the block that is read makes names at run time.
+    /// True if the current block defines names at run time.
     var makesNames = false
 
     init(_ kind: Kind, parent: FunctionScope? = nil) {
@@ -24,7 +24,7 @@ final class FunctionScope {
 
     var count: Int { variables.count }
 
-    /// A new variable; one of the same name is hidden until the block ends.
+    /// Declares a variable, shadowing any with the same name until the block ends.
     func declare(_ name: String, isConstant: Bool = false) -> Int {
         let slot = variables.count
         variables.append(Variable(name: name, slot: slot, isConstant: isConstant))
@@ -32,7 +32,7 @@ final class FunctionScope {
         return slot
     }
 
-    /// The variable of this name in the block that began with `count` variables. A second `let` means it again.
+    /// Finds a variable in the block that began with `count` variables, so that a second `let` reuses its slot.
     func redeclare(_ name: String, isConstant: Bool, from count: Int) -> Int? {
         guard let index = variables.lastIndex(where: { $0.name == name }), index >= count else { return nil }
         variables[index] = Variable(name: name, slot: variables[index].slot, isConstant: isConstant)

@@ -1,21 +1,21 @@
-/// Where the lexer is in a template: `text <% code %> text <%= value %> text`.
+/// The lexer's state within a template: `text <% code %> text <%= value %> text`.
 ///
-/// - A tag ends at the first `%>`, wherever that stands.
-/// - The line end directly after a `<% %>` is left out when more text follows it, so that lines which hold nothing but code leave none.
-/// - `<%~` and `~%>` take all white space before and after the tag away. `<%-- --%>` is a comment, and leaves no
-///   line where it stands at the beginning of one.
+/// - A tag ends at the first `%>`, wherever that occurs.
+/// - A line ending directly after `<% %>` is dropped if more text follows, so that code-only lines produce no output.
+/// - `<%~` and `~%>` trim all white space before and after the tag.
+/// - `<%-- --%>` is a comment. At the start of a line it leaves no empty line.
 struct TemplateTags {
     fileprivate enum Place { case text, code, output, beforeOutput, interpolation }
 
     fileprivate var place = Place.text
-    /// The text that comes begins directly after a `<% %>`.
+    /// True if the next text directly follows a `<% %>` tag.
     fileprivate var followsCode = false
-    /// The text that comes loses the white space at its beginning.
+    /// True if leading white space is trimmed from the next text.
     fileprivate var trims = false
-    /// Where the code of the present tag ends and its end mark ends.
+    /// The end of the current tag's code, and of its closing delimiter.
     fileprivate var codeEnd = 0
     fileprivate var tagEnd = 0
-    /// Tags without an end reach to the end of the template. That is legal, and hardly ever meant.
+    /// Unclosed tags extend to the end of the template, which is valid but rarely intended.
     private(set) var unclosed: [ScriptPosition] = []
 
     /// Whether an end mark follows the code that ends here.
@@ -25,7 +25,7 @@ struct TemplateTags {
 }
 
 extension ScriptLexer {
-    /// Says that the text around `${}` of a template goes on after its closing brace.
+    /// Resumes the template text after the closing brace of `${}`.
     mutating func resumeTemplate() { template?.place = .text }
 
     mutating func readTemplate() -> (token: ScriptToken, position: ScriptPosition) {
@@ -79,7 +79,7 @@ extension ScriptLexer {
         return (.end, position)
     }
 
-    /// What a tag takes away from the text after it.
+    /// Skips the white space that a tag trims from the following text.
     private mutating func skipAfterTag() {
         if template!.trims {
             while let space = peek(), space.properties.isWhitespace {

@@ -31,7 +31,7 @@ extension ScriptLexer {
         }
     }
 
-    /// A line end directly after the first back-tick is for the writer's eyes only.
+    /// A line ending directly after the opening backtick is not part of the string.
     private mutating func skipFirstLineEnd() {
         if peek() == "\r", peek(1) == "\n" { index += 1 }
         guard peek() == "\n" || peek() == "\r" else { return }
@@ -123,7 +123,7 @@ extension ScriptLexer {
 
     private func malformed(_ sequence: String) -> SyntaxFault { SyntaxFault(.badInput, "Invalid escape sequence: '\(sequence)'", position) }
 
-    /// `#"..."#`, with as many signs as it takes: nothing in it is special.
+    /// A raw string, `#"..."#`, with any number of hash signs and no escapes.
     mutating func rawText(from start: ScriptPosition) -> (ScriptToken, ScriptPosition) {
         var signs = 1
         while peek() == "#" {

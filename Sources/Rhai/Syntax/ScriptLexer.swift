@@ -1,17 +1,17 @@
-/// Cuts a source text into tokens, one at a time: what a back-tick or a brace means depends on where the parser is.
+/// Splits source text into tokens on demand, because the meaning of a backtick or brace depends on the parser's state.
 ///
-/// A template is read the same way: its text comes as tokens between those of its tags.
+/// Templates use the same lexer. Their literal text appears as tokens between those of the tags.
 struct ScriptLexer {
-    /// The text that is read, without what the parser has to know of it.
+    /// The source text.
     let source: [Unicode.Scalar]
     var index = 0
     /// Where reading ends: the end of the source, or of a template's tag.
     var end: Int
     var line = 1
     var column = 0
-    /// Whether a sign that comes next belongs to a number.
+    /// True if a following plus or minus sign is part of a number.
     private var expectsOperand = true
-    /// Whether the rest of a text in back-ticks comes next.
+    /// True if the rest of a backtick string comes next.
     private var isInText = false
     let limits: ScriptLimits
     var template: TemplateTags?
@@ -42,7 +42,7 @@ struct ScriptLexer {
         column = 0
     }
 
-    /// Says that the text around `${}` goes on after its closing brace.
+    /// Resumes the string after the closing brace of `${}`.
     mutating func resumeText() { isInText = true }
 
     mutating func next() -> (token: ScriptToken, position: ScriptPosition) {
@@ -96,7 +96,7 @@ struct ScriptLexer {
         return .identifier(name)
     }
 
-    /// The longest sign that begins here.
+    /// The longest symbol that starts here.
     private mutating func sign(_ first: Unicode.Scalar, at start: ScriptPosition) -> ScriptToken {
         if first == "!", peek() == "i", peek(1) == "n", peek(2).map({ isDigit($0) || isLetter($0) || $0 == "_" }) != true {
             _ = (advance(), advance())
@@ -118,12 +118,12 @@ struct ScriptLexer {
         return .fault(SyntaxFault(.badInput, "Unexpected '\(Character(first))'", start))
     }
 
-    /// Signs that are kept free, or that belong to other languages.
+    /// Symbols that are reserved or that come from other languages.
     private static let foreignSigns: Set<String> = [
         "===", "!==", "->", "<-", ":=", ":;", "::<", "(*", "*)", "# {", "#!", "#", "++", "--", "...", "<|", "|>", "!.", "~", "@", "$", "?",
     ]
 
-    /// Up to the end of the line. In a template the line's end must lie inside of the tag, or the rest of the line would be lost.
+    /// Skips to the end of the line. In a template the line must end inside the tag, or the rest of the line would be lost.
     private mutating func skipLineComment(from start: ScriptPosition) -> SyntaxFault? {
         while let character = advance() {
             if character == "\n" || character == "\r" {
@@ -137,7 +137,7 @@ struct ScriptLexer {
             .badInput, "The comment hides the end of its tag: write /* */, or '%>' on the next line", start)
     }
 
-    /// An open one reaches to the end of the script.
+    /// An unclosed comment extends to the end of the script.
     private mutating func skipBlockComment() {
         var depth = 1
         while depth > 0, let character = advance() {

@@ -50,7 +50,7 @@ extension ScriptParser {
         }
     }
 
-    /// Refuses an index that can never fit what it is for.
+    /// Rejects an index whose type can never be valid for its target.
     private func checkIndex(of root: any ScriptNode, _ index: any ScriptNode) throws(SyntaxFault) {
         let isMap: Bool
         switch root {

@@ -34,7 +34,7 @@ extension ScriptParser {
         }
     }
 
-    /// How tightly a token binds as an operator; 0 for everything that ends an expression.
+    /// The precedence of a token as an operator, or 0 if it ends an expression.
     private func binding(_ found: Found) throws(SyntaxFault) -> Int {
         if case .reserved(let sign) = found.token, !ReservedWords.isIdentifier(sign) {
             throw SyntaxFault(.unknownOperator, "Unknown operator: '\(sign)'", found.position)
@@ -51,7 +51,7 @@ extension ScriptParser {
             let found = peek()
             if stopsAtPipe, found.token.symbol == .pipe { return left }
             let strength = try binding(found)
-            // Only `**` groups from the right.
+            // Only `**` is right-associative.
             let groupsRight = found.token.symbol == .power
             guard strength > 0, strength > minimum || (strength == minimum && groupsRight) else { return left }
             next()
@@ -213,7 +213,7 @@ extension ScriptParser {
         return node
     }
 
-    /// Everything in the parentheses of a call, which come next.
+    /// Parses the parenthesised arguments of a call.
     mutating func arguments(of name: String, _ outer: Context) throws(SyntaxFault) -> [any ScriptNode] {
         if take(.unit) != nil { return [] }
         next()

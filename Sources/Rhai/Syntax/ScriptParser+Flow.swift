@@ -8,7 +8,7 @@ extension ScriptParser {
         return IfNode(condition, body, else: alternative, context.position)
     }
 
-    /// Something that is true or false, as far as one can see before it runs.
+    /// Parses a condition, and rejects literals that cannot be boolean.
     private mutating func condition(_ context: Context) throws(SyntaxFault) -> any ScriptNode {
         try refuseBlock("a boolean")
         let node = try expression(context)
@@ -123,7 +123,7 @@ extension ScriptParser {
         return SwitchNode(subject, cases, otherwise: otherwise?.node, context.position)
     }
 
-    /// `1 | 2 | "x"`: values that the parser knows. Single numbers stand before ranges.
+    /// Parses the literals of a switch case, such as `1 | 2 | "x"`. Single numbers must precede ranges.
     private mutating func literals(_ context: Context, _ sawRange: inout Bool) throws(SyntaxFault) -> [ScriptValue] {
         var values: [ScriptValue] = []
         repeat {
@@ -148,7 +148,7 @@ extension ScriptParser {
         return values
     }
 
-    /// The value of a piece that is the same whenever it runs.
+    /// The value of a constant expression.
     func literal(_ node: any ScriptNode) -> ScriptValue? {
         switch node {
         case let constant as ConstantNode: return constant.constant

@@ -63,7 +63,7 @@ extension ScriptParser {
         return MapNode(items, start)
     }
 
-    /// Text in back-ticks with code in it.
+    /// Parses a backtick string with interpolated code.
     mutating func interpolation(_ context: Context) throws(SyntaxFault) -> any ScriptNode {
         let start = peek().position
         var parts: [any ScriptNode] = []

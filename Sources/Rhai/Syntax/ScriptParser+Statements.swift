@@ -1,4 +1,4 @@
-/// A statement, and whether it needs no semicolon after it.
+/// A parsed statement, and whether it may omit the semicolon.
 struct ParsedStatement {
     let node: any ScriptNode
     var endsItself = false
@@ -114,7 +114,7 @@ extension ScriptParser {
         return JumpNode(.exitLoop, try carried(context), position)
     }
 
-    /// The value that `return`, `throw` and `break` take along, if an expression begins here.
+    /// Parses the optional operand of `return`, `throw` or `break`.
     private mutating func carried(_ context: Context) throws(SyntaxFault) -> (any ScriptNode)? {
         let position = peek().position
         do {

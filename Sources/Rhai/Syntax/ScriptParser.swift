@@ -1,6 +1,6 @@
-/// Reads a script and makes the pieces that run it.
+/// A recursive-descent parser that turns a script into a tree of `ScriptNode`s.
 struct ScriptParser {
-    /// What is allowed where the parser is, and how deep that lies.
+    /// The constructs that are allowed at the current position, and the nesting depth.
     struct Context {
         var depth = 0
         let maximum: Int
@@ -39,7 +39,7 @@ struct ScriptParser {
     /// Functions that have been read so far, and those that were there before.
     var functions: [FunctionKey: ScriptFunction]
     var functionNames: Set<String>
-    /// Calls that may mean functions which come later.
+    /// Calls that may refer to functions which are defined later.
     var calls: [CallNode] = []
     /// How many variables there were when the present block began.
     var blockStart = 0
@@ -69,7 +69,7 @@ struct ScriptParser {
     @discardableResult
     mutating func next() -> Found {
         let found = peek()
-        // What follows the end is the end again.
+        // The end token repeats indefinitely.
         if case .end = found.token { return found }
         following = nil
         return found
@@ -77,13 +77,13 @@ struct ScriptParser {
 
     mutating func symbol() -> ScriptSymbol? { peek().token.symbol }
 
-    /// Takes a sign or a word if it comes next.
+    /// Consumes a symbol or keyword if it comes next.
     mutating func take(_ symbol: ScriptSymbol) -> ScriptPosition? {
         guard self.symbol() == symbol else { return nil }
         return next().position
     }
 
-    /// Takes what must come next.
+    /// Consumes a required symbol or keyword.
     @discardableResult
     mutating func expect(_ symbol: ScriptSymbol, _ purpose: String) throws(SyntaxFault) -> ScriptPosition {
         let found = next()

@@ -1,4 +1,4 @@
-/// A place in a source text: lines and characters, both from 1; zeros where nobody knows.
+/// A position in source text. Line and column count from 1, and are 0 if unknown.
 public struct ScriptPosition: Hashable, Sendable {
     public let line: Int
     public let column: Int

@@ -1,4 +1,4 @@
-/// Words and signs that mean something by themselves.
+/// The keywords, operators and punctuation of the language.
 enum ScriptSymbol: String {
     case leftBrace = "{"
     case rightBrace = "}"
@@ -74,7 +74,7 @@ enum ScriptSymbol: String {
         }
     }
 
-    /// How tightly it binds as an operator between two values; 0 when it is none.
+    /// The precedence as a binary operator, or 0 if it is not one.
     var precedence: Int {
         switch self {
         case .or, .caret, .pipe: 30
@@ -92,7 +92,7 @@ enum ScriptSymbol: String {
         }
     }
 
-    /// Whether a sign after it belongs to the number that follows.
+    /// True if a following plus or minus sign is part of a number.
     var startsOperand: Bool {
         switch self {
         case .semicolon, .colon, .comma, .coalesce, .range, .closedRange, .leftBrace, .leftParenthesis, .leftBracket, .optionalBracket,
@@ -106,6 +106,7 @@ enum ScriptSymbol: String {
     var isKeyword: Bool { rawValue.first!.isLetter }
 }
 
+/// A token that the lexer passes to the parser.
 enum ScriptToken {
     case end
     case integer(Int64)
@@ -115,7 +116,7 @@ enum ScriptToken {
     /// The part of a text in back-ticks before `${`. What is in the braces follows as tokens, then the next part.
     case interpolated(String)
     case identifier(String)
-    /// A word or a sign that is kept free.
+    /// A reserved word or symbol.
     case reserved(String)
     case symbol(ScriptSymbol)
     case fault(SyntaxFault)
@@ -139,7 +140,7 @@ enum ScriptToken {
         }
     }
 
-    /// As it stands in messages.
+    /// The spelling used in error messages.
     var spelling: String {
         switch self {
         case .end: "end of the script"
@@ -158,8 +159,9 @@ enum ScriptToken {
     }
 }
 
+/// The words and symbols that scripts cannot use as names.
 enum ReservedWords {
-    /// Free for later versions of the language, and names of functions that the language itself answers.
+    /// Words reserved for future use, and the names of keyword functions.
     static let all: Set<String> = functions.union([
         "async", "await", "case", "default", "go", "goto", "is", "match", "module", "new", "nil", "null", "package", "protected", "public",
         "shared", "spawn", "static", "super", "sync", "this", "thread", "use", "var", "void", "with", "yield",
@@ -173,7 +175,7 @@ enum ReservedWords {
     /// Those that may be called after a dot.
     static let methods: Set<String> = ["call", "curry", "is_shared", "type_of"]
 
-    /// Signs of other languages, and what to write here.
+    /// Symbols from other languages, with a hint for each.
     static let advice: [String: String] = [
         "===": "'===' is not a valid operator. This is not JavaScript! Should it be '=='?",
         "!==": "'!==' is not a valid operator. This is not JavaScript! Should it be '!='?",

@@ -1,4 +1,4 @@
-/// Why a text is no script, and where.
+/// A syntax error and its position.
 struct SyntaxFault: Error {
     enum Cause: String {
         case badInput = "BadInput"

@@ -1,8 +1,8 @@
-/// The shortest decimal digits that read back as the same number, and the three ways in which scripts see them.
+/// Formats a float with the shortest digits that round-trip, in each of the styles that scripts use.
 package struct FloatText {
     /// Without a sign and without zeros at either end; empty for zero.
     private let digits: [UInt8]
-    /// Where the point stands: after so many digits, which may be fewer than none or more than all.
+    /// The position of the decimal point, in digits. It may be negative or exceed the number of digits.
     private let point: Int
     private let isNegative: Bool
     private let value: Double

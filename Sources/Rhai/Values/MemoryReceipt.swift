@@ -1,4 +1,4 @@
-/// Counts memory against a budget for as long as it exists. Copies of a value share their storage, and their receipt with it.
+/// Counts memory against a budget for as long as this object exists. Copies of a value share both their storage and their charge.
 public final class MemoryReceipt {
     public let budget: ScriptBudget
     public var bytes: Int { didSet { budget.charge(bytes - oldValue) } }

@@ -1,4 +1,4 @@
-/// An object map: keys are told apart and ordered by their bytes, whatever Unicode thinks of them.
+/// A script's object map. Keys are compared and ordered by their bytes, without Unicode normalisation.
 public struct ScriptMap {
     struct Key: Hashable {
         let text: String
@@ -49,7 +49,7 @@ public struct ScriptMap {
         }
     }
 
-    /// Changes a value where it lies; false when the key is not there.
+    /// Modifies a value in place. Returns false if the key is missing.
     mutating func change(_ key: String, _ body: (inout ScriptValue) throws(Stop) -> Void) throws(Stop) -> Bool {
         guard let place = values.index(forKey: Key(text: key)) else { return false }
         try body(&values.values[place])
@@ -69,7 +69,7 @@ public struct ScriptMap {
 }
 
 extension String {
-    /// Scripts compare texts by code point. Swift's `==` takes "é" and "e" with an accent for the same.
+    /// Scripts compare strings by code point, whereas Swift's `==` uses canonical equivalence.
     func hasSameBytes(as other: String) -> Bool {
         guard utf8.count == other.utf8.count else { return false }
         let same = utf8.withContiguousStorageIfAvailable { left in

@@ -1,4 +1,4 @@
-/// What `range` with a step, `bits` and `chars` give: items that are made one by one.
+/// A lazy sequence, as returned by `bits`, `chars` and `range` with a step.
 public enum ScriptSequence {
     case integers(from: Int64, to: Int64, step: Int64)
     case floats(from: Double, to: Double, step: Double)
@@ -7,7 +7,7 @@ public enum ScriptSequence {
     case characters(String)
 }
 
-/// Goes over whatever `for` can go over.
+/// Iterates over any value that a `for` loop accepts.
 struct ScriptIterator {
     private enum Source {
         case values([ScriptValue])

@@ -1,9 +1,9 @@
-/// A value of a script.
+/// A dynamically typed script value.
 ///
-/// Copies are independent of each other, as scripts expect. Only a variable that a closure captured is one for both; it is kept as
-/// `shared` in its place, and whoever reads it gets what is inside.
+/// Copies are independent. The exception is a variable that a closure has captured, which is stored as `shared` and dereferenced on every
+/// read.
 ///
-/// A value with storage of its own is made without a receipt, and gets one from the budget of the run.
+/// A value with heap storage is created without a memory charge, and then gets one from the run's budget.
 public enum ScriptValue {
     case unit
     case bool(Bool)
@@ -14,19 +14,19 @@ public enum ScriptValue {
     case array([ScriptValue], MemoryReceipt? = nil)
     case map(ScriptMap, MemoryReceipt? = nil)
     case blob([UInt8], MemoryReceipt? = nil)
-    /// What iterating a blob gives. Scripts can print it and hardly more.
+    /// An element of a blob during iteration. Scripts can do little more than print it.
     case byte(UInt8)
     case range(ScriptRange)
     case function(FunctionPointer)
-    /// Nanoseconds of a clock that only moves forward.
+    /// A monotonic time in nanoseconds.
     case timestamp(Int64)
     /// Something that can only be iterated.
     case sequence(ScriptSequence, MemoryReceipt? = nil)
-    /// A thing of the program that runs the script.
+    /// An object provided by the host.
     case object(any ScriptObject, MemoryReceipt? = nil)
     case shared(SharedValue)
 
-    /// The value itself: what a shared place holds, else the same.
+    /// The value with any sharing removed.
     var flat: ScriptValue {
         if case .shared(let shared) = self { return shared.value }
         return self
@@ -40,7 +40,7 @@ public enum ScriptValue {
         }
     }
 
-    /// What `type_of` says.
+    /// The result of `type_of`.
     public var typeName: String {
         switch self {
         case .unit: "()"
@@ -69,7 +69,7 @@ public enum ScriptValue {
     }
 }
 
-/// `start..end`, or `start..=end`. The end may lie before the start: then nothing is in it.
+/// A range, `start..end` or `start..=end`. It is empty if the end is before the start.
 public struct ScriptRange: Equatable, Sendable {
     public let start: Int64
     public let end: Int64
@@ -79,7 +79,7 @@ public struct ScriptRange: Equatable, Sendable {
 
     func contains(_ value: Int64) -> Bool { value >= start && (isClosed ? value <= end : value < end) }
 
-    /// As a start, not before 0, and a length: what functions take that cut something out.
+    /// The range as a non-negative start and a length, for slicing functions.
     var slice: (start: Int64, length: Int64) {
         let from = max(start, 0)
         if isClosed { return (from, min(max(end, from), Int64.max - 1) - from + 1) }
@@ -87,11 +87,11 @@ public struct ScriptRange: Equatable, Sendable {
     }
 }
 
-/// A variable that a closure captured: one place for the closure and for the code around it.
+/// The storage of a captured variable, shared by the closure and its enclosing scope.
 public final class SharedValue {
     var value: ScriptValue
     let isConstant: Bool
-    /// Whether somebody is changing the value just now; whoever else touches it then, fails.
+    /// True while the value is being modified. Any other access then fails.
     var isInUse = false
     /// Set once a function refers to the variable.
     var owner: CapturedVariables?
@@ -104,14 +104,14 @@ public final class SharedValue {
     deinit { owner?.release(&value, of: ObjectIdentifier(self)) }
 }
 
-/// A function as a value: its name, or a closure, with the arguments that are already there.
+/// A function value: a function's name or a closure, with any curried arguments.
 public final class FunctionPointer {
     let name: String
     /// Nil for a name that is looked up when it is called.
     let function: ScriptFunction?
-    /// Where the function is from, and with it the functions and constants that it knows.
+    /// The module that defines the function, and so the functions and constants that it can see.
     let module: ScriptModule?
-    /// The variables that a closure took from where it was made.
+    /// The variables that a closure captured.
     let captured: [ScriptValue]
     /// The first arguments, given by `curry`.
     let curried: [ScriptValue]
@@ -140,25 +140,25 @@ public final class FunctionPointer {
     }
 }
 
-/// A thing that the program around a script lends to it: rows, files, services.
+/// An object that the host exposes to scripts, such as a query result.
 public protocol ScriptObject: AnyObject {
-    /// What `type_of` says.
+    /// The result of `type_of`.
     var typeName: String { get }
     /// What `to_string`, `print` and `${}` give.
     var text: String { get }
-    /// What `to_debug` gives, and what stands inside arrays and maps.
+    /// The result of `to_debug`, which is also used inside arrays and maps.
     var debugText: String { get }
-    /// The memory that it keeps allocated and has no receipt of its own for.
+    /// The memory that it holds and does not charge for itself.
     var bytes: Int { get }
     /// `object.name` and `object["name"]`; nil when the type has no properties.
     func property(_ name: String) throws(ScriptFault) -> ScriptValue?
     /// `object.name(arguments)`; nil when there is no such function.
     func call(_ name: String, _ arguments: [ScriptValue]) throws(ScriptFault) -> ScriptValue?
-    /// What `for` goes over; nil when the type cannot be iterated. Each call begins anew.
+    /// Returns a new iterator, or nil if the type is not iterable.
     func items() throws(ScriptFault) -> ScriptItems?
-    /// Whether it stands for a value that is missing. It is not `()` all the same.
+    /// True if it represents a missing value. It is still distinct from `()`.
     var isMissing: Bool { get }
-    /// What to write where somebody took the thing for a value of the other's type; nil when nothing is known.
+    /// A suggested fix for a script that mistakes this object for the other value's type, if there is one.
     func advice(for other: ScriptValue) -> String?
 }
 
@@ -172,13 +172,13 @@ extension ScriptObject {
     public func advice(for other: ScriptValue) -> String? { nil }
 }
 
-/// Items one after the other, made when they are asked for.
+/// A lazy iterator over the items of a host object.
 public protocol ScriptItems: AnyObject {
     /// The next one; nil after the last.
     func next() throws(ScriptFault) -> ScriptValue?
 }
 
-/// Why something that the program lent to a script could not be done. Scripts can catch it like what they throw themselves.
+/// An error from a host function or object. Scripts can catch it like their own exceptions.
 public struct ScriptFault: Error, Equatable {
     public let text: String
 

@@ -1,7 +1,7 @@
-/// Gives values their receipts. Every operation that makes or changes a value ends here, so the budget knows the memory and the nesting of
-/// all values that exist, temporary ones included.
+/// Attaches memory charges to values. Every operation that creates or modifies a value ends here, so the budget knows the size and nesting
+/// of all live values, including temporaries.
 extension ScriptBudget {
-    /// The header of an allocation, and its receipt.
+    /// The size of an allocation's header and of its `MemoryCharge`.
     private static let overhead = 96
     /// Swift keeps texts up to this length inside the value.
     private static let inlineText = 15

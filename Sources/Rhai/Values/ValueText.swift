@@ -21,7 +21,7 @@ extension ScriptValue {
         }
     }
 
-    /// What `to_debug` and `debug` give, and what stands inside arrays and maps: texts in quotes.
+    /// The result of `to_debug` and `debug`, which is also used inside arrays and maps. Strings are quoted.
     public var debugText: String {
         var text = ""
         writeDebug(to: &text)
@@ -76,7 +76,7 @@ extension ScriptValue {
         }
     }
 
-    /// As JSON has it, as far as JSON has it: characters, ranges and infinite numbers come out as scripts write them.
+    /// Writes the value as JSON. Characters, ranges and infinities, which JSON lacks, use script syntax.
     func writeJSON(to text: inout String) {
         switch self {
         case .unit: text += "null"
@@ -108,7 +108,7 @@ extension ScriptValue {
 }
 
 extension String {
-    /// In double quotes, with everything escaped that could not be seen.
+    /// Writes the string in double quotes, escaping invisible characters.
     func writeQuoted(to text: inout String, _ budget: ScriptBudget? = nil) {
         text += "\""
         for scalar in unicodeScalars {

@@ -3,9 +3,9 @@ import PatinaJSON
 import PatinaServices
 import PatinaWeb
 
-/// Programs that register themselves at the Consul agent of their host do so here.
+/// The routes through which applications register with their local Consul agent.
 extension ConsulHandler {
-    /// Carries a change out, and says how it went.
+    /// Performs a change and sends the response.
     func perform(_ action: ConsulAction, _ request: Request, _ exchange: Exchange, for caller: ServiceCaller?) {
         Task {
             do {
@@ -19,7 +19,7 @@ extension ConsulHandler {
                     Self.response(200, contentType: isConfirmed ? "application/json" : nil, isConfirmed ? Array("true".utf8) : []))
             } catch let refusal as Refusal {
                 exchange.respond(Self.text(refusal))
-            } catch let fault as RegistryFault {
+            } catch let fault as RegistryError {
                 exchange.respond(Self.text(Self.refusal(fault)))
             } catch {
                 exchange.respond(Self.text(Refusal(500, "\(error)")))
@@ -27,7 +27,7 @@ extension ConsulHandler {
         }
     }
 
-    private static func refusal(_ fault: RegistryFault) -> Refusal {
+    private static func refusal(_ fault: RegistryError) -> Refusal {
         switch fault.kind {
         case .refused: Refusal(400, "Bad request: \(fault)")
         case .unknown: Refusal(404, fault.description)
@@ -35,7 +35,7 @@ extension ConsulHandler {
         }
     }
 
-    /// Whether the answer is `true` in place of nothing.
+    /// Whether the response body is `true` rather than empty.
     private static func isConfirmed(_ action: ConsulAction) -> Bool { action == .registerForeign || action == .deregisterForeign }
 
     private func perform(_ action: ConsulAction, _ request: Request) async throws {

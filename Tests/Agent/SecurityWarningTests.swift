@@ -8,7 +8,7 @@ import Testing
 // Goal: no slip in a configuration opens a door without a word, and no message shows a secret.
 
 @Suite("Guards in the configuration")
-struct GuardTests {
+struct SecurityWarningTests {
     private static let tls = "cert_file = 'a'\nkey_file = 'b'\nca_file = 'c'"
 
     private func parse(
@@ -55,7 +55,7 @@ struct GuardTests {
             try parse(api: api, gossip: more.contains("gossip.tls") ? gossip : "plaintext = true\n\(gossip)", more: more)
         }
         let words = "\(error as Any)"
-        #expect(words.contains("nobody knows the key") && words.contains(meant), "\(words)")
+        #expect(words.contains("unknown key") && words.contains(meant), "\(words)")
     }
 
     @Test("configuration: the same from the environment, which is named")

@@ -45,7 +45,7 @@ public struct ScriptProgram {
     public func run(_ environment: ScriptEnvironment = ScriptEnvironment(), scope: ScriptScope = ScriptScope()) throws(ScriptError)
         -> ScriptValue
     {
-        let run = Run(limits: limits, environment: environment)
+        let run = Run(limits: limits, environment: environment, loader: Self.self)
         let module = ScriptModule(name: "", functions: functions)
         let frame = Frame(run: run, module: module, slotCount: slotCount, named: scope)
         frame.isOutermost = true
@@ -69,18 +69,17 @@ public struct ScriptProgram {
             return frame.run.carried
         }
     }
+}
 
-    // MARK: Texts that a running script reads
-
-    /// Parses code for `eval`, which must not define functions.
-    static func parse(evaluated text: String, _ frame: Frame) throws(Stop) -> ScriptProgram {
+extension ScriptProgram: ScriptLoader {
+    static func evaluate(_ text: String, in frame: Frame, named: ScriptScope) throws(Stop) -> ScriptValue {
         let program = try parse(ScriptLexer(text.trimmed(), limits: frame.run.limits), frame)
         guard program.functions.count == frame.module.functions.count else {
             let text = "Function definitions must be at global level and cannot be inside a block or another function"
             frame.run.failure = ScriptError(SyntaxFault(.functionPlace, text, .none))
             throw .failure
         }
-        return program
+        return try program.value(Frame(run: frame.run, module: frame.module, slotCount: program.slotCount, this: frame.this, named: named))
     }
 
     private static func parse(_ lexer: ScriptLexer, _ frame: Frame) throws(Stop) -> ScriptProgram {
@@ -92,13 +91,6 @@ public struct ScriptProgram {
         }
     }
 
-    /// Runs as a part of another script.
-    func evaluate(in frame: Frame, named: ScriptScope) throws(Stop) -> ScriptValue {
-        let inner = Frame(run: frame.run, module: frame.module, slotCount: slotCount, this: frame.this, named: named)
-        return try value(inner)
-    }
-
-    /// Runs an imported script and collects its exports.
     static func load(_ source: String, named name: String, _ run: Run) throws(Stop) -> ScriptModule {
         let program: ScriptProgram
         do {

@@ -284,3 +284,23 @@ extension ScriptValue {
         }
     }
 }
+
+extension ScriptSymbol {
+    /// The operator inside an assignment like `+=`.
+    var assigned: ScriptOperator? {
+        switch self {
+        case .plusAssign: .add
+        case .minusAssign: .subtract
+        case .multiplyAssign: .multiply
+        case .divideAssign: .divide
+        case .moduloAssign: .modulo
+        case .powerAssign: .power
+        case .shiftLeftAssign: .shiftLeft
+        case .shiftRightAssign: .shiftRight
+        case .andAssign: .and
+        case .orAssign: .or
+        case .xorAssign: .xor
+        default: nil
+        }
+    }
+}

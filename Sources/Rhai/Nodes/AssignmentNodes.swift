@@ -180,7 +180,7 @@ final class ImportNode: ScriptNode {
         defer { run.loading.removeLast() }
         run.modulesLoaded += 1
         let receipt = try run.receipt(forSource: source, position)
-        let module = try ScriptProgram.load(source, named: path, run)
+        let module = try run.loader.load(source, named: path, run)
         module.receipt = receipt
         // Top-level imports are also visible in the script's functions.
         if frame.isOutermost { frame.module.imports.append((name ?? "", module)) } else { frame.imports.append((name ?? "", module)) }

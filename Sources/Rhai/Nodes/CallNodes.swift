@@ -160,8 +160,7 @@ final class KeywordNode: ScriptNode {
         let receipt = try frame.run.receipt(forSource: text, position)
         defer { withExtendedLifetime(receipt) {} }
         do throws(Stop) {
-            let program = try ScriptProgram.parse(evaluated: text, frame)
-            let value = try program.evaluate(in: frame, named: scope)
+            let value = try frame.run.loader.evaluate(text, in: frame, named: scope)
             let outer = frame.named ?? ScriptScope()
             for variable in scope.variables[count...] {
                 if let known = visible.last(where: { $0.name == variable.name }) as? LocalNode {

@@ -1,3 +1,11 @@
+extension ScriptNode {
+    func condition(_ frame: Frame) throws(Stop) -> Bool {
+        let value = try value(frame)
+        if case .bool(let condition) = value { return condition }
+        throw frame.advise(frame.run.mismatch(value.typeName, "bool", position), value, .bool(true))
+    }
+}
+
 /// A `{ ... }` block. Its value is that of its last statement.
 final class BlockNode: ScriptNode {
     let statements: [any ScriptNode]

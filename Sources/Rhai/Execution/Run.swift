@@ -14,6 +14,7 @@ public final class Run {
     let limits: ScriptLimits
     let environment: ScriptEnvironment
     let budget: ScriptBudget
+    let loader: any ScriptLoader.Type
     private(set) var operations = 0
     var callLevel = 0
     var modulesLoaded = 0
@@ -26,8 +27,9 @@ public final class Run {
     /// The modules that are being loaded, to detect import cycles.
     var loading: [String] = []
 
-    init(limits: ScriptLimits, environment: ScriptEnvironment) {
+    init(limits: ScriptLimits, environment: ScriptEnvironment, loader: any ScriptLoader.Type) {
         self.limits = limits
+        self.loader = loader
         self.environment = environment
         budget = environment.budget ?? ScriptBudget(limits)
     }
@@ -159,4 +161,10 @@ public struct ScriptEnvironment {
     public var sleep: (Duration) -> Void = { _ in }
 
     public init() {}
+}
+
+/// A source position that has caused a warning, so that the warning is not repeated.
+struct RemarkedPlace: Hashable {
+    let position: ScriptPosition
+    let module: String
 }

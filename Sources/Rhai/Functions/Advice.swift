@@ -31,12 +31,6 @@ extension Frame {
     }
 }
 
-/// A source position that has caused a warning, so that the warning is not repeated.
-struct RemarkedPlace: Hashable {
-    let position: ScriptPosition
-    let module: String
-}
-
 extension ScriptValue {
     var isObject: Bool { if case .object = flat { true } else { false } }
 }

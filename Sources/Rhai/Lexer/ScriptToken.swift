@@ -56,24 +56,6 @@ enum ScriptSymbol: String {
     case notIn = "!in"
     case `continue`, `break`, `return`, `throw`, `try`, `catch`, fn, `private`, `import`, export, `as`
 
-    /// The operator inside an assignment like `+=`.
-    var assigned: ScriptOperator? {
-        switch self {
-        case .plusAssign: .add
-        case .minusAssign: .subtract
-        case .multiplyAssign: .multiply
-        case .divideAssign: .divide
-        case .moduloAssign: .modulo
-        case .powerAssign: .power
-        case .shiftLeftAssign: .shiftLeft
-        case .shiftRightAssign: .shiftRight
-        case .andAssign: .and
-        case .orAssign: .or
-        case .xorAssign: .xor
-        default: nil
-        }
-    }
-
     /// The precedence as a binary operator, or 0 if it is not one.
     var precedence: Int {
         switch self {

@@ -1,0 +1,12 @@
+/// A node of the syntax tree, which evaluates itself. Nodes are immutable once the script has been parsed.
+protocol ScriptNode: AnyObject {
+    /// The position used in error messages. For an operation, it is that of the operator.
+    var position: ScriptPosition { get }
+    /// Where it begins.
+    var start: ScriptPosition { get }
+    func value(_ frame: Frame) throws(Stop) -> ScriptValue
+}
+
+extension ScriptNode {
+    var start: ScriptPosition { position }
+}

@@ -122,7 +122,7 @@ public struct Agent: Sendable {
             await listeners.close()
             throw error
         }
-        listeners.configuration.afterwards { templates.lookAgain() }
+        listeners.configuration.afterwards { templates.renderNow() }
         listeners.report(templates)
         reloader.begin { [logger] in await listeners.reload(logger) }
         announce(listeners.addresses, node.actor, notifier)

@@ -29,7 +29,7 @@ public struct ScriptProgram {
 
     private init(
         _ lexer: ScriptLexer, _ kind: FunctionScope.Kind, form: Form, functions: [FunctionKey: ScriptFunction] = [:]
-    ) throws(SyntaxFault) {
+    ) throws(ScriptSyntaxError) {
         let scope = FunctionScope(kind)
         var parser = ScriptParser(lexer, scope: scope, functions: functions)
         body = form == .expression ? try parser.expressionAlone() : try parser.script()
@@ -76,7 +76,7 @@ extension ScriptProgram: ScriptLoader {
         let program = try parse(ScriptLexer(text.trimmed(), limits: frame.run.limits), frame)
         guard program.functions.count == frame.module.functions.count else {
             let text = "Function definitions must be at global level and cannot be inside a block or another function"
-            frame.run.failure = ScriptError(SyntaxFault(.functionPlace, text, .none))
+            frame.run.failure = ScriptError(ScriptSyntaxError(.functionPlace, text, .none))
             throw .failure
         }
         return try program.value(Frame(run: frame.run, module: frame.module, slotCount: program.slotCount, this: frame.this, named: named))

@@ -7,36 +7,36 @@ final class QueryRows: ScriptObject {
     var text: String { typeName }
     let columns: [String]
     private(set) var rows: [[Value]] = []
-    private let receipt: MemoryReceipt
+    private let memoryCharge: MemoryCharge
 
     init(columns: [String], _ budget: ScriptBudget) {
         self.columns = columns
-        receipt = MemoryReceipt(budget, bytes: columns.reduce(0) { $0 + MemoryLayout<String>.stride + $1.utf8.count })
+        memoryCharge = MemoryCharge(budget, bytes: columns.reduce(0) { $0 + MemoryLayout<String>.stride + $1.utf8.count })
     }
 
     func append(_ row: [Value]) {
         rows.append(row)
         // The list of rows doubles its capacity as it grows.
-        receipt.bytes += 2 * MemoryLayout<[Value]>.stride + row.allocatedBytes
+        memoryCharge.bytes += 2 * MemoryLayout<[Value]>.stride + row.allocatedBytes
     }
 
-    func items() throws(ScriptFault) -> (any ScriptItems)? {
+    func items() throws(ScriptHostError) -> (any ScriptItems)? {
         ObjectItems(count: rows.count) { [self] in QueryRow(columns: columns, values: rows[$0]) }
     }
 
-    func call(_ name: String, _ arguments: [ScriptValue]) throws(ScriptFault) -> ScriptValue? {
+    func call(_ name: String, _ arguments: [ScriptValue]) throws(ScriptHostError) -> ScriptValue? {
         switch (name, arguments.first) {
-        case ("to_csv", nil): return .string(CSV().text(columns, rows, receipt.budget))
+        case ("to_csv", nil): return .string(CSV().text(columns, rows, memoryCharge.budget))
         case ("to_csv", .map(let options, _)?) where arguments.count == 1:
             guard case .bool(let isForSpreadsheets)? = options["for_spreadsheets"] else { return nil }
-            return .string(CSV(isForSpreadsheets: isForSpreadsheets).text(columns, rows, receipt.budget))
-        case ("to_json", nil): return .string(RowsJSON().text(columns, rows, receipt.budget))
+            return .string(CSV(isForSpreadsheets: isForSpreadsheets).text(columns, rows, memoryCharge.budget))
+        case ("to_json", nil): return .string(RowsJSON().text(columns, rows, memoryCharge.budget))
         case ("to_json", .map(let options, _)?) where arguments.count == 1:
             var json = RowsJSON()
             if case .bool(let isPretty)? = options["pretty"] { json.isPretty = isPretty }
             if case .bool(let asArrays)? = options["row_values_as_array"] { json.rowsAreArrays = asArrays }
             if case .bool(let isForHTML)? = options["for_html"] { json.isForHTML = isForHTML }
-            return .string(json.text(columns, rows, receipt.budget))
+            return .string(json.text(columns, rows, memoryCharge.budget))
         default: return nil
         }
     }
@@ -53,7 +53,7 @@ private final class ObjectItems: ScriptItems {
         self.make = make
     }
 
-    func next() throws(ScriptFault) -> ScriptValue? {
+    func next() throws(ScriptHostError) -> ScriptValue? {
         guard index < count else { return nil }
         defer { index += 1 }
         return .object(make(index))
@@ -75,14 +75,14 @@ final class QueryRow: ScriptObject {
     }
 
     /// The cell of a column. If several columns have the name, the last one is used.
-    func property(_ name: String) throws(ScriptFault) -> ScriptValue? {
+    func property(_ name: String) throws(ScriptHostError) -> ScriptValue? {
         guard let index = columns.lastIndex(where: { $0.utf8.elementsEqual(name.utf8) }) else {
-            throw ScriptFault("no such column: \(name)")
+            throw ScriptHostError("no such column: \(name)")
         }
         return .object(SQLiteValue(values[index]))
     }
 
-    func items() throws(ScriptFault) -> (any ScriptItems)? {
+    func items() throws(ScriptHostError) -> (any ScriptItems)? {
         ObjectItems(count: values.count) { [self] in QueryCell(name: columns[$0], value: values[$0]) }
     }
 }
@@ -100,7 +100,7 @@ final class QueryCell: ScriptObject {
         self.value = value
     }
 
-    func call(_ name: String, _ arguments: [ScriptValue]) throws(ScriptFault) -> ScriptValue? {
+    func call(_ name: String, _ arguments: [ScriptValue]) throws(ScriptHostError) -> ScriptValue? {
         switch (name, arguments.count) {
         case ("name", 0): .string(self.name)
         case ("value", 0): .object(SQLiteValue(value))
@@ -135,7 +135,7 @@ final class SQLiteValue: ScriptObject {
         }
     }
 
-    func call(_ name: String, _ arguments: [ScriptValue]) throws(ScriptFault) -> ScriptValue? {
+    func call(_ name: String, _ arguments: [ScriptValue]) throws(ScriptHostError) -> ScriptValue? {
         guard arguments.isEmpty else { return nil }
         switch name {
         case "is_null": return .bool(value == .null)

@@ -12,15 +12,15 @@ final class WatchingDatabase: TemplateDatabase {
     private let client: AgentClient
     private let plain: PlainDatabase
     /// Signalled when a result changes.
-    private let bell: TemplateBell
+    private let wakeup: TemplateSignal
     private var watches: [Statement: QueryWatch] = [:]
     private var used: Set<Statement> = []
     /// The statements stay in memory with their watches, so they count against the budget of the rendering that runs them.
-    private var statementReceipts: [MemoryReceipt] = []
+    private var statementCharges: [MemoryCharge] = []
     /// Why some queries of the last rendering could not be subscribed to.
-    private(set) var uncapturedTables: [String] = []
+    private(set) var subscriptionWarnings: [String] = []
 
-    init(_ client: AgentClient, _ bell: TemplateBell) {
+    init(_ client: AgentClient, _ wakeup: TemplateSignal) {
         var client = client
         // Agents restart; a template waits for them as long as it takes.
         client.reconnect.attempts = .max
@@ -28,41 +28,41 @@ final class WatchingDatabase: TemplateDatabase {
         client.retries = 0
         self.client = client
         plain = PlainDatabase(client)
-        self.bell = bell
+        self.wakeup = wakeup
     }
 
     deinit { for watch in watches.values { watch.stop() } }
 
     func beginRendering() {
         used = []
-        uncapturedTables = []
+        subscriptionWarnings = []
     }
 
     /// Unsubscribes from the queries that the last rendering did not run.
     func endRendering() {
-        statementReceipts = []
+        statementCharges = []
         for (statement, watch) in watches where !used.contains(statement) {
             watch.stop()
             watches[statement] = nil
         }
     }
 
-    func rows(of statement: Statement, within budget: ScriptBudget) throws(TemplateFault) -> QueryRows {
-        if used.insert(statement).inserted { statementReceipts.append(MemoryReceipt(budget, bytes: statement.allocatedBytes)) }
+    func rows(of statement: Statement, within budget: ScriptBudget) throws(TemplateError) -> QueryRows {
+        if used.insert(statement).inserted { statementCharges.append(MemoryCharge(budget, bytes: statement.allocatedBytes)) }
         if watches[statement]?.hasEnded ?? true {
             guard watches.count < Self.limit else {
-                throw TemplateFault("the template runs more than \(Self.limit) different queries; join them, or fetch all rows with one query")
+                throw TemplateError("the template runs more than \(Self.limit) different queries; join them, or fetch all rows with one query")
             }
-            let watch = QueryWatch(client, statement, bell)
+            let watch = QueryWatch(client, statement, wakeup)
             watches[statement] = watch
-            do throws(TemplateFault) {
+            do throws(TemplateError) {
                 // From here on no change is missed.
                 try watch.begin(within: budget.remainingTime)
             } catch {
                 guard !error.isTemporary else { throw error }
                 // Some valid queries cannot be subscribed to. For an invalid one, running it gives the better error message.
                 let rows = try plain.rows(of: statement, within: budget)
-                uncapturedTables.append("cannot subscribe to this query, so its changes do not trigger a rendering: \(error.description) (\(statement.sql))")
+                subscriptionWarnings.append("cannot subscribe to this query, so its changes do not trigger a rendering: \(error.description) (\(statement.sql))")
                 return rows
             }
         }
@@ -81,12 +81,12 @@ extension Statement {
 }
 
 /// Wakes a template's thread when a query result changes, a reload is requested or the worker must stop.
-final class TemplateBell: Sendable {
+final class TemplateSignal: Sendable {
     struct State {
         var hasRung = false
         var isOver = false
         /// True if an operator requested a rendering.
-        var isAsked = false
+        var isRequested = false
     }
 
     private let state = Monitor(State())
@@ -97,15 +97,15 @@ final class TemplateBell: Sendable {
     func ask() {
         state.withLockSignalling {
             $0.hasRung = true
-            $0.isAsked = true
+            $0.isRequested = true
         }
     }
 
     /// True if an operator has requested a rendering since the last call.
-    func takeQuestion() -> Bool {
+    func takeRequest() -> Bool {
         state.withLock { state in
-            defer { state.isAsked = false }
-            return state.isAsked
+            defer { state.isRequested = false }
+            return state.isRequested
         }
     }
 
@@ -127,29 +127,29 @@ private final class QueryWatch: Sendable {
     private enum State: Sendable {
         case starting
         case following
-        case ended(TemplateFault)
+        case ended(TemplateError)
     }
 
     private let state = Monitor(State.starting)
     private let client: AgentClient
     private let statement: Statement
-    private let bell: TemplateBell
+    private let wakeup: TemplateSignal
     private let task = Monitor<Task<Void, Never>?>(nil)
 
-    init(_ client: AgentClient, _ statement: Statement, _ bell: TemplateBell) {
+    init(_ client: AgentClient, _ statement: Statement, _ wakeup: TemplateSignal) {
         self.client = client
         self.statement = statement
-        self.bell = bell
+        self.wakeup = wakeup
     }
 
     var hasEnded: Bool { state.withLock { if case .ended = $0 { true } else { false } } }
 
     /// Blocks until the subscription is established. If the time runs out first, the watch ends.
-    func begin(within time: Duration?) throws(TemplateFault) {
+    func begin(within time: Duration?) throws(TemplateError) {
         let task = Task { [self] in await follow() }
         self.task.withLock { $0 = task }
         let deadline = time.map { Instant.now + $0 }
-        let result = state.waitWithDeadline { state -> Monitor<State>.Outcome<Result<Void, TemplateFault>> in
+        let result = state.waitWithDeadline { state -> Monitor<State>.Outcome<Result<Void, TemplateError>> in
             switch state {
             case .starting: .waiting(until: deadline)
             case .following: .done(.success(()))
@@ -170,15 +170,15 @@ private final class QueryWatch: Sendable {
         do {
             for try await event in client.subscribe(statement.sql, statement.parameters, restart: true) {
                 switch event {
-                case .begin(_, let reason): if reason != nil { bell.ring() }
+                case .begin(_, let reason): if reason != nil { wakeup.ring() }
                 case .row: continue
                 case .ready: state.withLockSignalling { if case .starting = $0 { $0 = .following } }
-                case .insert, .update, .delete: bell.ring()
+                case .insert, .update, .delete: wakeup.ring()
                 }
             }
         } catch {
-            state.withLockSignalling { $0 = .ended(TemplateFault(error)) }
-            if error != .cancelled { bell.ring() }
+            state.withLockSignalling { $0 = .ended(TemplateError(error)) }
+            if error != .cancelled { wakeup.ring() }
         }
     }
 }

@@ -43,10 +43,10 @@ enum SafeText {
     }
 
     /// A double-quoted string that nginx, HAProxy, TOML, YAML, JSON and shells all read the same way.
-    static func quoted(_ text: String) throws(ScriptFault) -> String {
+    static func quoted(_ text: String) throws(ScriptHostError) -> String {
         for scalar in text.unicodeScalars
         where "$`\u{2028}\u{2029}".unicodeScalars.contains(scalar) || scalar.properties.generalCategory == .control {
-            throw ScriptFault(
+            throw ScriptHostError(
                 "quoted: \(text.debugDescription) contains a character that is special even inside quotes: \(scalar.debugDescription)")
         }
         return betweenQuotes(text)
@@ -66,11 +66,11 @@ enum SafeText {
     static let names = ["html", "urlquery", "csv", "quoted", "word", "is_word", "is_address"]
 
     /// Calls one of these functions.
-    static func call(_ name: String, _ value: ScriptValue, _ budget: ScriptBudget) throws(ScriptFault) -> ScriptValue? {
+    static func call(_ name: String, _ value: ScriptValue, _ budget: ScriptBudget) throws(ScriptHostError) -> ScriptValue? {
         let text = value.text
         // An escape has at most five bytes, and a text that grows is in memory twice.
         let longest = text.utf8.reduce(0) { $0 + (isLetter($1) ? 1 : 5) }
-        guard budget.allows(bytes: 2 * longest) else { throw ScriptFault(TemplateFault.overBudget.description) }
+        guard budget.allows(bytes: 2 * longest) else { throw ScriptHostError(TemplateError.overBudget.description) }
         switch name {
         case "html": return .string(html(text))
         case "urlquery": return .string(url(text))
@@ -79,7 +79,7 @@ enum SafeText {
         case "is_word": return .bool(isWord(text))
         case "is_address": return .bool(isAddress(text))
         case "word":
-            guard isWord(text) else { throw ScriptFault("word: \(text.debugDescription) is not one plain word") }
+            guard isWord(text) else { throw ScriptHostError("word: \(text.debugDescription) is not one plain word") }
             return .string(text)
         default: return nil
         }

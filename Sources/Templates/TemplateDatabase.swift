@@ -6,7 +6,7 @@ import PatinaRhai
 /// Runs the queries of a template during rendering.
 protocol TemplateDatabase: AnyObject {
     /// Gives up when the rows or the wait exceed the budget.
-    func rows(of statement: Statement, within budget: ScriptBudget) throws(TemplateFault) -> QueryRows
+    func rows(of statement: Statement, within budget: ScriptBudget) throws(TemplateError) -> QueryRows
 }
 
 /// Sends each query to the agent, without subscribing to it.
@@ -18,7 +18,7 @@ final class PlainDatabase: TemplateDatabase {
 
     init(_ client: AgentClient) { self.client = client }
 
-    func rows(of statement: Statement, within budget: ScriptBudget) throws(TemplateFault) -> QueryRows {
+    func rows(of statement: Statement, within budget: ScriptBudget) throws(TemplateError) -> QueryRows {
         guard budget.allows(wait: .zero) else { throw .overBudget }
         // The agent interrupts a query that is silent for the rest of the rendering's time. Zero would mean no timeout.
         let timeout = budget.remainingTime.flatMap { $0 < Self.rowTimeout ? $0 + .milliseconds(10) : nil }
@@ -31,15 +31,15 @@ final class PlainDatabase: TemplateDatabase {
             }
             if budget.allows(wait: .zero) { return result }
         } catch {
-            if budget.allows(wait: .zero) { throw TemplateFault(error) }
+            if budget.allows(wait: .zero) { throw TemplateError(error) }
         }
         throw .overBudget
     }
 }
 
-extension TemplateFault {
+extension TemplateError {
     /// The run replaces it with an error that names the limit.
-    static let overBudget = TemplateFault("the rendering has reached a limit")
+    static let overBudget = TemplateError("the rendering has reached a limit")
 
     init(_ error: AgentClientError) {
         switch error {
@@ -62,25 +62,25 @@ struct TemplateFunctions {
     let print: (String) -> Void
 
     /// - Parameter note: receives the full reason when a query fails. The script's own error is shorter.
-    func environment(note: @escaping (TemplateFault) -> Void, imported: @escaping (String) -> Void) -> ScriptEnvironment {
+    func environment(note: @escaping (TemplateError) -> Void, imported: @escaping (String) -> Void) -> ScriptEnvironment {
         var environment = ScriptEnvironment.system
         environment.budget = budget
-        func hostname(_ arguments: [ScriptValue]) throws(ScriptFault) -> ScriptValue? {
+        func hostname(_ arguments: [ScriptValue]) throws(ScriptHostError) -> ScriptValue? {
             arguments.isEmpty ? .string(Environment.hostName ?? "localhost") : nil
         }
-        func sql(_ arguments: [ScriptValue]) throws(ScriptFault) -> ScriptValue? {
+        func sql(_ arguments: [ScriptValue]) throws(ScriptHostError) -> ScriptValue? {
             guard case .string(let sql, _)? = arguments.first, let parameters = parameters(arguments.dropFirst()) else { return nil }
-            do throws(TemplateFault) {
+            do throws(TemplateError) {
                 guard budget.allows(wait: .zero) else { throw .overBudget }
                 return .object(try database.rows(of: Statement(sql, parameters), within: budget))
             } catch {
                 note(error)
-                throw ScriptFault(error.description)
+                throw ScriptHostError(error.description)
             }
         }
         environment.functions = ["hostname": hostname, "sql": sql]
         for name in SafeText.names {
-            func keep(_ arguments: [ScriptValue]) throws(ScriptFault) -> ScriptValue? {
+            func keep(_ arguments: [ScriptValue]) throws(ScriptHostError) -> ScriptValue? {
                 guard arguments.count == 1 else { return nil }
                 return try SafeText.call(name, arguments[0], budget)
             }

@@ -6,7 +6,7 @@ import PatinaIO
 /// mounts and directories change.
 struct TemplateOutput {
     /// How long to wait for a pipe that has no reader or is not being read.
-    static let patience = Duration.seconds(5)
+    static let timeout = Duration.seconds(5)
 
     private let source: String
     private let destination: String
@@ -14,7 +14,7 @@ struct TemplateOutput {
     /// The destination of the last write.
     private var place: FileDestination?
     /// The state of the destination after the last write and command.
-    private var known: DestinationMark?
+    private var known: DestinationStamp?
     /// The owner and mode that the file had last. A file that was deleted must not come back readable by more users.
     private var ownership: FileOwnership?
     /// A hash of the last output. Nil before the first write and after a failed one.
@@ -47,14 +47,14 @@ struct TemplateOutput {
         case .none: return false
         case .moved: return true
         case .edited:
-            self.known = DestinationMark(destination)
+            self.known = DestinationStamp(destination)
             isEdited = present.map(Self.digest) != written
             return false
         }
     }
 
     /// Makes the next write overwrite external edits.
-    mutating func overruleEdits() { if case .file? = place { written = nil } }
+    mutating func overwriteEdits() { if case .file? = place { written = nil } }
 
     /// Whether the command has still to be run for what was written.
     var isPending: Bool { !command.isEmpty && (isDue ?? mark.map(Files.exists) ?? false) }
@@ -70,7 +70,7 @@ struct TemplateOutput {
     ///
     /// - Parameter timeout: how long a pipe or device may block.
     /// - Returns: true if the text was written.
-    mutating func write(_ text: String, patience: Duration = patience) throws(TemplateFault) -> Bool {
+    mutating func write(_ text: String, timeout: Duration = timeout) throws(TemplateError) -> Bool {
         let bytes = Array(text.utf8)
         let digest = Self.digest(bytes)
         if written == digest, !hasMoved() { return false }
@@ -85,20 +85,20 @@ struct TemplateOutput {
             case _ where place == (try? FileDestination(source)): throw SystemError("the template itself", code: 0)
             case .file(let path): isNew = try write(bytes, to: path, isFirst: isFirst)
             case .stream(let path):
-                try Files.send(bytes, toStream: path, patience: patience)
+                try Files.send(bytes, toStream: path, timeout: timeout)
                 isNew = true
             case .output(let descriptor):
-                try Files.send(bytes, to: descriptor, patience: patience)
+                try Files.send(bytes, to: descriptor, timeout: timeout)
                 isNew = true
             case .other(let kind): throw SystemError(kind, code: 0)
             }
         } catch {
-            throw TemplateFault("cannot write \(destination): \(Self.reason(error))")
+            throw TemplateError("cannot write \(destination): \(Self.reason(error))")
         }
         if isNew { isDue = true }
         written = digest
         isEdited = false
-        let mark = DestinationMark(destination)
+        let mark = DestinationStamp(destination)
         known = mark.isThere ? mark : nil
         return isNew
     }
@@ -137,24 +137,24 @@ struct TemplateOutput {
     /// Runs the command and waits for it.
     ///
     /// - Throws: if it cannot be started, fails, or is killed for exceeding `limit`.
-    mutating func runCommand(limit: Duration = .seconds(300)) throws(TemplateFault) {
+    mutating func runCommand(limit: Duration = .seconds(300)) throws(TemplateError) {
         guard let program = command.first else { return }
         // The command may change or remove the file.
-        defer { known = DestinationMark(destination) }
+        defer { known = DestinationStamp(destination) }
         let words = command.joined(separator: " ")
         let process: pid_t
         do {
             process = try spawnProcess(program, Array(command.dropFirst()), environment: Environment.variables)
         } catch {
-            throw TemplateFault("cannot run '\(words)': \(error.reason)")
+            throw TemplateError("cannot run '\(words)': \(error.reason)")
         }
         hasStartedCommand = true
         guard let status = waitForProcess(process, atMost: limit).status else {
-            throw TemplateFault("'\(words)' exited with an unknown status")
+            throw TemplateError("'\(words)' exited with an unknown status")
         }
         let signal = status & 0x7f
         guard status == 0 else {
-            throw TemplateFault(
+            throw TemplateError(
                 "'\(words)' " + (signal == 0 ? "failed with exit code \(status >> 8 & 0xff)" : "was killed by signal \(signal)"))
         }
         isDue = false

@@ -9,7 +9,7 @@ final class TemplateRenderer {
     private let pool: ScriptMemoryPool?
     private var program: (text: String, program: ScriptProgram)?
     /// The source files of the last rendering, with their state at that time.
-    private var files: [String: FileMark] = [:]
+    private var files: [String: FileStamp] = [:]
 
     /// Warnings about constructs that are valid but probably unintended. Each position is reported once.
     private(set) var warnings: [String] = []
@@ -23,12 +23,12 @@ final class TemplateRenderer {
     }
 
     /// True if a source file has changed since the last rendering.
-    var hasChangedFiles: Bool { files.contains { FileMark($0.key) != $0.value } }
+    var hasChangedFiles: Bool { files.contains { FileStamp($0.key) != $0.value } }
 
     /// Reads and parses the template.
-    func load() throws(TemplateFault) {
+    func load() throws(TemplateError) {
         warnings = []
-        files = [rule.source: FileMark(rule.source)]
+        files = [rule.source: FileStamp(rule.source)]
         let text = try TextFile.read(rule.source)
         if program?.text != text {
             program = nil
@@ -48,19 +48,19 @@ final class TemplateRenderer {
     }
 
     /// Renders the template from the current rows. Call `load` first.
-    func render(from database: any TemplateDatabase, print: @escaping (String) -> Void) throws(TemplateFault) -> String {
+    func render(from database: any TemplateDatabase, print: @escaping (String) -> Void) throws(TemplateError) -> String {
         guard let (text, program) = program else { return "" }
         let budget = ScriptBudget(rule.limits, pool: pool)
         defer { budget.releaseCycles() }
         let writer = ScriptWriter()
         let scope = ScriptScope()
         scope.set("__tpl_writer", .object(writer), isConstant: true)
-        var refusal: TemplateFault?
+        var refusal: TemplateError?
         var imported: [String] = []
         let functions = TemplateFunctions(database: database, budget: budget, folders: folders, print: print)
         var environment = functions.environment(note: { refusal = $0 }, imported: { imported.append($0) })
         environment.remark = { [unowned self] text, position, module in warn(text, position, in: module) }
-        defer { for path in imported { files[path] = FileMark(path) } }
+        defer { for path in imported { files[path] = FileStamp(path) } }
         do {
             _ = try program.run(environment, scope: scope)
         } catch {
@@ -76,21 +76,21 @@ final class TemplateRenderer {
         return own == "." ? ["."] : [own, "."]
     }
 
-    private func fault(_ error: ScriptError, _ text: String) -> TemplateFault {
+    private func fault(_ error: ScriptError, _ text: String) -> TemplateError {
         let place =
             error.origin.isKnown && error.calls.allSatisfy { $0.source.isEmpty } ? ":\(error.origin.line):\(error.origin.column)" : ""
         let excerpt = error.excerpt(of: text).map { "\n" + $0 } ?? ""
         let advice = error.limit.map { "\nThe template reached the limit \($0); see docs/guides/templates.md#limits" } ?? ""
-        var fault = TemplateFault("\(rule.source)\(place): \(error.message)\(excerpt)\(advice)")
+        var fault = TemplateError("\(rule.source)\(place): \(error.message)\(excerpt)\(advice)")
         fault.limit = error.limit
         return fault
     }
 }
 
 /// The metadata that changes when a file changes. For a pipe or device, only its identity is used.
-struct FileMark: Hashable {
+struct FileStamp: Hashable {
     /// The value for a missing file.
-    static let none = FileMark(stat())
+    static let none = FileStamp(stat())
 
     let device: UInt64
     private let inode: UInt64

@@ -12,8 +12,8 @@ public struct TemplateRule: Hashable, Sendable {
     package var tokenName: String?
     public static let limitNames = ScriptLimits.names
 
-    public init(source: String, destination: String, command: String? = nil) throws(TemplateFault) {
-        guard !source.isEmpty, !destination.isEmpty else { throw TemplateFault("a template needs a source and a destination") }
+    public init(source: String, destination: String, command: String? = nil) throws(TemplateError) {
+        guard !source.isEmpty, !destination.isEmpty else { throw TemplateError("a template needs a source and a destination") }
         self.source = source
         self.destination = destination
         if let command { self.command = try ShellWords.split(command) }
@@ -26,7 +26,7 @@ public struct TemplateRule: Hashable, Sendable {
     package mutating func resetLimits(memory: Int) { limits = .templates(memory: memory) }
 
     /// A template that is only validated: `SOURCE`, or any form that `init(argument:)` accepts.
-    public init(checked argument: String) throws(TemplateFault) {
+    public init(checked argument: String) throws(TemplateError) {
         guard !argument.contains(":") else {
             try self.init(argument: argument)
             return
@@ -35,17 +35,17 @@ public struct TemplateRule: Hashable, Sendable {
     }
 
     /// Reads `SOURCE:DESTINATION` or `SOURCE:DESTINATION:COMMAND`; the command may have colons of its own.
-    public init(argument: String) throws(TemplateFault) {
+    public init(argument: String) throws(TemplateError) {
         let parts = argument.split(separator: ":", maxSplits: 2, omittingEmptySubsequences: false).map(String.init)
         guard parts.count >= 2, !parts[0].isEmpty, !parts[1].isEmpty else {
-            throw TemplateFault("'\(argument)' is not a valid template argument: write SOURCE:DESTINATION or SOURCE:DESTINATION:COMMAND")
+            throw TemplateError("'\(argument)' is not a valid template argument: write SOURCE:DESTINATION or SOURCE:DESTINATION:COMMAND")
         }
         try self.init(source: parts[0], destination: parts[1], command: parts.count > 2 && !parts[2].isEmpty ? parts[2] : nil)
     }
 }
 
 /// Why a template could not be rendered, as a message for its author.
-public struct TemplateFault: Error, Hashable, Sendable, CustomStringConvertible {
+public struct TemplateError: Error, Hashable, Sendable, CustomStringConvertible {
     public let description: String
     /// True if a retry may help, because the agent did not respond.
     public var isTemporary = false
@@ -79,14 +79,14 @@ extension ScriptLimits {
 
 /// Splits a command line into words as a shell does, honouring quotes and backslashes. Nothing is expanded.
 package enum ShellWords {
-    package static func split(_ text: String) throws(TemplateFault) -> [String] {
+    package static func split(_ text: String) throws(TemplateError) -> [String] {
         var words: [String] = []
         var word: String?
         var quote: Character?
         var characters = text.makeIterator()
         while let character = characters.next() {
             if character == "\\", quote != "'" {
-                guard let next = characters.next() else { throw TemplateFault("the command ends with a backslash: \(text)") }
+                guard let next = characters.next() else { throw TemplateError("the command ends with a backslash: \(text)") }
                 // Inside double quotes a backslash is literal, unless it escapes a special character.
                 word = (word ?? "") + (quote != nil && !"\"\\$`".contains(next) ? "\\" : "") + String(next)
             } else if let open = quote {
@@ -101,7 +101,7 @@ package enum ShellWords {
                 word = (word ?? "") + String(character)
             }
         }
-        guard quote == nil else { throw TemplateFault("the command has a quote that is never closed: \(text)") }
+        guard quote == nil else { throw TemplateError("the command has a quote that is never closed: \(text)") }
         if let word { words.append(word) }
         return words
     }

@@ -15,18 +15,18 @@ public enum TemplateEvent: Sendable, Hashable {
 /// Keeps one file up to date with its template, on a dedicated thread, until it is stopped. Failures are reported and retried.
 public final class TemplateWorker: Sendable {
     /// How long to wait for further changes before rendering.
-    static let gathering = Duration.milliseconds(2)
+    static let debounce = Duration.milliseconds(2)
     /// How often the template's files are polled.
-    static let looking = Duration.milliseconds(500)
+    static let pollInterval = Duration.milliseconds(500)
     /// Between attempts, doubled each time.
     static let pauses = Duration.milliseconds(250)...Duration.seconds(30)
 
     private let rule: TemplateRule
     private let client: AgentClient
     private let report: @Sendable (TemplateEvent) -> Void
-    private let bell = TemplateBell()
+    private let wakeup = TemplateSignal()
     private let pool: ScriptMemoryPool?
-    private let failure = Monitor<TemplateFault?>(nil)
+    private let failure = Monitor<TemplateError?>(nil)
 
     /// - Parameter pool: the memory that it shares with other templates.
     public init(
@@ -43,10 +43,10 @@ public final class TemplateWorker: Sendable {
     package func start(guardedBy gate: RenderingGuard) { startThread(named: "template") { self.run(gate) } }
 
     /// Renders immediately and overwrites external edits.
-    public func lookAgain() { bell.ask() }
+    public func renderNow() { wakeup.ask() }
 
     /// Stops the thread after its current work.
-    public func stop() { bell.end() }
+    public func stop() { wakeup.end() }
 
     /// A sentence for the status while the last attempt has failed. It leaves the reason to the log: a reason can quote rows that readers
     /// of the status may not see.
@@ -59,15 +59,15 @@ public final class TemplateWorker: Sendable {
 
     private func run(_ gate: RenderingGuard) {
         let renderer = TemplateRenderer(rule, pool: pool)
-        let database = WatchingDatabase(client, bell)
+        let database = WatchingDatabase(client, wakeup)
         var output = TemplateOutput(rule)
-        var looks = DestinationLooks()
+        var looks = DestinationPoller()
         // The problems of the last attempt, so that they are not reported again.
         var said: [TemplateEvent] = []
         var pause = Self.pauses.lowerBound
-        while !bell.isOver {
+        while !wakeup.isOver {
             guard gate.begin() else {
-                _ = bell.wait(until: .now + Self.looking)
+                _ = wakeup.wait(until: .now + Self.pollInterval)
                 continue
             }
             var retry: Instant?
@@ -76,14 +76,14 @@ public final class TemplateWorker: Sendable {
                 if !said.contains(event) { report(event) }
                 complaints.append(event)
             }
-            if bell.takeQuestion() { output.overruleEdits() }
-            do throws(TemplateFault) {
+            if wakeup.takeRequest() { output.overwriteEdits() }
+            do throws(TemplateError) {
                 try renderer.load()
                 database.beginRendering()
                 defer { database.endRendering() }
                 let text = try renderer.render(from: database) { [report] in report(.printed($0)) }
                 for warning in renderer.warnings { say(.warned(warning)) }
-                if !database.uncapturedTables.isEmpty { say(.warned(database.uncapturedTables.joined(separator: "\n"))) }
+                if !database.subscriptionWarnings.isEmpty { say(.warned(database.subscriptionWarnings.joined(separator: "\n"))) }
                 gate.end()
                 try publish(text, &output)
                 pause = Self.pauses.lowerBound
@@ -111,7 +111,7 @@ public final class TemplateWorker: Sendable {
                 + "changes; 'patina reload' makes an agent rewrite its files immediately")
     }
 
-    private func publish(_ text: String, _ output: inout TemplateOutput) throws(TemplateFault) {
+    private func publish(_ text: String, _ output: inout TemplateOutput) throws(TemplateError) {
         let isNew = try output.write(text)
         if isNew { report(.written(path: rule.destination, bytes: text.utf8.count)) }
         if output.isPending { try output.runCommand() }
@@ -121,14 +121,14 @@ public final class TemplateWorker: Sendable {
     ///   - retry: when to continue regardless, after a failure.
     ///   - noteEdit: called while the destination has external edits.
     private func waitForChange(
-        _ renderer: TemplateRenderer, _ output: inout TemplateOutput, _ looks: inout DestinationLooks, _ retry: Instant?,
+        _ renderer: TemplateRenderer, _ output: inout TemplateOutput, _ looks: inout DestinationPoller, _ retry: Instant?,
         noteEdit: () -> Void
     ) {
-        while !bell.isOver {
-            let look = Instant.now + Self.looking
-            if bell.wait(until: retry.map { min($0, look) } ?? look) {
+        while !wakeup.isOver {
+            let look = Instant.now + Self.pollInterval
+            if wakeup.wait(until: retry.map { min($0, look) } ?? look) {
                 // The changes of one transaction to several queries arrive close together.
-                _ = bell.wait(until: .now + Self.gathering)
+                _ = wakeup.wait(until: .now + Self.debounce)
                 return
             }
             if renderer.hasChangedFiles { return }
@@ -146,20 +146,20 @@ extension TemplateRule {
     /// Renders once, writes the output and runs the command.
     ///
     /// - Returns: warnings.
-    public func renderOnce(_ client: AgentClient, print: @escaping (String) -> Void) throws(TemplateFault) -> [String] {
+    public func renderOnce(_ client: AgentClient, print: @escaping (String) -> Void) throws(TemplateError) -> [String] {
         try renderOnce(client, commandMayFail: false, print: print)
     }
 
     /// - Parameter commandMayFail: if true, a command that starts but fails causes only a warning.
     package func renderOnce(
         _ client: AgentClient, commandMayFail: Bool, print: @escaping (String) -> Void
-    ) throws(TemplateFault) -> [String] {
+    ) throws(TemplateError) -> [String] {
         let renderer = TemplateRenderer(self)
         try renderer.load()
         let text = try renderer.render(from: PlainDatabase(client), print: print)
         var output = TemplateOutput(self)
         _ = try output.write(text)
-        do throws(TemplateFault) {
+        do throws(TemplateError) {
             if output.isPending { try output.runCommand() }
         } catch {
             guard commandMayFail, output.hasStartedCommand else { throw error }
@@ -171,7 +171,7 @@ extension TemplateRule {
     /// Only parses the template.
     ///
     /// - Returns: warnings.
-    public func check() throws(TemplateFault) -> [String] {
+    public func check() throws(TemplateError) -> [String] {
         let renderer = TemplateRenderer(self)
         try renderer.load()
         return renderer.warnings
@@ -182,7 +182,7 @@ extension TemplateRule {
     /// - Parameter warn: receives warnings.
     public func difference(
         _ client: AgentClient, print: @escaping (String) -> Void, warn: (String) -> Void = { _ in }
-    ) throws(TemplateFault) -> String {
+    ) throws(TemplateError) -> String {
         let renderer = TemplateRenderer(self)
         try renderer.load()
         let text = try renderer.render(from: PlainDatabase(client), print: print)

@@ -7,13 +7,13 @@ enum TextFile {
     static let limit = 64 << 20
 
     /// The text of a template or of a script that it imports; line ends stay as they are.
-    static func read(_ path: String) throws(TemplateFault) -> String {
+    static func read(_ path: String) throws(TemplateError) -> String {
         do {
             return try SavedText.decode(try Files.read(path, limit: limit), keepsLineEnds: true)
         } catch let error as SystemError {
-            throw TemplateFault("cannot read \(path): \(error.reason)")
+            throw TemplateError("cannot read \(path): \(error.reason)")
         } catch {
-            throw TemplateFault("\(path): \(error)")
+            throw TemplateError("\(path): \(error)")
         }
     }
 }

@@ -16,7 +16,7 @@ struct DevRhai: ParsableCommand {
         while let line = readLine() {
             let answer: JSONValue
             do {
-                answer = ScriptTrial.answer(try JSONValue(json: Array(line.utf8)))
+                answer = ScriptHarness.answer(try JSONValue(json: Array(line.utf8)))
             } catch {
                 answer = .members(("ok", .boolean(false)), ("kind", .string("ErrorSystem")), ("message", .string("invalid JSON: \(error)")))
             }

@@ -48,7 +48,7 @@ struct TemplateCommand: ParsableCommand {
     func run() throws {
         let rules = try templates.map(rule)
         if rules.isEmpty { return }
-        if check { return try each(rules) { rule throws(TemplateFault) in try rule.check() } }
+        if check { return try each(rules) { rule throws(TemplateError) in try rule.check() } }
         for sentence in TemplateRule.sharedDestinations(of: rules) { Output.error("warning: \(sentence)") }
         let client = try global.client(shown)
         // A destination may be a pipe whose reader exits.
@@ -60,10 +60,10 @@ struct TemplateCommand: ParsableCommand {
         if once {
             // Corrosion ignores the command's exit status. Some units rely on that, and reload a service that has not started yet.
             let mayFail = Dialect.current == .corrosion
-            return try each(rules) { rule throws(TemplateFault) in try rule.renderOnce(client, commandMayFail: mayFail, print: print) }
+            return try each(rules) { rule throws(TemplateError) in try rule.renderOnce(client, commandMayFail: mayFail, print: print) }
         }
         if dryRun {
-            return try each(rules) { rule throws(TemplateFault) in
+            return try each(rules) { rule throws(TemplateError) in
                 var warnings: [String] = []
                 Output.bytes(Array(try rule.difference(client, print: print, warn: { warnings.append($0) }).utf8))
                 return warnings
@@ -102,13 +102,13 @@ struct TemplateCommand: ParsableCommand {
                 }
             }
             return rule
-        } catch let fault as TemplateFault {
+        } catch let fault as TemplateError {
             throw ValidationError("\(fault)")
         }
     }
 
     /// Runs `body` for every template, even if some fail.
-    private func each(_ rules: [TemplateRule], _ body: (TemplateRule) throws(TemplateFault) -> [String]) throws {
+    private func each(_ rules: [TemplateRule], _ body: (TemplateRule) throws(TemplateError) -> [String]) throws {
         var failures = 0
         for rule in rules {
             do {

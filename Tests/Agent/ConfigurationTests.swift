@@ -277,7 +277,7 @@ struct ConfigurationTests {
         #expect(error("[db]\npath = \"a\"\npath = \"b\"").hasPrefix("patina.toml:3:"))
         #expect(
             error("[db]\n\u{0}path = \"a\"")
-                == "patina.toml:2:1: invalid TOML: a key is missing: letters, digits, _ and -, or text in quotes")
+                == "patina.toml:2:1: invalid TOML: expected a key: letters, digits, _ and -, or a quoted string")
     }
 
     @Test("configuration: unknown keys are warned of with the nearest spelling, and tolerated")
@@ -437,7 +437,7 @@ struct ConfigurationTests {
             #expect(loading(directory) == "cannot read the configuration \(directory): it cannot be read")
             let file = "\(directory)/a.toml"
             makeFile(file, Array("# M\u{FC}ller".unicodeScalars.map { UInt8($0.value) }))
-            #expect(loading(file).hasPrefix("cannot read the configuration \(file): line 1, column 4: the byte 0xFC is no UTF-8 text"))
+            #expect(loading(file).hasPrefix("cannot read the configuration \(file): line 1, column 4: the byte 0xFC is not valid UTF-8"))
             makeFile(file, Array(Self.minimal.utf8))
             #expect(loading(file).hasPrefix("accepted"))
             // As an editor of Windows saves "Unicode".

@@ -123,7 +123,7 @@ struct CorrosionConfigurationTests {
         "configuration: a character that only looks right is named (line)",
         arguments: [
             ("region =\u{A0}'a'", "U+00A0 (no-break space), which is no plain space"), ("region = \u{201C}a\u{201D}", "U+201C"),
-            ("\u{200B}region = 'a'", "U+200B, which is not to be seen"), ("region\u{A0}= 'a'", "U+00A0"),
+            ("\u{200B}region = 'a'", "U+200B, which is invisible"), ("region\u{A0}= 'a'", "U+00A0"),
             ("region = 'a'\u{A0}", "U+00A0"), ("max_mtu = 1400\u{202F}", "U+202F"),
         ])
     func strayCharacters(line: String, words: String) {

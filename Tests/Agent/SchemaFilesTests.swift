@@ -43,7 +43,7 @@ struct SchemaFilesTests {
                 #expect(files == [SchemaFile(path: file, text: Self.sql)])
             }
             makeFile(file, Array(Self.sql.utf8) + [0x2D, 0x2D, 0xE4])
-            #expect(failure([directory]).hasPrefix("db.schema_paths: \(file):2: the byte 0xE4 is no UTF-8 text"))
+            #expect(failure([directory]).hasPrefix("db.schema_paths: \(file):2: the byte 0xE4 is not valid UTF-8"))
             makeFile(file, Array("SELECT\0".utf8))
             #expect(failure([directory]).contains("NUL"))
         }

@@ -34,14 +34,14 @@ import Testing
     @Test(
         "hcl: a slip is named with its place and the way out",
         arguments: [
-            ("a = web", 1, 5, "put texts in double quotes"), ("a = 10s", 1, 5, "stand in double quotes"), ("a\n= 1\nb 1", 3, 3, "'='"),
-            ("service {\n  port = 1", 1, 9, "close it with }"), ("a = [1 2]", 1, 8, "commas"), ("a = \"x\nb = 1", 1, 5, "double quote"),
-            ("a = 1\na { }", 2, 1, "'a' has a value already"), ("a { }\na = 2", 2, 1, "'a' has a value already"), ("a: 1", 1, 2, "'='"),
-            ("a = 1\na = [2]", 2, 1, "'a' has a value already"), ("a = [2]\na = 1", 2, 1, "'a' has a value already"),
-            ("a = 10 s", 1, 9, "'s' is followed by"), ("a\nb = 2", 2, 1, "'a' is followed by"), ("a = 'x'", 1, 5, "double quotes"),
+            ("a = web", 1, 5, "put strings in double quotes"), ("a = 10s", 1, 5, "need double quotes"), ("a\n= 1\nb 1", 3, 3, "'='"),
+            ("service {\n  port = 1", 1, 9, "add }"), ("a = [1 2]", 1, 8, "comma"), ("a = \"x\nb = 1", 1, 5, "double quote"),
+            ("a = 1\na { }", 2, 1, "'a' already has a value"), ("a { }\na = 2", 2, 1, "'a' already has a value"), ("a: 1", 1, 2, "'='"),
+            ("a = 1\na = [2]", 2, 1, "'a' already has a value"), ("a = [2]\na = 1", 2, 1, "'a' already has a value"),
+            ("a = 10 s", 1, 9, "'s' must be followed"), ("a\nb = 2", 2, 1, "'a' must be followed"), ("a = 'x'", 1, 5, "double quotes"),
             ("a = <<END\nx", 1, 5, "END"), ("/* a", 1, 1, "*/"),
-            ("a = \"\\q\"", 1, 6, "backslash"), ("}", 1, 1, "a name is wanted"), ("a =", 1, 4, "a value is wanted"),
-            ("a = \"\\u12\"", 1, 6, "4 hexadecimal digits"), ("a = 1..2", 1, 5, "no number"), ("a = 018", 1, 5, "octal"),
+            ("a = \"\\q\"", 1, 6, "backslash"), ("}", 1, 1, "expected a name"), ("a =", 1, 4, "expected a value"),
+            ("a = \"\\u12\"", 1, 6, "4 hexadecimal digits"), ("a = 1..2", 1, 5, "valid number"), ("a = 018", 1, 5, "octal"),
             ("a = \"\\777\"", 1, 6, "octal digits"), ("a = \"\\xg0\"", 1, 6, "2 hexadecimal digits"),
         ])
     func slips(text: String, line: Int, column: Int, advice: String) {

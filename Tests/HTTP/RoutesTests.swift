@@ -281,10 +281,10 @@ struct RoutesTests {
         arguments: [
             ("transactions", "", 400, "the body is not JSON: a value is missing: the text ends here at line 1 column 1"),
             ("transactions", "[\"A\"", 400, "the body is not JSON: the text ends inside an array at line 1 column 5"),
-            ("transactions", "[\"A\"] x", 400, "the body is not JSON: unexpected characters behind the value at line 1 column 7"),
+            ("transactions", "[\"A\"] x", 400, "the body is not JSON: unexpected characters after the value at line 1 column 7"),
             (
                 "transactions", "{}", 422,
-                "the body has the wrong form: an array of statements is expected, this is an object at line 1 column 1"
+                "the body has the wrong form: expected an array of statements, found an object at line 1 column 1"
             ),
             (
                 "transactions", "[\"INSERT\", [2, \"x\"]]", 422,
@@ -293,7 +293,7 @@ struct RoutesTests {
             ),
             (
                 "queries", "[\"S\", 1, 2]", 422,
-                "the body has the wrong form: parameters are an array or an object, this is a number: write [\"SELECT ?1, ?2\", [1, 2]] "
+                "the body has the wrong form: parameters must be an array or an object, not a number: write [\"SELECT ?1, ?2\", [1, 2]] "
                     + "at line 1 column 7"
             ),
         ])

@@ -98,7 +98,7 @@ struct JSONReaderTests {
     @Test("json: errors name line and column")
     func places() {
         #expect { try JSONValue(json: Array("[1,\n  tru]".utf8)) } throws: { error in
-            (error as? JSONError)?.description == "an unknown word (only null, true and false are) at line 2 column 3"
+            (error as? JSONError)?.description == "an unknown word (only null, true and false are valid) at line 2 column 3"
         }
     }
 

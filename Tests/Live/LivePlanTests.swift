@@ -77,7 +77,7 @@ import Testing
             #expect(!plan.processes.isEmpty || plan.network.count > 0)
         } else {
             let error = #expect(throws: LiveError.self) { try LivePlan(scenario, seed: 1) }
-            #expect(error?.description.contains("cannot bring about \(name)") == true)
+            #expect(error?.description.contains("cannot inject \(name)") == true)
             #expect(error?.description.contains(kind.notLive ?? "a reason is missing") == true)
             #expect(error?.description.contains("partition-halves") == true)
         }

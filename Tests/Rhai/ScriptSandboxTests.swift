@@ -113,7 +113,7 @@ import Testing
         let pool = ScriptMemoryPool(for: [limits])
         let large = "let a = []; for i in 0..99 { a.push(text + i); } 1"
         #expect(outcome(large, ["memory": limits.memory], pool: pool) == "1")
-        let other = MemoryReceipt(ScriptBudget(limits, pool: pool), bytes: limits.memory)
+        let other = MemoryCharge(ScriptBudget(limits, pool: pool), bytes: limits.memory)
         #expect(outcome(large, ["memory": limits.memory], pool: pool) == "memory = 16777216")
         #expect(outcome("1", ["memory": limits.memory], pool: pool) == "1")
         other.bytes = 0

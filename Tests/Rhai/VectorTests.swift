@@ -38,7 +38,7 @@ import Testing
             for line in try String(contentsOf: file, encoding: .utf8).split(separator: "\n") {
                 let vector = try JSONValue(json: Array(line.utf8))
                 count += 1
-                let answer = ScriptTrial.answer(vector)
+                let answer = ScriptHarness.answer(vector)
                 let isApproximate = vector["approx"] == .boolean(true)
                 let wanted = [vector["result"], vector["newest"]].compactMap(\.self)
                 if !wanted.contains(where: { agree($0, answer, isApproximate) }), case .string(let id)? = vector["id"] {

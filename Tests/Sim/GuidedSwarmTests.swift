@@ -132,10 +132,10 @@ private func fired(_ name: String, _ count: UInt64) -> WorkerResult.Occurrence {
     @Test("guided swarm: shards, and a scenario with nothing to vary, are refused with what to do")
     func refusals() throws {
         let bare = try command(Sample.text, count: 2)
-        #expect(#expect(throws: ScenarioError.self) { try bare.run { _ in } }?.description.contains("name it in [swarm]") == true)
+        #expect(#expect(throws: ScenarioError.self) { try bare.run { _ in } }?.description.contains("add it to [swarm]") == true)
         var part = try command(Sample.text + swarm, count: 2)
         part.shard = (1, 2)
-        #expect(#expect(throws: ScenarioError.self) { try part.run { _ in } }?.description.contains("another --from") == true)
+        #expect(#expect(throws: ScenarioError.self) { try part.run { _ in } }?.description.contains("different --from") == true)
     }
 
     @Test("guided swarm: loans and fault counts survive their lines, and a damaged line is no request")

@@ -76,8 +76,8 @@ extension String {
         let value = "'&lt;i&gt;row 10.0.0.1:4001'"
         #expect(
             try page.text(of: "verdict").hasPrefix(
-                "✗ The rule “&lt;i&gt;rule” is broken: at 1.5 s nodes 1–2 had 1 row that must not exist (&lt;i&gt;column = \(value)).|"
-                    + "The first violation was seen at 1.5 s, during the fault “cut” (partition: node 0 apart from nodes 1-2).|"))
+                "✗ The rule “&lt;i&gt;rule” is violated: at 1.5 s nodes 1–2 had 1 row that must not exist (&lt;i&gt;column = \(value)).|"
+                    + "The first violation was seen at 1.5 s, during the fault “cut” (partition: node 0 separated from nodes 1-2).|"))
         #expect(try page.text(of: "answers-0") == "asked|&lt;i&gt;column|✗ nodes 1–2|\(value)|node 0|no row|")
         for word in ["name", "about", "schema", "row", "rule", "column"] {
             #expect(page.contains("&lt;i&gt;\(word)") && !page.contains("<i>\(word)"), "\(word)")
@@ -111,20 +111,20 @@ extension String {
         let folder = Folder()
         let passing = try folder.run("passing", Folder.sound)
         #expect(
-            try passing.text(of: "verdict").hasPrefix("✓ Every check holds: 2 of 2, on 3 nodes, under the fault “cut”.|This is one run"))
+            try passing.text(of: "verdict").hasPrefix("✓ Every check passed: 2 of 2, on 3 nodes, under the fault “cut”.|This is one run"))
         #expect(try !passing.contains("What failed") && passing.text(of: "commands").contains("patina sim swarm"))
         let late = Folder.sound + "[[check]]\neventually = \"caught-up\"\nafter = \"1500ms\"\nwithin = \"100ms\"\n"
         let failing = try folder.run("failing", late)
         #expect(
             try failing.text(of: "verdict").hasPrefix(
-                "✗ A node did not get earlier writes in time: node:0 lacks the transactions {1} of node:1.|"))
+                "✗ A node did not receive earlier writes in time: node:0 lacks the transactions {1} of node:1.|"))
         #expect(failing.split(separator: "<dt>version</dt>").count == 3)
         let apart = try folder.run("apart", late.replacing("caught-up", with: "converged"))
         #expect(try apart.text(of: "verdict").contains("in time: 2 of 3 nodes differ from node:0 in which transactions they have.|"))
         // The first in the file begins to wait at the moment at which the other one fails.
         let second = "[[check]]\neventually = \"converged\"\nafter = \"1600ms\"\nwithin = \"100ms\"\n"
         let two = try folder.run("two", Folder.sound + second + late.dropFirst(Folder.sound.count))
-        #expect(try two.text(of: "verdict").hasPrefix("✗ A node did not get earlier writes") && two.contains("2 of 4 checks failed"))
+        #expect(try two.text(of: "verdict").hasPrefix("✗ A node did not receive earlier writes") && two.contains("2 of 4 checks failed"))
     }
 
     @Test("page: every number of a report has a meaning")
@@ -172,17 +172,17 @@ extension String {
         try folder.run("after", Folder.sound, "fault.cut.for=500ms")
         let page = try folder.compare("before", "after")
         let verdict = try page.text(of: "verdict")
-        #expect(verdict.hasPrefix("“always empty (&lt;i&gt;rule)” fails in a and holds in b; a typical write"), "\(verdict)")
-        #expect(verdict.hasSuffix("in too few runs to tell a difference from chance.|"))
+        #expect(verdict.hasPrefix("“always empty (&lt;i&gt;rule)” fails in a and passes in b; a typical write"), "\(verdict)")
+        #expect(verdict.hasSuffix("too few runs to rule out chance.|"))
         #expect(
             try page.text(of: "inputs") == "input|a|b|check.0.query|SELECT a AS &quot;&lt;i&gt;column&quot; FROM t|"
                 + "SELECT a FROM t WHERE id &lt; 0|fault.cut.for|1s|500ms|")
-        #expect(try page.text(of: "checks").contains(/\|✗ failed[^|]*\|✓ holds/))
+        #expect(try page.text(of: "checks").contains(/\|✗ failed[^|]*\|✓ passed/))
         #expect(page.contains("<title>a: cut, 1 to 2 s</title>") && page.contains("<title>b: cut, 1 to 1.5 s</title>"))
         for word in ["name", "row", "rule", "column"] {
             #expect(page.contains("&lt;i&gt;\(word)") && !page.contains("<i>\(word)"), "\(word)")
         }
-        #expect(try folder.compare("before", "before").text(of: "verdict").contains("exactly the same happened"))
+        #expect(try folder.compare("before", "before").text(of: "verdict").contains("the runs are identical"))
         try folder.run("more", Folder.broken + "[[check]]\nnever = \"declared-down\"\ngrace = \"1s\"\n")
         #expect(try folder.compare("more", "before").text(of: "inputs").contains("|check.1|"))
     }
@@ -198,13 +198,13 @@ extension String {
         let page = CompareCommand.page(of: comparison)
         let verdict = try page.text(of: "verdict")
         #expect(
-            verdict.hasPrefix("Every check holds on both sides; ") && verdict.contains("so b is slower for the typical one"), "\(verdict)")
+            verdict.hasPrefix("Every check passes on both sides; ") && verdict.contains("so b is slower for typical writes"), "\(verdict)")
         #expect(try page.text(of: "inputs") == "input|a|b|link.0.latency|2ms|20ms|")
-        #expect(page.contains("✓ holds in 10 of 10 runs") && page.contains("<title>cut, 1 to 2 s</title>"))
+        #expect(page.contains("✓ passed in 10 of 10 runs") && page.contains("<title>cut, 1 to 2 s</title>"))
         let tables = try ["distances", "metrics", "equal"].map { try page.text(of: $0) }.joined()
         for row in comparison.distanceCells + comparison.metricCells { #expect(tables.contains(row.joined(separator: "|")), "\(row)") }
         for note in comparison.warnings { #expect(page.contains(Markup.escape(note))) }
-        #expect(try folder.compare("far", "near").text(of: "verdict").contains("so b is faster for the typical one"))
+        #expect(try folder.compare("far", "near").text(of: "verdict").contains("so b is faster for typical writes"))
     }
 
     @Test("comparison page: an unusable side comes before the verdict, and what is missing or damaged is said")
@@ -217,13 +217,13 @@ extension String {
         try folder.write("{\"usable\": false, \"shortcomings\": [\"<i>late\"]," + report.dropFirst(), to: "b/report.json")
         let void = try folder.compare("a", "b/metrics.json")
         #expect(try void.text(of: "unusable").contains(/^⚠ Unusable: the run of b\..*&lt;i&gt;late/))
-        #expect(try void.text(of: "verdict") == "Every check holds on both sides; the times cannot be compared.|")
+        #expect(try void.text(of: "verdict") == "Every check passes on both sides; the times cannot be compared.|")
 
         try folder.write("{", to: "b/report.json")
         try folder.write(FileAccess.read("\(folder.path)/a/scenario.toml"), to: "b/scenario.toml")
         let damaged = try folder.compare("a", "b")
         #expect(try damaged.text(of: "verdict").hasPrefix("Not all checks are known; "))
-        #expect(damaged.contains("b has no readable report.json") && damaged.contains("b has no scenario.toml that fits"))
+        #expect(damaged.contains("b has no readable report.json") && damaged.contains("b has no scenario.toml that matches"))
 
         let metrics = try FileAccess.read("\(folder.path)/b/metrics.json")
         try folder.write(metrics.replacing("_worst\": [0,0,", with: "_worst\": [-1e300,1e-320,"), to: "b/metrics.json")

@@ -122,10 +122,10 @@ import Testing
             try bytes.dropLast(20).write(to: URL(fileURLWithPath: files[0]))
             let report = try RecordingReplay(path: files[0]).compare()
             #expect(report.exitCode == 0 && report.logs[0].events == 39)
-            #expect(report.lines.contains { $0.contains("cut within a record") })
+            #expect(report.lines.contains { $0.contains("into the record at byte") })
             try bytes.dropLast(12).write(to: URL(fileURLWithPath: files[0]))
             let open = try RecordingReplay(path: files[0]).compare()
-            #expect(open.logs[0].events == 40 && open.lines.contains { $0.contains("was killed, or still runs") })
+            #expect(open.logs[0].events == 40 && open.lines.contains { $0.contains("was killed or is still running") })
         }
     }
 

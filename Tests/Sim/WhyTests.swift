@@ -35,7 +35,7 @@ import Testing
         let explanation = Explanation(
             scenario: "", seed: 1, check: "", objection: "", witness: nil, candidates: [], open: points, calm: points, faults: [],
             cost: explorer.cost, reproduction: "")
-        #expect(explanation.lines.contains { $0.contains("2 of them cost far more than the run") })
+        #expect(explanation.lines.contains { $0.contains("2 of them were abandoned") })
         #expect(explanation.json.contains("\"futures_given_up\": 2"))
     }
 

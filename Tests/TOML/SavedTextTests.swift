@@ -56,7 +56,7 @@ struct SavedTextTests {
         #expect(try mistake([0xFF, 0xFE, 0, 0, 0x61, 0, 0, 0]).reason.contains("UTF-32"))
         // Half a surrogate pair, and half a unit.
         #expect(try mistake([0xFF, 0xFE, 0x61, 0, 0x0A, 0, 0x62, 0, 0x3C, 0xD8]).line == 2)
-        #expect(try mistake([0xFF, 0xFE, 0x61, 0, 0x62]).reason.contains("damaged"))
+        #expect(try mistake([0xFF, 0xFE, 0x61, 0, 0x62]).reason.contains("corrupted"))
     }
 
     @Test("text: whatever the bytes, there is an answer")

@@ -9,7 +9,7 @@ import Testing
 
 @Suite struct SafeTextTests {
     private final class NoDatabase: TemplateDatabase {
-        func rows(of statement: Statement, within budget: ScriptBudget) throws(TemplateFault) -> QueryRows {
+        func rows(of statement: Statement, within budget: ScriptBudget) throws(TemplateError) -> QueryRows {
             let result = QueryRows(columns: ["=a", "b"], budget)
             result.append([.text(Array(statement.sql.utf8)), .integer(-1)])
             result.append([.text(Array("+1".utf8)), .null])
@@ -68,7 +68,7 @@ import Testing
         arguments: [
             "word(\"a b\")", "quoted(\"$host\")", "quoted(\"a\\nb\")", "quoted(\"`id`\")", "quoted(\"a\\u2028b\")", "quoted(\"\\u0085\")",
         ])
-    func refused(call: String) { #expect(throws: TemplateFault.self) { try render("<%= \(call) %>") } }
+    func refused(call: String) { #expect(throws: TemplateError.self) { try render("<%= \(call) %>") } }
 
     @Test("template functions: a script's own of the same name counts")
     func own() throws { #expect(try render("<% fn word(x) { \"mine\" } %><%= word(\"a b\") %>") == "mine") }

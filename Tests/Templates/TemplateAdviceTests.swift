@@ -9,7 +9,7 @@ import Testing
 
 @Suite struct TemplateAdviceTests {
     private final class OneRow: TemplateDatabase {
-        func rows(of statement: Statement, within budget: ScriptBudget) throws(TemplateFault) -> QueryRows {
+        func rows(of statement: Statement, within budget: ScriptBudget) throws(TemplateError) -> QueryRows {
             let text = Value.text(Array("a".utf8))
             let number = Value.text(Array("80".utf8))
             let result = QueryRows(columns: ["n", "t", "s", "u"], budget)
@@ -58,7 +58,7 @@ import Testing
             ("-row.n", "parse_int("),
         ])
     func errors(expression: String, advice: String) throws {
-        let fault = try #require(throws: TemplateFault.self) { try render(expression) }
+        let fault = try #require(throws: TemplateError.self) { try render(expression) }
         #expect(fault.description.contains(advice))
     }
 

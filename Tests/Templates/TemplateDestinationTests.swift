@@ -94,7 +94,7 @@ import Testing
             let path = "\(folder)/out"
             var output = TemplateOutput(try TemplateRule(argument: "x:\(path):grep -q mended \(path)"))
             #expect(try output.write("text"))
-            #expect(throws: TemplateFault.self) { try output.runCommand() }
+            #expect(throws: TemplateError.self) { try output.runCommand() }
             // As editors do: another file under the same name.
             try Files.replace(path, with: Array("mended".utf8))
             #expect(try !output.write("text"))
@@ -107,7 +107,7 @@ import Testing
             #expect(!output.isEdited)
             try Files.write(Array("by hand".utf8), to: path)
             #expect(output.hasMoved() == false && output.isEdited)
-            output.overruleEdits()
+            output.overwriteEdits()
             #expect(try output.write("more"))
             #expect(try Files.text(path) == "more")
             try Files.replace(path, with: Array("more".utf8))
@@ -153,15 +153,15 @@ import Testing
             #expect(symlink(name, "\(folder)/link") == 0)
             var output = TemplateOutput(try TemplateRule(argument: "x:\(folder)/link:true"))
             #expect(output.present == nil)
-            #expect(try output.write("text", patience: .zero))
+            #expect(try output.write("text", timeout: .zero))
             #expect(output.isPending)
             try output.runCommand()
-            #expect(try !output.write("text", patience: .zero))
+            #expect(try !output.write("text", timeout: .zero))
             #expect(output.hasMoved() == false && !output.isPending)
             var found = [UInt8](repeating: 0, count: 100)
             #expect(read(terminal, &found, found.count) == 4 && found.starts(with: Array("text".utf8)))
             // Another text, though Swift finds the two equal.
-            #expect(try output.write("\u{e9}", patience: .zero) && output.write("e\u{301}", patience: .zero))
+            #expect(try output.write("\u{e9}", timeout: .zero) && output.write("e\u{301}", timeout: .zero))
             #expect(try Files.list(folder) == ["link"])
         }
     }
@@ -170,23 +170,23 @@ import Testing
     func refused() throws {
         try withFolder { folder in
             #expect(mkfifo("\(folder)/pipe", 0o600) == 0)
-            for (name, reason) in [("pipe", "nobody reads from this pipe"), ("", "it is a directory"), ("pipe/x", "Not a directory")] {
+            for (name, reason) in [("pipe", "the pipe has no reader"), ("", "it is a directory"), ("pipe/x", "Not a directory")] {
                 var output = TemplateOutput(try TemplateRule(argument: "x:\(folder)/\(name)"))
                 #expect(output.present == nil)
-                let fault = try #require(throws: TemplateFault.self) { try output.write("text", patience: .zero) }
+                let fault = try #require(throws: TemplateError.self) { try output.write("text", timeout: .zero) }
                 #expect(fault.description.contains(reason))
             }
             #expect(try Files.list(folder) == ["pipe"])
             try Files.write(Array("source".utf8), to: "\(folder)/x")
             var output = TemplateOutput(try TemplateRule(argument: "\(folder)/x:\(folder)/../\(Files.name(of: folder))/x"))
-            #expect(throws: TemplateFault.self) { try output.write("text") }
+            #expect(throws: TemplateError.self) { try output.write("text") }
             #expect(try Files.text("\(folder)/x") == "source")
         }
     }
 
     @Test("template destination: who keeps changing it is answered ever less often")
     func looks() {
-        var looks = DestinationLooks()
+        var looks = DestinationPoller()
         var now = Instant(nanoseconds: 1)
         var answers = 0
         for _ in 0..<3_600 {

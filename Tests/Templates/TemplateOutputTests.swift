@@ -37,7 +37,7 @@ import Testing
             let place = "\(folder)/a/b/out"
             var failing = TemplateOutput(try TemplateRule(argument: "x:\(place):sh -c 'exit 3'"))
             #expect(try failing.write("text"))
-            let fault = try #require(throws: TemplateFault.self) { try failing.runCommand() }
+            let fault = try #require(throws: TemplateError.self) { try failing.runCommand() }
             #expect(fault.description.contains("exit code 3"))
             var next = TemplateOutput(try TemplateRule(argument: "x:\(place):cp \(place) \(folder)/copy"))
             #expect(next.isPending)
@@ -66,10 +66,10 @@ import Testing
     func endless() throws {
         try withFolder { folder in
             var output = TemplateOutput(try TemplateRule(argument: "x:\(folder)/out:sh -c 'sleep 1000; true'"))
-            let fault = try #require(throws: TemplateFault.self) { try output.runCommand(limit: .milliseconds(20)) }
+            let fault = try #require(throws: TemplateError.self) { try output.runCommand(limit: .milliseconds(20)) }
             #expect(fault.description.contains("signal 9"))
             var missing = TemplateOutput(try TemplateRule(argument: "x:\(folder)/out:/no/such/program"))
-            #expect(throws: TemplateFault.self) { try missing.runCommand() }
+            #expect(throws: TemplateError.self) { try missing.runCommand() }
         }
     }
 
@@ -77,7 +77,7 @@ import Testing
     func checked() throws {
         #expect(try TemplateRule(checked: "a").source == "a")
         #expect(try TemplateRule(checked: "a:b:c d") == TemplateRule(argument: "a:b:c d"))
-        #expect(throws: TemplateFault.self) { try TemplateRule(checked: "") }
+        #expect(throws: TemplateError.self) { try TemplateRule(checked: "") }
     }
 
     @Test(
@@ -92,7 +92,7 @@ import Testing
     }
 
     @Test("template rules: what makes no sense is refused", arguments: ["", "a", "a:", ":b", "a:b:it's"])
-    func refused(argument: String) { #expect(throws: TemplateFault.self) { try TemplateRule(argument: argument) } }
+    func refused(argument: String) { #expect(throws: TemplateError.self) { try TemplateRule(argument: argument) } }
 
     @Test("text difference: what diff -u shows")
     func difference() {

@@ -240,7 +240,7 @@ CHECKS = {
         '{"a": 1}': value({"a": 1}, "text", '{"a": 1}'),
         '["a"]': value(["a"], "text", '["a"]'),
         "TEXT that is not UTF-8": ask(QUERIES, "SELECT CAST(x'61ff' AS TEXT)", r'\["a\ufffd"\]'),
-        "text after the JSON value": ask(QUERIES, b'"SELECT 1" x', "behind the value", 400),
+        "text after the JSON value": ask(QUERIES, b'"SELECT 1" x', "after the value", 400),
         "a body of any size": ask(QUERIES, ["SELECT ?", ["x" * 65536]], status=413),
     },
     "Events": {

@@ -40,7 +40,7 @@ def test_two_transactions(workspace: Workspace) -> None:
     check("merged" in shows["event"] and shows["seconds"] > 3.5, f"it shows before the cut has healed: {shows}")
     page = (out / "why.html").read_text()
     check("<svg" in page and "UPDATE meetings" in page and "<script" not in page, "the page lacks its chart or its events")
-    check(decided["event"] in text and "if all stays calm" in text, text)
+    check(decided["event"] in text and "quiet forks" in text, text)
 
 
 def test_mutant(workspace: Workspace) -> None:
@@ -53,22 +53,22 @@ def test_mutant(workspace: Workspace) -> None:
 # For each duty a mutant that neglects it, its scenario, and what is said.
 DUTIES = (
     ("later-kind-spoils-all", "mixed-versions", "sent no acknowledgement"),
-    ("suspicion-never-refuted", "buried-alive", "did not object"),
-    ("digest-ignored", "never-caught-up", "took no note"),
-    ("sync-never-opened", "never-caught-up", "opened with nobody"),
+    ("suspicion-never-refuted", "buried-alive", "did not refute"),
+    ("digest-ignored", "never-caught-up", "did not plan to request"),
+    ("sync-never-opened", "never-caught-up", "never opened"),
     ("confirmed-early", "confirmed-early", "which its store does not have"),
-    ("served-as-empty", "divergence", "nothing is left"),
-    ("audit-first-slice", "audit-slices", "did not go on with the audit"),
-    ("audit-blind", "audit", "of no difference"),
-    ("audit-voteless", "audit", "told of none"),
-    ("audit-half-row", "audit", "not what the audit had decided"),
-    ("waiting-forgotten", "waiting-rows", "does not go on with them"),
-    ("tombstones-hasty", "storage-code", "forgot a deletion"),
-    ("generation-not-raised", "resurrection", "which its last process had used"),
-    ("log-thrown-away", "storage-code", "was gone at its next start"),
-    ("twin-overlooked", "twins", "did nothing to part"),
-    ("twin-stays", "twins", "and kept it"),
-    ("twin-forgets", "twins", "left what it had written"),
+    ("served-as-empty", "divergence", "is empty, but a row"),
+    ("audit-first-slice", "audit-slices", "did not resume the audit"),
+    ("audit-blind", "audit", "reported no difference"),
+    ("audit-voteless", "audit", "returned no rows"),
+    ("audit-half-row", "audit", "not what the audit decided"),
+    ("waiting-forgotten", "waiting-rows", "stopped processing them"),
+    ("tombstones-hasty", "storage-code", "collected a tombstone"),
+    ("generation-not-raised", "resurrection", "which its previous process had used"),
+    ("log-thrown-away", "storage-code", "was missing at the next start"),
+    ("twin-overlooked", "twins", "did not start clone resolution"),
+    ("twin-stays", "twins", "but kept it"),
+    ("twin-forgets", "twins", "left its writes"),
 )
 # Where the mutant does nothing with seed 1.
 SEEDS = {"twin-forgets": "8"}
@@ -92,7 +92,7 @@ def test_repair_left_undone(workspace: Workspace) -> None:
     answer = json.loads(why(workspace, *options, "--json").stdout)
     check('the fault "cut" began' in answer["candidates"][0]["event"], answer["sentence"])
     neglected = having(answer, "neglected")
-    check(neglected in answer["candidates"][:3] and "got a membership" in neglected["event"], f"{answer['candidates']}")
+    check(neglected in answer["candidates"][:3] and "received a membership" in neglected["event"], f"{answer['candidates']}")
     check_equal(why(workspace, *options, "--misdeeds", neglected["step"]).stdout.strip(), "true", "the misdeed")
 
 
@@ -128,8 +128,8 @@ def test_awkward_paths(workspace: Workspace) -> None:
         (sim("why", *other, "--", "-a b.toml", expect=2), "these do"),
         (sim("why", "out/seed-1", *other, expect=2), "these do"),
         (sim("shrink", "out/seed-1", "--runs", "1", "--out", "new/small.toml", expect=0), "sim run new/small.toml"),
-        (sim("why", "/dev/stdin", expect=2), "write it to a file"),
-        (sim("swarm", "/dev/stdin", expect=2), "write it to a file"),
+        (sim("why", "/dev/stdin", expect=2), "save it to a file"),
+        (sim("swarm", "/dev/stdin", expect=2), "save it to a file"),
     ):
         check(words in said and "process survives" not in said, f"{words}: {said}")
     (workspace.directory / "out/seed-1/report.json").write_text('{"seed": 1, "trace_hash": null, "shortcomings": []}')

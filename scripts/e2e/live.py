@@ -413,7 +413,7 @@ def begun(workspace: Workspace, text: str, *arguments: object) -> subprocess.Pop
         process = workspace.spawn(
             [workspace.patina, "live", "run", write(workspace, text), *arguments], stdout=file, stderr=subprocess.STDOUT,
             cwd=workspace.root, env={**os.environ, "TMPDIR": str(workspace.directory)})
-    wait_until(lambda: "the scenario begins" in log.read_text(), 60, "the run begins")
+    wait_until(lambda: "running the scenario" in log.read_text(), 60, "the run begins")
     return process
 
 
@@ -470,7 +470,7 @@ def test_refusals(workspace):
         '[[fault]]\nid = "off"\nkind = "power-loss"\nselect = "node:1"\nat = "3s"\nfor = "1s"\n': (
             "power-loss", "loses nothing", "partition-halves"),
         '[[fault]]\nid = "new"\nkind = "rolling-upgrade"\nselect = "*"\nat = "3s"\n': ("rolling-upgrade", "one wire version"),
-        "[node.transport]\nconnect_timeout = \"2s\"\n": ("transport.connect_timeout", "no key"),
+        "[node.transport]\nconnect_timeout = \"2s\"\n": ("transport.connect_timeout", "no such configuration key"),
     }
     for lines, words in cases.items():
         began = time.monotonic()
@@ -492,7 +492,7 @@ def test_interrupted(workspace):
         process = workspace.spawn(
             [workspace.patina, "live", "run", scenario], stdout=file, stderr=subprocess.STDOUT, cwd=workspace.root,
             env={**os.environ, "TMPDIR": str(workspace.directory)})
-    wait_until(lambda: "the scenario begins" in log.read_text(), 60, "the run begins")
+    wait_until(lambda: "running the scenario" in log.read_text(), 60, "the run begins")
     time.sleep(2)
     agents = children(process)
     check(len(agents) >= 4, f"only {len(agents)} processes run")

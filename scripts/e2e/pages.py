@@ -61,7 +61,7 @@ def test_in_a_browser(workspace: Workspace) -> None:
     page = Page(workspace, "about:blank")
     try:
         visit(page, before / "report.html")
-        check(texts(page, "#verdict p")[0].startswith(f"✗ The rule “{MARKUP}” is broken: at "), f"{texts(page, '#verdict p')}")
+        check(texts(page, "#verdict p")[0].startswith(f"✗ The rule “{MARKUP}” is violated: at "), f"{texts(page, '#verdict p')}")
         check_equal(texts(page, "#answers-0 th"), ["asked", "seat", MARKUP], "columns of the answers")
         check(any(cell.startswith("✗ node") for cell in texts(page, "#answers-0 td")), "no node has the row")
         check_equal(page.value("document.querySelectorAll('figure:not(:has(figcaption p))').length"), 0, "charts without a word")
@@ -112,4 +112,4 @@ def test_commands(workspace: Workspace) -> None:
     run([*commands["shrink"], "--runs", "4", "--jobs", "1"], cwd=moved, timeout=300)
     check((moved / "small.toml").exists(), "nothing was shrunk")
     hunt = on_terminal([workspace.patina, "sim", "mutants", scenario])
-    check("dies at seed" in hunt and "`" not in hunt and "|" not in hunt, f"a hunt on a terminal:\n{hunt}")
+    check("detected at seed" in hunt and "`" not in hunt and "|" not in hunt, f"a hunt on a terminal:\n{hunt}")

@@ -66,7 +66,7 @@ def test_replay_is_identical(workspace):
     check("UNREADABLE" in damaged.stdout and "damaged at byte" in damaged.stdout, f"a flipped byte: {damaged.stdout}")
     content[len(content) // 2] ^= 0x20
     log.write_bytes(content[:-30])
-    check("cut within a record" in replay(workspace, log).stdout, "a log that was cut is not called so")
+    check("into the record at byte" in replay(workspace, log).stdout, "a log that was cut is not called so")
     content[8] += 1
     log.write_bytes(content)
     check("this build reads format" in replay(workspace, log, expect=2).stdout, "another format is not named")

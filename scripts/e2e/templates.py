@@ -302,7 +302,7 @@ def test_odd_destinations(workspace):
     pipe = folder / "pipe"
     os.mkfifo(pipe)
     refused = agent.cli("template", f"{source}:{pipe}", "--once", expect=1, timeout=20)
-    check("nobody reads" in refused.stderr, f"it says why: {refused.stderr}")
+    check("has no reader" in refused.stderr, f"it says why: {refused.stderr}")
     reader = workspace.spawn(["cat", pipe], stdout=subprocess.PIPE, text=True)
     agent.cli("template", f"{source}:{pipe}", "--once", timeout=20)
     check_equal(reader.communicate(timeout=10)[0], text, "what came through the pipe")

@@ -309,6 +309,6 @@ def test_commands_and_templates(workspace: Workspace) -> None:
     wait_until(lambda: (folder / "free").exists() and "failed to render a template" in agent.log_text(), 30, "the other two have run")
     agent.cli("token", "revoke", "site")
     check("401" in rest_of(feed), "the feed ends with its token")
-    wait_until(lambda: "the agent demands a token" in agent.log_text(), 30, "the agent's template has lost its token")
+    wait_until(lambda: "requires a valid token" in agent.log_text(), 30, "the agent's template has lost its token")
     check(not (folder / "refused").exists() and not (folder / "no").exists(), "a template has gone beyond its rights")
     host.check_secrets_kept()

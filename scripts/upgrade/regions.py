@@ -62,7 +62,7 @@ def start_relay(workspace: Workspace, nodes: int) -> list[Place]:
         # Files that are kept are in the workspace, and go with it.
         command = [workspace.patina, "live", "run", scenario, "--keep", "--out", out]
         process = workspace.spawn(command, stdout=file, stderr=subprocess.STDOUT)
-    wait_until(lambda: process.poll() is not None or "the scenario begins" in log.read_text(), 180, "the relay runs")
+    wait_until(lambda: process.poll() is not None or "running the scenario" in log.read_text(), 180, "the relay runs")
     check(process.poll() is None, f"the relay has ended:\n{log.read_text()}")
     places = [tomllib.loads((out / f"agents/node-{node}/config.toml").read_text())["gossip"] for node in range(nodes)]
     wait_until(lambda: all(is_free(place["bind_addr"]) for place in places), 60, "the relay's own agents have ended")

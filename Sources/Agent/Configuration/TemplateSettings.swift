@@ -33,7 +33,7 @@ extension AgentConfiguration {
         }
         let command = try reader.string("template.command")
         var rule: TemplateRule
-        do throws(TemplateFault) {
+        do throws(TemplateError) {
             rule = try TemplateRule(source: source, destination: destination, command: command)
         } catch {
             throw reader.invalid("template.command", .string(command ?? ""), "a command line with balanced quotes")

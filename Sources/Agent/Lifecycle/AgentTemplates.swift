@@ -38,7 +38,7 @@ struct AgentTemplates: Sendable {
     }
 
     /// Renders all templates now, and restores files that were modified.
-    func lookAgain() { for worker in workers { worker.lookAgain() } }
+    func renderNow() { for worker in workers { worker.renderNow() } }
 
     /// A sentence for each template whose last attempt failed.
     var problems: [String] { workers.compactMap(\.problem) }

@@ -65,10 +65,10 @@ extension Run {
     }
 
     /// Accounts for the syntax tree of a script that is about to be parsed.
-    func receipt(forSource source: String, _ position: ScriptPosition) throws(Stop) -> MemoryReceipt {
-        let receipt = MemoryReceipt(budget, bytes: source.utf8.count * Self.bytesPerSourceByte)
+    func memoryCharge(forSource source: String, _ position: ScriptPosition) throws(Stop) -> MemoryCharge {
+        let memoryCharge = MemoryCharge(budget, bytes: source.utf8.count * Self.bytesPerSourceByte)
         try checkBudget(position)
-        return receipt
+        return memoryCharge
     }
 
     // MARK: Errors

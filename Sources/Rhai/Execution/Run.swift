@@ -22,7 +22,7 @@ public final class Run {
     /// The value of a pending `return`, `break`, `exit` or `throw`.
     var carried = ScriptValue.unit
     /// The positions that already have a warning, so that a loop does not repeat it.
-    private var remarked: Set<RemarkedPlace> = []
+    private var remarked: Set<WarningSite> = []
     private static let remarksMaximum = 100
     /// The modules that are being loaded, to detect import cycles.
     var loading: [String] = []
@@ -53,7 +53,7 @@ public final class Run {
     }
 
     /// Fails with an error from the host.
-    func fail(_ fault: ScriptFault, _ position: ScriptPosition) -> Stop {
+    func fail(_ fault: ScriptHostError, _ position: ScriptPosition) -> Stop {
         carried = .string(fault.text)
         budget.admit(&carried)
         return fail(.runtime, "Runtime error: \(fault.text)", position)
@@ -74,7 +74,7 @@ public final class Run {
     }
 
     /// Sends a warning to the host, once per position.
-    func remark(_ place: RemarkedPlace, _ advice: () -> String?) {
+    func remark(_ place: WarningSite, _ advice: () -> String?) {
         guard remarked.count < Self.remarksMaximum, !remarked.contains(place), let advice = advice() else { return }
         remarked.insert(place)
         environment.remark(advice, place.position, place.module)
@@ -143,7 +143,7 @@ public final class ScriptScope {
 /// The host's functions and services that a script may use. By default there are none.
 public struct ScriptEnvironment {
     /// Global functions. A nil result means that the arguments do not match.
-    public var functions: [String: ([ScriptValue]) throws(ScriptFault) -> ScriptValue?] = [:]
+    public var functions: [String: ([ScriptValue]) throws(ScriptHostError) -> ScriptValue?] = [:]
     /// The source of what `import "name"` asks for; nil when there is none.
     public var source: (String) -> String? = { _ in nil }
     /// Receives the output of `print`.
@@ -164,7 +164,7 @@ public struct ScriptEnvironment {
 }
 
 /// A source position that has caused a warning, so that the warning is not repeated.
-struct RemarkedPlace: Hashable {
+struct WarningSite: Hashable {
     let position: ScriptPosition
     let module: String
 }

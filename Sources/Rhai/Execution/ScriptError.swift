@@ -77,7 +77,7 @@ public struct ScriptError: Error, Equatable, Sendable {
         detailValues = details.map(\.1)
     }
 
-    init(_ fault: SyntaxFault) {
+    init(_ fault: ScriptSyntaxError) {
         self.init(.parsing, "Syntax error: \(fault.text)", fault.position)
         syntaxCause = fault.cause.rawValue
         limit = fault.limit

@@ -45,7 +45,7 @@ final class ScriptModule {
     var exports: [String: SharedValue] = [:]
     var imports: [(name: String, module: ScriptModule)] = []
     /// For the syntax tree of an imported script.
-    var receipt: MemoryReceipt?
+    var memoryCharge: MemoryCharge?
 
     init(name: String, functions: [FunctionKey: ScriptFunction]) {
         self.name = name

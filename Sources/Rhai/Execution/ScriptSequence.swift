@@ -23,11 +23,11 @@ struct ScriptIterator {
     private var source: Source
     private var index = 0
     /// The storage is in use until the loop ends.
-    private let receipt: MemoryReceipt?
+    private let memoryCharge: MemoryCharge?
 
     /// Nil when the value cannot be iterated.
-    init?(_ value: ScriptValue) throws(ScriptFault) {
-        receipt = value.receipt
+    init?(_ value: ScriptValue) throws(ScriptHostError) {
+        memoryCharge = value.memoryCharge
         switch value.flat {
         case .array(let items, _): source = .values(items)
         case .blob(let bytes, _): source = .bytes(bytes)
@@ -58,7 +58,7 @@ struct ScriptIterator {
         }
     }
 
-    mutating func next() throws(ScriptFault) -> ScriptValue? {
+    mutating func next() throws(ScriptHostError) -> ScriptValue? {
         defer { index += 1 }
         switch source {
         case .none: return nil

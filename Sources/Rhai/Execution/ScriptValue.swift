@@ -10,10 +10,10 @@ public enum ScriptValue {
     case int(Int64)
     case float(Double)
     case character(Unicode.Scalar)
-    case string(String, MemoryReceipt? = nil)
-    case array([ScriptValue], MemoryReceipt? = nil)
-    case map(ScriptMap, MemoryReceipt? = nil)
-    case blob([UInt8], MemoryReceipt? = nil)
+    case string(String, MemoryCharge? = nil)
+    case array([ScriptValue], MemoryCharge? = nil)
+    case map(ScriptMap, MemoryCharge? = nil)
+    case blob([UInt8], MemoryCharge? = nil)
     /// An element of a blob during iteration. Scripts can do little more than print it.
     case byte(UInt8)
     case range(ScriptRange)
@@ -21,9 +21,9 @@ public enum ScriptValue {
     /// A monotonic time in nanoseconds.
     case timestamp(Int64)
     /// Something that can only be iterated.
-    case sequence(ScriptSequence, MemoryReceipt? = nil)
+    case sequence(ScriptSequence, MemoryCharge? = nil)
     /// An object provided by the host.
-    case object(any ScriptObject, MemoryReceipt? = nil)
+    case object(any ScriptObject, MemoryCharge? = nil)
     case shared(SharedValue)
 
     /// The value with any sharing removed.
@@ -115,7 +115,7 @@ public final class FunctionPointer {
     let captured: [ScriptValue]
     /// The first arguments, given by `curry`.
     let curried: [ScriptValue]
-    var receipt: MemoryReceipt?
+    var memoryCharge: MemoryCharge?
 
     init(
         name: String, function: ScriptFunction? = nil, module: ScriptModule? = nil, captured: [ScriptValue] = [],
@@ -151,11 +151,11 @@ public protocol ScriptObject: AnyObject {
     /// The memory that it holds and does not charge for itself.
     var bytes: Int { get }
     /// `object.name` and `object["name"]`; nil when the type has no properties.
-    func property(_ name: String) throws(ScriptFault) -> ScriptValue?
+    func property(_ name: String) throws(ScriptHostError) -> ScriptValue?
     /// `object.name(arguments)`; nil when there is no such function.
-    func call(_ name: String, _ arguments: [ScriptValue]) throws(ScriptFault) -> ScriptValue?
+    func call(_ name: String, _ arguments: [ScriptValue]) throws(ScriptHostError) -> ScriptValue?
     /// Returns a new iterator, or nil if the type is not iterable.
-    func items() throws(ScriptFault) -> ScriptItems?
+    func items() throws(ScriptHostError) -> ScriptItems?
     /// True if it represents a missing value. It is still distinct from `()`.
     var isMissing: Bool { get }
     /// A suggested fix for a script that mistakes this object for the other value's type, if there is one.
@@ -165,9 +165,9 @@ public protocol ScriptObject: AnyObject {
 extension ScriptObject {
     public var debugText: String { text }
     public var bytes: Int { 0 }
-    public func property(_ name: String) throws(ScriptFault) -> ScriptValue? { nil }
-    public func call(_ name: String, _ arguments: [ScriptValue]) throws(ScriptFault) -> ScriptValue? { nil }
-    public func items() throws(ScriptFault) -> ScriptItems? { nil }
+    public func property(_ name: String) throws(ScriptHostError) -> ScriptValue? { nil }
+    public func call(_ name: String, _ arguments: [ScriptValue]) throws(ScriptHostError) -> ScriptValue? { nil }
+    public func items() throws(ScriptHostError) -> ScriptItems? { nil }
     public var isMissing: Bool { false }
     public func advice(for other: ScriptValue) -> String? { nil }
 }
@@ -175,11 +175,11 @@ extension ScriptObject {
 /// A lazy iterator over the items of a host object.
 public protocol ScriptItems: AnyObject {
     /// The next one; nil after the last.
-    func next() throws(ScriptFault) -> ScriptValue?
+    func next() throws(ScriptHostError) -> ScriptValue?
 }
 
 /// An error from a host function or object. Scripts can catch it like their own exceptions.
-public struct ScriptFault: Error, Equatable {
+public struct ScriptHostError: Error, Equatable {
     public let text: String
 
     public init(_ text: String) { self.text = text }

@@ -3,7 +3,7 @@ public final class ScriptWriter: ScriptObject {
     /// What has been written so far.
     public private(set) var text = ""
     public let typeName = "TemplateWriter"
-    private var receipt: MemoryReceipt?
+    private var memoryCharge: MemoryCharge?
 
     public init() {}
 
@@ -16,7 +16,7 @@ public final class ScriptWriter: ScriptObject {
         }
     }
 
-    public func call(_ name: String, _ arguments: [ScriptValue]) throws(ScriptFault) -> ScriptValue? {
+    public func call(_ name: String, _ arguments: [ScriptValue]) throws(ScriptHostError) -> ScriptValue? {
         guard name == "write", arguments.count == 1 else { return nil }
         write(arguments[0])
         return .unit
@@ -24,8 +24,8 @@ public final class ScriptWriter: ScriptObject {
 
     /// Accounts for the text so far, and refuses one that is longer than the limits allow.
     func check(_ run: Run, _ position: ScriptPosition) throws(Stop) {
-        if receipt?.budget !== run.budget { receipt = MemoryReceipt(run.budget) }
-        receipt?.bytes = text.utf8.count
+        if memoryCharge?.budget !== run.budget { memoryCharge = MemoryCharge(run.budget) }
+        memoryCharge?.bytes = text.utf8.count
         try run.check(text: text.utf8.count, of: "Text of the template", position)
         try run.checkBudget(position)
     }

@@ -15,20 +15,20 @@ extension ScriptBudget {
     @discardableResult
     func admit(_ value: inout ScriptValue) -> Int {
         switch value {
-        case .string(let text, nil) where text.utf8.count > Self.inlineText: value = .string(text, receipt(text.utf8.count))
-        case .blob(let bytes, nil): value = .blob(bytes, receipt(bytes.capacity))
-        case .sequence(.characters(let text), nil): value = .sequence(.characters(text), receipt(text.utf8.count))
-        case .object(let object, nil): value = .object(object, receipt(object.bytes))
-        case .function(let pointer) where pointer.receipt == nil:
+        case .string(let text, nil) where text.utf8.count > Self.inlineText: value = .string(text, memoryCharge(text.utf8.count))
+        case .blob(let bytes, nil): value = .blob(bytes, memoryCharge(bytes.capacity))
+        case .sequence(.characters(let text), nil): value = .sequence(.characters(text), memoryCharge(text.utf8.count))
+        case .object(let object, nil): value = .object(object, memoryCharge(object.bytes))
+        case .function(let pointer) where pointer.memoryCharge == nil:
             let inner = max(pointer.captured.reduce(0) { max($0, $1.depth) }, pointer.curried.reduce(0) { max($0, $1.depth) })
             let bytes = Self.overhead + pointer.name.utf8.count + pointer.captured.count * Self.capture + pointer.curried.count * Self.slot
-            pointer.receipt = receipt(bytes, depth: inner + 1)
+            pointer.memoryCharge = memoryCharge(bytes, depth: inner + 1)
             checkNesting(value)
         case .array(_, nil), .map(_, nil): break
         default: return value.depth
         }
         // Outside of the switch, whose copy of the value would make the storage shared.
-        if value.receipt == nil { admitContainer(&value) }
+        if value.memoryCharge == nil { admitContainer(&value) }
         return value.depth
     }
 
@@ -36,18 +36,18 @@ extension ScriptBudget {
     ///
     /// - Parameter depth: that of the deepest item that was added or changed.
     func update(_ value: inout ScriptValue, holding depth: Int) {
-        guard let bytes = Self.containerBytes(value), var receipt = value.takeContainerReceipt() else {
+        guard let bytes = Self.containerBytes(value), var memoryCharge = value.takeContainerReceipt() else {
             admit(&value)
             return
         }
-        let depth = max(receipt.depth, depth + 1)
-        if isKnownUniquelyReferenced(&receipt) {
-            (receipt.bytes, receipt.depth) = (Self.overhead + bytes, depth)
+        let depth = max(memoryCharge.depth, depth + 1)
+        if isKnownUniquelyReferenced(&memoryCharge) {
+            (memoryCharge.bytes, memoryCharge.depth) = (Self.overhead + bytes, depth)
         } else {
             // Other copies keep the old storage.
-            receipt = self.receipt(bytes, depth: depth)
+            memoryCharge = self.memoryCharge(bytes, depth: depth)
         }
-        value.setContainerReceipt(receipt)
+        value.setContainerReceipt(memoryCharge)
         checkNesting(value)
     }
 
@@ -57,13 +57,13 @@ extension ScriptBudget {
         admit(&value)
     }
 
-    private func receipt(_ bytes: Int, depth: Int = 0) -> MemoryReceipt { MemoryReceipt(self, bytes: Self.overhead + bytes, depth: depth) }
+    private func memoryCharge(_ bytes: Int, depth: Int = 0) -> MemoryCharge { MemoryCharge(self, bytes: Self.overhead + bytes, depth: depth) }
 
     private func admitContainer(_ value: inout ScriptValue) {
         var inner = 0
         _ = value.changeArray { items in for index in items.indices { inner = max(inner, admit(&items[index])) } }
         _ = value.changeMap { map in map.changeEach { inner = max(inner, admit(&$0)) } }
-        value.setContainerReceipt(receipt(Self.containerBytes(value) ?? 0, depth: inner + 1))
+        value.setContainerReceipt(memoryCharge(Self.containerBytes(value) ?? 0, depth: inner + 1))
         checkNesting(value)
     }
 
@@ -89,14 +89,14 @@ extension ScriptBudget {
         if case .shared(let shared) = value {
             return seen.insert(ObjectIdentifier(shared)).inserted ? measure(shared.value, level: level, &seen) : 0
         }
-        guard let receipt = value.receipt, receipt.depth > 1, !seen.contains(ObjectIdentifier(receipt)) else { return value.depth }
+        guard let memoryCharge = value.memoryCharge, memoryCharge.depth > 1, !seen.contains(ObjectIdentifier(memoryCharge)) else { return value.depth }
         if level >= ScriptLimits.nesting { exceed(.nesting) }
-        guard exceeded == nil else { return receipt.depth }
+        guard exceeded == nil else { return memoryCharge.depth }
         var inner = 0
         for item in value.contents { inner = max(inner, measure(item, level: level + 1, &seen)) }
-        seen.insert(ObjectIdentifier(receipt))
-        receipt.depth = inner + 1
-        return receipt.depth
+        seen.insert(ObjectIdentifier(memoryCharge))
+        memoryCharge.depth = inner + 1
+        return memoryCharge.depth
     }
 }
 
@@ -110,15 +110,15 @@ extension ScriptValue {
         }
     }
 
-    fileprivate mutating func takeContainerReceipt() -> MemoryReceipt? {
+    fileprivate mutating func takeContainerReceipt() -> MemoryCharge? {
         defer { setContainerReceipt(nil) }
-        return receipt
+        return memoryCharge
     }
 
-    fileprivate mutating func setContainerReceipt(_ receipt: MemoryReceipt?) {
+    fileprivate mutating func setContainerReceipt(_ memoryCharge: MemoryCharge?) {
         switch self {
-        case .array(let items, _): self = .array(items, receipt)
-        case .map(let map, _): self = .map(map, receipt)
+        case .array(let items, _): self = .array(items, memoryCharge)
+        case .map(let map, _): self = .map(map, memoryCharge)
         default: break
         }
     }

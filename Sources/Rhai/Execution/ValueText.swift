@@ -36,13 +36,13 @@ extension ScriptValue {
     }
 
     /// Copies share their storage, so the text of a small value can be of any length.
-    private func mayWrite(to text: String) -> Bool { receipt?.budget.allows(text: text.utf8.count) ?? true }
+    private func mayWrite(to text: String) -> Bool { memoryCharge?.budget.allows(text: text.utf8.count) ?? true }
 
     private func writeDebug(to text: inout String, quotesCharacters: Bool = false) {
         switch self {
         case .unit: text += "()"
         case .float(let value): text += FloatText(value).debug
-        case .string(let value, _): value.writeQuoted(to: &text, receipt?.budget)
+        case .string(let value, _): value.writeQuoted(to: &text, memoryCharge?.budget)
         case .array(let items, _):
             text += "["
             for (index, item) in items.enumerated() {
@@ -56,7 +56,7 @@ extension ScriptValue {
             for (index, item) in map.items.enumerated() {
                 guard mayWrite(to: text) else { return }
                 if index > 0 { text += ", " }
-                item.key.writeQuoted(to: &text, receipt?.budget)
+                item.key.writeQuoted(to: &text, memoryCharge?.budget)
                 text += ": "
                 item.value.writeDebug(to: &text, quotesCharacters: quotesCharacters)
             }
@@ -95,7 +95,7 @@ extension ScriptValue {
             for (index, item) in map.items.enumerated() {
                 guard mayWrite(to: text) else { return }
                 if index > 0 { text += "," }
-                item.key.writeQuoted(to: &text, receipt?.budget)
+                item.key.writeQuoted(to: &text, memoryCharge?.budget)
                 text += ":"
                 item.value.writeJSON(to: &text)
             }

@@ -4,7 +4,7 @@ extension Frame {
     /// Warns the host if one side of a comparison has an unsuitable type.
     func remark(_ left: ScriptValue, _ right: ScriptValue, _ position: ScriptPosition) {
         guard left.isObject || right.isObject else { return }
-        run.remark(RemarkedPlace(position: position, module: module.name)) { Self.advice(left, right) }
+        run.remark(WarningSite(position: position, module: module.name)) { Self.advice(left, right) }
     }
 
     /// Adds a suggested fix to the last failure.

@@ -4,7 +4,7 @@ extension NativeFunctions {
         each("map") { items, pointer, call in
             var results: [ScriptValue] = []
             results.reserveCapacity(items.count)
-            let unfinished = MemoryReceipt(call.run.budget, bytes: items.count * MemoryLayout<ScriptValue>.stride)
+            let unfinished = MemoryCharge(call.run.budget, bytes: items.count * MemoryLayout<ScriptValue>.stride)
             defer { withExtendedLifetime(unfinished) {} }
             for (index, item) in items.enumerated() { results.append(try call.result(pointer, item, index)) }
             return .array(results)

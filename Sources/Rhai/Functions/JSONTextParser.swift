@@ -69,7 +69,7 @@ struct JSONTextParser {
     private mutating func array(depth: Int) throws(Stop) -> ScriptValue {
         var items: [ScriptValue] = []
         if takeAfterSpace("]") { return .array(items) }
-        let unfinished = MemoryReceipt(run.budget)
+        let unfinished = MemoryCharge(run.budget)
         repeat {
             items.append(try value(depth: depth))
             unfinished.bytes = items.capacity * MemoryLayout<ScriptValue>.stride
@@ -82,7 +82,7 @@ struct JSONTextParser {
     private mutating func object(depth: Int) throws(Stop) -> ScriptValue {
         var map = ScriptMap()
         if takeAfterSpace("}") { return .map(map) }
-        let unfinished = MemoryReceipt(run.budget)
+        let unfinished = MemoryCharge(run.budget)
         repeat {
             guard takeAfterSpace("\"") else { throw malformed("expected a key in double quotes") }
             let key = try string()

@@ -139,16 +139,16 @@ func offset(_ index: Int64, in count: Int) -> Int? {
 extension ScriptValue {
     /// Modifies an array in place. The caller updates its memory charge afterwards.
     mutating func changeArray<Result, Fault: Error>(_ body: (inout [ScriptValue]) throws(Fault) -> Result) throws(Fault) -> Result? {
-        guard case .array(var items, let receipt) = self else { return nil }
+        guard case .array(var items, let memoryCharge) = self else { return nil }
         self = .unit
-        defer { self = .array(items, receipt) }
+        defer { self = .array(items, memoryCharge) }
         return try body(&items)
     }
 
     mutating func changeMap<Result, Fault: Error>(_ body: (inout ScriptMap) throws(Fault) -> Result) throws(Fault) -> Result? {
-        guard case .map(var map, let receipt) = self else { return nil }
+        guard case .map(var map, let memoryCharge) = self else { return nil }
         self = .unit
-        defer { self = .map(map, receipt) }
+        defer { self = .map(map, memoryCharge) }
         return try body(&map)
     }
 

@@ -243,7 +243,7 @@ extension ScriptValue {
     /// Compares deeply by value, so that 1 equals 1.0. Nil if the type has no equality.
     static func areEqual(_ left: ScriptValue, _ right: ScriptValue) -> Bool? {
         // Copies share their storage, so comparing small values can take any time.
-        guard left.receipt?.budget.allowsWork() ?? true else { return false }
+        guard left.memoryCharge?.budget.allowsWork() ?? true else { return false }
         switch (left, right) {
         case (.array(let left, _), .array(let right, _)):
             guard left.count == right.count else { return false }

@@ -157,7 +157,7 @@ extension NativeFunctions {
             let places = text.string.occurrences(of: others[0].text, skipping: count - wanted)
             return .array(text.string.pieces(between: places).reversed().map { .string($0) })
         },
-        NativeFunction("chars", .string, isProperty: true) { text, _, _ in .sequence(.characters(text.string), text.receipt) },
+        NativeFunction("chars", .string, isProperty: true) { text, _, _ in .sequence(.characters(text.string), text.memoryCharge) },
         NativeFunction("chars", .string, [[.int, .range]]) { text, others, _ in
             .sequence(.characters(text.string.part(start: others[0].slice.start, length: others[0].slice.length)))
         },

@@ -11,7 +11,7 @@ extension ScriptLexer {
                 _ = advance()
             }
             guard let value = UInt64(digits, radix: radix) else {
-                return .fault(SyntaxFault(.badInput, "Invalid number: '\(digits)'", start))
+                return .fault(ScriptSyntaxError(.badInput, "Invalid number: '\(digits)'", start))
             }
             let number = Int64(bitPattern: value)
             return .integer(isNegative ? 0 &- number : number)
@@ -36,7 +36,7 @@ extension ScriptLexer {
             }
         }
         if !isFloat, let value = Int64(text) { return .integer(value) }
-        return Double(text).map { .float($0) } ?? .fault(SyntaxFault(.badInput, "Invalid number: '\(text)'", start))
+        return Double(text).map { .float($0) } ?? .fault(ScriptSyntaxError(.badInput, "Invalid number: '\(text)'", start))
     }
 
     private static let radixes: [Unicode.Scalar: Int] = ["x": 16, "X": 16, "o": 8, "O": 8, "b": 2, "B": 2]

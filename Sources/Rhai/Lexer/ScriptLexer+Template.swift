@@ -99,11 +99,11 @@ extension ScriptLexer {
     }
 
     /// After `<%`: finds where the tag ends and what it is.
-    private mutating func enterTag(at start: ScriptPosition) -> SyntaxFault? {
+    private mutating func enterTag(at start: ScriptPosition) -> ScriptSyntaxError? {
         if peek() == "-", peek(1) == "-" { return skipComment(from: start) }
         if peek() == "~" { _ = advance() }
         if peek() == "#" {
-            return SyntaxFault(.reserved, "'#' is a reserved symbol; a comment is written <%-- --%>", start)
+            return ScriptSyntaxError(.reserved, "'#' is a reserved symbol; a comment is written <%-- --%>", start)
         }
         let isOutput = peek() == "="
         if isOutput { _ = advance() }
@@ -124,7 +124,7 @@ extension ScriptLexer {
         return nil
     }
 
-    private mutating func skipComment(from start: ScriptPosition) -> SyntaxFault? {
+    private mutating func skipComment(from start: ScriptPosition) -> ScriptSyntaxError? {
         while let character = advance() {
             if character == "\n" { beginLine() }
             if character == "-", peek() == "-", peek(1) == "%", peek(2) == ">" {
@@ -133,7 +133,7 @@ extension ScriptLexer {
                 return nil
             }
         }
-        return SyntaxFault(.badInput, "The comment is never closed: '--%>' is missing", start)
+        return ScriptSyntaxError(.badInput, "The comment is never closed: '--%>' is missing", start)
     }
 
     private mutating func skipLineEnd() {

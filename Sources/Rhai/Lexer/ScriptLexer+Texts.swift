@@ -5,16 +5,16 @@ extension ScriptLexer {
             skipFirstLineEnd()
             switch plainText() {
             case .success(let part): return (part.goesOn ? .interpolated(part.text) : .string(part.text), start)
-            case .failure(let fault): return (.fault(SyntaxFault(fault.cause, fault.text, start)), start)
+            case .failure(let fault): return (.fault(ScriptSyntaxError(fault.cause, fault.text, start)), start)
             }
         }
-        if quote == "'", peek() == "'" { return (.fault(SyntaxFault(.badInput, "Invalid character: ''", start)), start) }
+        if quote == "'", peek() == "'" { return (.fault(ScriptSyntaxError(.badInput, "Invalid character: ''", start)), start) }
         do {
             let text = try escapedText(quote, from: start)
             guard quote == "'" else { return (.string(text), start) }
             let characters = Array(text.unicodeScalars.prefix(2))
             guard characters.count == 1 else {
-                return (.fault(SyntaxFault(.badInput, "Invalid character: '\(text)'", start)), start)
+                return (.fault(ScriptSyntaxError(.badInput, "Invalid character: '\(text)'", start)), start)
             }
             return (.character(characters[0]), start)
         } catch {
@@ -40,7 +40,7 @@ extension ScriptLexer {
     }
 
     /// Text without escapes, up to its closing back-tick or `${`.
-    private mutating func plainText() -> Result<(text: String, goesOn: Bool), SyntaxFault> {
+    private mutating func plainText() -> Result<(text: String, goesOn: Bool), ScriptSyntaxError> {
         let start = position
         var text = String.UnicodeScalarView()
         while let character = advance() {
@@ -60,16 +60,16 @@ extension ScriptLexer {
             default: text.append(character)
             }
         }
-        return .failure(SyntaxFault(.badInput, "Open string is not terminated", start))
+        return .failure(ScriptSyntaxError(.badInput, "Open string is not terminated", start))
     }
 
-    private func checked(_ text: String, at start: ScriptPosition) -> Result<String, SyntaxFault> {
+    private func checked(_ text: String, at start: ScriptPosition) -> Result<String, ScriptSyntaxError> {
         guard limits.stringSize > 0, text.utf8.count > limits.stringSize else { return .success(text) }
-        return .failure(SyntaxFault(.literalTooLarge, "Length of string exceeds the maximum limit (\(limits.stringSize))", start))
+        return .failure(ScriptSyntaxError(.literalTooLarge, "Length of string exceeds the maximum limit (\(limits.stringSize))", start))
     }
 
     /// Text in quotes on one line; a backslash at its end joins it with the next.
-    private mutating func escapedText(_ quote: Unicode.Scalar, from start: ScriptPosition) throws(SyntaxFault) -> String {
+    private mutating func escapedText(_ quote: Unicode.Scalar, from start: ScriptPosition) throws(ScriptSyntaxError) -> String {
         var text = String.UnicodeScalarView()
         /// The column before which white space is left out, after a joined line.
         var indentation = 0
@@ -83,21 +83,21 @@ extension ScriptLexer {
             case "\r" where peek() == "\n": continue
             case "\n":
                 index -= 1
-                throw SyntaxFault(.badInput, "Open string is not terminated", start)
+                throw ScriptSyntaxError(.badInput, "Open string is not terminated", start)
             case let space where space.properties.isWhitespace && column < indentation: continue
             default:
                 indentation = 0
                 text.append(character)
             }
         }
-        throw SyntaxFault(.badInput, "Open string is not terminated", start)
+        throw ScriptSyntaxError(.badInput, "Open string is not terminated", start)
     }
 
     private mutating func escape(
         _ quote: Unicode.Scalar, into text: inout String.UnicodeScalarView, from start: ScriptPosition, indentation: inout Int
-    ) throws(SyntaxFault) {
+    ) throws(ScriptSyntaxError) {
         if peek() == "\r", peek(1) == "\n" { index += 1 }
-        guard let mark = advance() else { throw SyntaxFault(.badInput, "Open string is not terminated", start) }
+        guard let mark = advance() else { throw ScriptSyntaxError(.badInput, "Open string is not terminated", start) }
         switch mark {
         case "\\", quote: text.append(mark)
         case "n": text.append("\n")
@@ -121,7 +121,7 @@ extension ScriptLexer {
         }
     }
 
-    private func malformed(_ sequence: String) -> SyntaxFault { SyntaxFault(.badInput, "Invalid escape sequence: '\(sequence)'", position) }
+    private func malformed(_ sequence: String) -> ScriptSyntaxError { ScriptSyntaxError(.badInput, "Invalid escape sequence: '\(sequence)'", position) }
 
     /// A raw string, `#"..."#`, with any number of hash signs and no escapes.
     mutating func rawText(from start: ScriptPosition) -> (ScriptToken, ScriptPosition) {
@@ -144,6 +144,6 @@ extension ScriptLexer {
             if character == "\n" { beginLine() }
             text.append(character)
         }
-        return (.fault(SyntaxFault(.badInput, "Open string is not terminated", start)), start)
+        return (.fault(ScriptSyntaxError(.badInput, "Open string is not terminated", start)), start)
     }
 }

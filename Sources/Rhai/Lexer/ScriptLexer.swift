@@ -91,7 +91,7 @@ struct ScriptLexer {
         if let symbol = ScriptSymbol(rawValue: name) { return .symbol(symbol) }
         if ReservedWords.all.contains(name) { return .reserved(name) }
         guard ReservedWords.isIdentifier(name) else {
-            return .fault(SyntaxFault(.badInput, "Variable name is not proper: '\(name)'", start))
+            return .fault(ScriptSyntaxError(.badInput, "Variable name is not proper: '\(name)'", start))
         }
         return .identifier(name)
     }
@@ -111,11 +111,11 @@ struct ScriptLexer {
             }
             if Self.foreignSigns.contains(text) {
                 for _ in 1..<length { _ = advance() }
-                if let advice = ReservedWords.advice[text] { return .fault(SyntaxFault(.badInput, advice, start)) }
+                if let advice = ReservedWords.advice[text] { return .fault(ScriptSyntaxError(.badInput, advice, start)) }
                 return .reserved(text)
             }
         }
-        return .fault(SyntaxFault(.badInput, "Unexpected '\(Character(first))'", start))
+        return .fault(ScriptSyntaxError(.badInput, "Unexpected '\(Character(first))'", start))
     }
 
     /// Symbols that are reserved or that come from other languages.
@@ -124,7 +124,7 @@ struct ScriptLexer {
     ]
 
     /// Skips to the end of the line. In a template the line must end inside the tag, or the rest of the line would be lost.
-    private mutating func skipLineComment(from start: ScriptPosition) -> SyntaxFault? {
+    private mutating func skipLineComment(from start: ScriptPosition) -> ScriptSyntaxError? {
         while let character = advance() {
             if character == "\n" || character == "\r" {
                 if character == "\r", peek() == "\n" { index += 1 }
@@ -133,7 +133,7 @@ struct ScriptLexer {
             }
         }
         guard let template, template.isClosed(at: end) else { return nil }
-        return SyntaxFault(
+        return ScriptSyntaxError(
             .badInput, "The comment hides the end of its tag: write /* */, or '%>' on the next line", start)
     }
 

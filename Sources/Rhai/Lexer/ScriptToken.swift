@@ -101,7 +101,7 @@ enum ScriptToken {
     /// A reserved word or symbol.
     case reserved(String)
     case symbol(ScriptSymbol)
-    case fault(SyntaxFault)
+    case fault(ScriptSyntaxError)
     /// Text of a template outside of its tags; the same before `${`.
     case text(String)
     case interpolatedText(String)

@@ -179,9 +179,9 @@ final class ImportNode: ScriptNode {
         run.loading.append(path)
         defer { run.loading.removeLast() }
         run.modulesLoaded += 1
-        let receipt = try run.receipt(forSource: source, position)
+        let memoryCharge = try run.memoryCharge(forSource: source, position)
         let module = try run.loader.load(source, named: path, run)
-        module.receipt = receipt
+        module.memoryCharge = memoryCharge
         // Top-level imports are also visible in the script's functions.
         if frame.isOutermost { frame.module.imports.append((name ?? "", module)) } else { frame.imports.append((name ?? "", module)) }
         return .unit

@@ -140,7 +140,7 @@ final class KeywordNode: ScriptNode {
             return .function(FunctionPointer(name: name, function: frame.module.functionNames[name], module: frame.module))
         }
         if ReservedWords.all.contains(name) || ScriptSymbol(rawValue: name) != nil {
-            frame.run.failure = ScriptError(SyntaxFault.reserved(name, arguments[0].start))
+            frame.run.failure = ScriptError(ScriptSyntaxError.reserved(name, arguments[0].start))
             throw .failure
         }
         throw frame.run.functionNotFound(name, arguments[0].start)
@@ -157,8 +157,8 @@ final class KeywordNode: ScriptNode {
     private func evaluate(_ text: String, _ frame: Frame) throws(Stop) -> ScriptValue {
         let scope = try ScriptScope(visible, frame)
         let count = scope.count
-        let receipt = try frame.run.receipt(forSource: text, position)
-        defer { withExtendedLifetime(receipt) {} }
+        let memoryCharge = try frame.run.memoryCharge(forSource: text, position)
+        defer { withExtendedLifetime(memoryCharge) {} }
         do throws(Stop) {
             let value = try frame.run.loader.evaluate(text, in: frame, named: scope)
             let outer = frame.named ?? ScriptScope()

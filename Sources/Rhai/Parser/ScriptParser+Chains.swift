@@ -1,6 +1,6 @@
 extension ScriptParser {
     /// What follows a value: `.name`, `.name(...)`, `[index]`, and the same with a question mark.
-    mutating func postfix(_ outer: Context, _ root: any ScriptNode) throws(SyntaxFault) -> any ScriptNode {
+    mutating func postfix(_ outer: Context, _ root: any ScriptNode) throws(ScriptSyntaxError) -> any ScriptNode {
         var context = outer
         var steps: [ChainNode.Step] = []
         while let symbol = symbol() {
@@ -28,19 +28,19 @@ extension ScriptParser {
         return ChainNode(inner.root, inner.steps + steps)
     }
 
-    private mutating func member(_ context: Context, isOptional: Bool, _ sign: ScriptPosition) throws(SyntaxFault) -> ChainNode.Step {
+    private mutating func member(_ context: Context, isOptional: Bool, _ sign: ScriptPosition) throws(ScriptSyntaxError) -> ChainNode.Step {
         let found = next()
         let name: String
         switch found.token {
         case .identifier(let word): name = word
         case .reserved(let word) where ReservedWords.methods.contains(word):
-            guard symbol() == .leftParenthesis || symbol() == .unit else { throw SyntaxFault.reserved(word, found.position) }
+            guard symbol() == .leftParenthesis || symbol() == .unit else { throw ScriptSyntaxError.reserved(word, found.position) }
             name = word
-        case .reserved(let word): throw SyntaxFault.reserved(word, found.position)
-        default: throw SyntaxFault(.propertyExpected, "Expecting name of a property", found.position)
+        case .reserved(let word): throw ScriptSyntaxError.reserved(word, found.position)
+        default: throw ScriptSyntaxError(.propertyExpected, "Expecting name of a property", found.position)
         }
         switch symbol() {
-        case .doubleColon: throw SyntaxFault(.badInput, "Invalid symbol encountered: '::'", peek().position)
+        case .doubleColon: throw ScriptSyntaxError(.badInput, "Invalid symbol encountered: '::'", peek().position)
         case .leftParenthesis, .unit:
             var inner = context
             inner.position = found.position
@@ -51,7 +51,7 @@ extension ScriptParser {
     }
 
     /// Rejects an index whose type can never be valid for its target.
-    private func checkIndex(of root: any ScriptNode, _ index: any ScriptNode) throws(SyntaxFault) {
+    private func checkIndex(of root: any ScriptNode, _ index: any ScriptNode) throws(ScriptSyntaxError) {
         let isMap: Bool
         switch root {
         case is MapNode: isMap = true
@@ -84,6 +84,6 @@ extension ScriptParser {
             isMap
             ? "Object map expects string index"
             : "Array, string or bit-field expects \(kind == "a string" ? "numeric" : "integer") index"
-        throw SyntaxFault(.malformedIndex, "\(wanted), not \(kind)", index.start)
+        throw ScriptSyntaxError(.malformedIndex, "\(wanted), not \(kind)", index.start)
     }
 }

@@ -1,14 +1,14 @@
 extension ScriptParser {
-    mutating func expression(_ outer: Context) throws(SyntaxFault) -> any ScriptNode {
+    mutating func expression(_ outer: Context) throws(ScriptSyntaxError) -> any ScriptNode {
         var context = outer
         context.position = peek().position
         context = try context.deeper()
         return try binary(context, after: try unary(context), binding: 1)
     }
 
-    private mutating func unary(_ outer: Context) throws(SyntaxFault) -> any ScriptNode {
+    private mutating func unary(_ outer: Context) throws(ScriptSyntaxError) -> any ScriptNode {
         let found = peek()
-        if stopsAtPipe, found.token.symbol == .pipe { throw SyntaxFault.unexpected(found.token, found.position) }
+        if stopsAtPipe, found.token.symbol == .pipe { throw ScriptSyntaxError.unexpected(found.token, found.position) }
         var context = outer
         context.position = found.position
         switch found.token {
@@ -29,20 +29,20 @@ extension ScriptParser {
         case .symbol(.not):
             next()
             return UnaryNode(.not, try unary(try context.deeper()), found.position)
-        case .end: throw SyntaxFault.endOfScript(context.position)
+        case .end: throw ScriptSyntaxError.endOfScript(context.position)
         default: return try primary(context)
         }
     }
 
     /// The precedence of a token as an operator, or 0 if it ends an expression.
-    private func binding(_ found: Found) throws(SyntaxFault) -> Int {
+    private func binding(_ found: Found) throws(ScriptSyntaxError) -> Int {
         if case .reserved(let sign) = found.token, !ReservedWords.isIdentifier(sign) {
-            throw SyntaxFault(.unknownOperator, "Unknown operator: '\(sign)'", found.position)
+            throw ScriptSyntaxError(.unknownOperator, "Unknown operator: '\(sign)'", found.position)
         }
         return found.token.symbol?.precedence ?? 0
     }
 
-    private mutating func binary(_ outer: Context, after first: any ScriptNode, binding minimum: Int) throws(SyntaxFault) -> any ScriptNode
+    private mutating func binary(_ outer: Context, after first: any ScriptNode, binding minimum: Int) throws(ScriptSyntaxError) -> any ScriptNode
     {
         var context = outer
         context.position = first.position
@@ -67,7 +67,7 @@ extension ScriptParser {
         }
     }
 
-    private mutating func operand(of symbol: ScriptSymbol, _ context: Context) throws(SyntaxFault) -> any ScriptNode {
+    private mutating func operand(of symbol: ScriptSymbol, _ context: Context) throws(ScriptSyntaxError) -> any ScriptNode {
         let found = peek()
         switch (symbol, found.token.symbol) {
         case (.coalesce, .break?), (.coalesce, .continue?), (.coalesce, .return?), (.coalesce, .throw?):
@@ -82,7 +82,7 @@ extension ScriptParser {
 
     private func combine(
         _ symbol: ScriptSymbol, _ left: any ScriptNode, _ right: any ScriptNode, _ position: ScriptPosition
-    ) throws(SyntaxFault) -> any ScriptNode {
+    ) throws(ScriptSyntaxError) -> any ScriptNode {
         switch symbol {
         case .and, .or:
             try requireBoolean(left)
@@ -99,13 +99,13 @@ extension ScriptParser {
         }
     }
 
-    private mutating func primary(_ context: Context) throws(SyntaxFault) -> any ScriptNode {
+    private mutating func primary(_ context: Context) throws(ScriptSyntaxError) -> any ScriptNode {
         let node = try operand(context)
         if stopsAtPipe, symbol() == .pipe { return node }
         return try postfix(context, node)
     }
 
-    private mutating func operand(_ context: Context) throws(SyntaxFault) -> any ScriptNode {
+    private mutating func operand(_ context: Context) throws(ScriptSyntaxError) -> any ScriptNode {
         let found = peek()
         let position = found.position
         switch found.token {
@@ -121,7 +121,7 @@ extension ScriptParser {
         case .fault(let fault):
             next()
             throw fault
-        case .end: throw SyntaxFault.endOfScript(position)
+        case .end: throw ScriptSyntaxError.endOfScript(position)
         case .symbol(let symbol):
             switch symbol {
             case .unit: return constant(.unit, position)
@@ -147,7 +147,7 @@ extension ScriptParser {
             }
         default: break
         }
-        throw SyntaxFault.unexpected(found.token, position)
+        throw ScriptSyntaxError.unexpected(found.token, position)
     }
 
     private mutating func constant(_ value: ScriptValue, _ position: ScriptPosition) -> any ScriptNode {
@@ -156,7 +156,7 @@ extension ScriptParser {
     }
 
     /// A variable, a call, or something in a module.
-    private mutating func named(_ name: String, _ position: ScriptPosition, _ context: Context) throws(SyntaxFault) -> any ScriptNode {
+    private mutating func named(_ name: String, _ position: ScriptPosition, _ context: Context) throws(ScriptSyntaxError) -> any ScriptNode {
         var (name, position) = (name, position)
         let start = position
         var path: [String] = []
@@ -169,10 +169,10 @@ extension ScriptParser {
         case .not:
             let sign = next().position
             guard path.isEmpty else {
-                throw SyntaxFault(.badInput, "'!' cannot be used to call module functions", sign)
+                throw ScriptSyntaxError(.badInput, "'!' cannot be used to call module functions", sign)
             }
             guard symbol() == .leftParenthesis || symbol() == .unit else {
-                throw SyntaxFault.missing("(", "to start arguments list of function call", peek().position)
+                throw ScriptSyntaxError.missing("(", "to start arguments list of function call", peek().position)
             }
             return try call(name, path: [], pathStart: start, position, context, seesScope: true)
         default: break
@@ -181,26 +181,26 @@ extension ScriptParser {
         let isFunction = functionNames.contains(name)
         let place = scope.place(name, position, isFunction: isFunction)
         if limits.strictVariables, !isFunction, place is NamedNode {
-            throw SyntaxFault(.variableUndefined, "Undefined variable: \(name)", position)
+            throw ScriptSyntaxError(.variableUndefined, "Undefined variable: \(name)", position)
         }
         return place
     }
 
-    private mutating func reserved(_ word: String, _ position: ScriptPosition, _ context: Context) throws(SyntaxFault) -> any ScriptNode {
+    private mutating func reserved(_ word: String, _ position: ScriptPosition, _ context: Context) throws(ScriptSyntaxError) -> any ScriptNode {
         next()
         if ReservedWords.functions.contains(word), symbol() == .leftParenthesis || symbol() == .unit {
             let arguments = try arguments(of: word, context)
             if word == "eval" { scope.makesNames = true }
             return KeywordNode(word, arguments, visible: ["eval", "is_def_var"].contains(word) ? scope.visible(position) : [], position)
         }
-        guard word == "this" else { throw SyntaxFault.reserved(word, position) }
-        guard context.isInFunction else { throw SyntaxFault(.badInput, "'this' can only be used in functions", position) }
+        guard word == "this" else { throw ScriptSyntaxError.reserved(word, position) }
+        guard context.isInFunction else { throw ScriptSyntaxError(.badInput, "'this' can only be used in functions", position) }
         return ThisNode(position)
     }
 
     private mutating func call(
         _ name: String, path: [String], pathStart: ScriptPosition, _ position: ScriptPosition, _ context: Context, seesScope: Bool = false
-    ) throws(SyntaxFault) -> any ScriptNode {
+    ) throws(ScriptSyntaxError) -> any ScriptNode {
         var context = context
         context.position = position
         let arguments = try arguments(of: name, context)
@@ -214,12 +214,12 @@ extension ScriptParser {
     }
 
     /// Parses the parenthesised arguments of a call.
-    mutating func arguments(of name: String, _ outer: Context) throws(SyntaxFault) -> [any ScriptNode] {
+    mutating func arguments(of name: String, _ outer: Context) throws(ScriptSyntaxError) -> [any ScriptNode] {
         if take(.unit) != nil { return [] }
         next()
         if take(.rightParenthesis) != nil { return [] }
         let purpose = "to close the arguments list of this function call '\(name)'"
-        if case .end = peek().token { throw SyntaxFault.missing(")", purpose, peek().position) }
+        if case .end = peek().token { throw ScriptSyntaxError.missing(")", purpose, peek().position) }
         let context = try outer.deeper()
         var arguments: [any ScriptNode] = []
         while true {
@@ -228,9 +228,9 @@ extension ScriptParser {
             switch found.token {
             case .symbol(.rightParenthesis): return arguments
             case .symbol(.comma): continue
-            case .end: throw SyntaxFault.missing(")", purpose, found.position)
+            case .end: throw ScriptSyntaxError.missing(")", purpose, found.position)
             case .fault(let fault): throw fault
-            default: throw SyntaxFault.missing(",", "to separate the arguments to function call '\(name)'", found.position)
+            default: throw ScriptSyntaxError.missing(",", "to separate the arguments to function call '\(name)'", found.position)
             }
         }
     }

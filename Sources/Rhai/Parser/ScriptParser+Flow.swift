@@ -1,5 +1,5 @@
 extension ScriptParser {
-    mutating func ifElse(_ outer: Context) throws(SyntaxFault) -> any ScriptNode {
+    mutating func ifElse(_ outer: Context) throws(ScriptSyntaxError) -> any ScriptNode {
         let context = try outer.deeper(next().position)
         let condition = try condition(context)
         let body = try block(context)
@@ -9,21 +9,21 @@ extension ScriptParser {
     }
 
     /// Parses a condition, and rejects literals that cannot be boolean.
-    private mutating func condition(_ context: Context) throws(SyntaxFault) -> any ScriptNode {
+    private mutating func condition(_ context: Context) throws(ScriptSyntaxError) -> any ScriptNode {
         try refuseBlock("a boolean")
         let node = try expression(context)
         try requireBoolean(node)
-        if symbol() == .assign { throw SyntaxFault(.badInput, "Possibly a typo of '=='?", peek().position) }
+        if symbol() == .assign { throw ScriptSyntaxError(.badInput, "Possibly a typo of '=='?", peek().position) }
         return node
     }
 
-    private mutating func refuseBlock(_ wanted: String) throws(SyntaxFault) {
-        if symbol() == .leftBrace { throw SyntaxFault(.expressionExpected, "Expecting \(wanted) expression", peek().position) }
+    private mutating func refuseBlock(_ wanted: String) throws(ScriptSyntaxError) {
+        if symbol() == .leftBrace { throw ScriptSyntaxError(.expressionExpected, "Expecting \(wanted) expression", peek().position) }
     }
 
-    func requireBoolean(_ node: any ScriptNode) throws(SyntaxFault) {
+    func requireBoolean(_ node: any ScriptNode) throws(ScriptSyntaxError) {
         guard let kind = literalKind(node), kind != "a boolean" else { return }
-        throw SyntaxFault(.mismatchedType, "Expecting a boolean expression, not \(kind)", node.start)
+        throw ScriptSyntaxError(.mismatchedType, "Expecting a boolean expression, not \(kind)", node.start)
     }
 
     /// What a literal is, in words; nil for everything else.
@@ -46,7 +46,7 @@ extension ScriptParser {
         }
     }
 
-    mutating func whileLoop(_ outer: Context) throws(SyntaxFault) -> any ScriptNode {
+    mutating func whileLoop(_ outer: Context) throws(ScriptSyntaxError) -> any ScriptNode {
         var context = try outer.deeper()
         let start = next()
         let condition = start.token.symbol == .while ? try condition(context) : nil
@@ -55,31 +55,31 @@ extension ScriptParser {
         return LoopNode(condition, try block(context), start.position)
     }
 
-    mutating func doLoop(_ outer: Context) throws(SyntaxFault) -> any ScriptNode {
+    mutating func doLoop(_ outer: Context) throws(ScriptSyntaxError) -> any ScriptNode {
         let context = try outer.deeper(next().position)
         var inner = context
         inner.isInLoop = true
         let body = try block(inner)
         let found = next()
         guard found.token.symbol == .while || found.token.symbol == .until else {
-            throw SyntaxFault.missing("while", "for the do statement", found.position)
+            throw ScriptSyntaxError.missing("while", "for the do statement", found.position)
         }
         let condition = try condition(context)
         return LoopNode(condition, body, isTestedLast: true, goesOn: found.token.symbol == .while, context.position)
     }
 
-    mutating func forLoop(_ outer: Context) throws(SyntaxFault) -> any ScriptNode {
+    mutating func forLoop(_ outer: Context) throws(ScriptSyntaxError) -> any ScriptNode {
         var context = try outer.deeper(next().position)
         let name: (name: String, position: ScriptPosition)
         var counter: String?
         if take(.leftParenthesis) != nil {
             name = try variableName()
-            guard take(.comma) != nil else { throw SyntaxFault.missing(",", "after the iteration variable name", peek().position) }
+            guard take(.comma) != nil else { throw ScriptSyntaxError.missing(",", "after the iteration variable name", peek().position) }
             let second = try variableName()
             guard second.name != name.name else {
-                throw SyntaxFault(.duplicatedVariable, "Duplicated variable name: \(second.name)", second.position)
+                throw ScriptSyntaxError(.duplicatedVariable, "Duplicated variable name: \(second.name)", second.position)
             }
-            guard take(.rightParenthesis) != nil else { throw SyntaxFault.missing(")", "to close the iteration variable", peek().position) }
+            guard take(.rightParenthesis) != nil else { throw ScriptSyntaxError.missing(")", "to close the iteration variable", peek().position) }
             counter = second.name
         } else {
             name = try variableName()
@@ -88,7 +88,7 @@ extension ScriptParser {
         try refuseBlock("a boolean")
         let items = try expression(context)
         if let kind = literalKind(items), !["a string", "an array"].contains(kind) {
-            throw SyntaxFault(.mismatchedType, "Expecting an iterable value, not \(kind)", items.start)
+            throw ScriptSyntaxError(.mismatchedType, "Expecting an iterable value, not \(kind)", items.start)
         }
         let count = scope.count
         defer { scope.forget(from: count) }
@@ -98,7 +98,7 @@ extension ScriptParser {
         return ForNode(slot: slot, counter: counterSlot, items, try block(context), ordinal: count, name.position)
     }
 
-    mutating func switchCases(_ outer: Context) throws(SyntaxFault) -> any ScriptNode {
+    mutating func switchCases(_ outer: Context) throws(ScriptSyntaxError) -> any ScriptNode {
         let context = try outer.deeper(next().position)
         let subject = try expression(context)
         try expect(.leftBrace, "to start a switch block")
@@ -107,11 +107,11 @@ extension ScriptParser {
         var sawRange = false
         while take(.rightBrace) == nil {
             let found = peek()
-            if case .end = found.token { throw SyntaxFault.missing("}", "to end this switch block", found.position) }
-            if let otherwise { throw SyntaxFault(.switchDefaultNotLast, "Default switch case must be the last", otherwise.position) }
+            if case .end = found.token { throw ScriptSyntaxError.missing("}", "to end this switch block", found.position) }
+            if let otherwise { throw ScriptSyntaxError(.switchDefaultNotLast, "Default switch case must be the last", otherwise.position) }
             if take(.underscore) != nil {
                 if let position = take(.if) {
-                    throw SyntaxFault(.switchDefaultWithCondition, "This switch case cannot have a condition", position)
+                    throw ScriptSyntaxError(.switchDefaultWithCondition, "This switch case cannot have a condition", position)
                 }
                 otherwise = (try action(context), found.position)
             } else {
@@ -124,7 +124,7 @@ extension ScriptParser {
     }
 
     /// Parses the literals of a switch case, such as `1 | 2 | "x"`. Single numbers must precede ranges.
-    private mutating func literals(_ context: Context, _ sawRange: inout Bool) throws(SyntaxFault) -> [ScriptValue] {
+    private mutating func literals(_ context: Context, _ sawRange: inout Bool) throws(ScriptSyntaxError) -> [ScriptValue] {
         var values: [ScriptValue] = []
         repeat {
             let outer = stopsAtPipe
@@ -134,13 +134,13 @@ extension ScriptParser {
             do {
                 node = try expression(context)
             } catch {
-                throw SyntaxFault(.expressionExpected, "Expecting literal expression", error.position)
+                throw ScriptSyntaxError(.expressionExpected, "Expecting literal expression", error.position)
             }
-            guard let value = literal(node) else { throw SyntaxFault(.expressionExpected, "Expecting a literal expression", node.start) }
+            guard let value = literal(node) else { throw ScriptSyntaxError(.expressionExpected, "Expecting a literal expression", node.start) }
             switch value {
             case .range: sawRange = true
             case .int, .float:
-                if sawRange { throw SyntaxFault(.switchIntegerAfterRange, "Numeric switch case cannot follow a range case", node.start) }
+                if sawRange { throw ScriptSyntaxError(.switchIntegerAfterRange, "Numeric switch case cannot follow a range case", node.start) }
             default: break
             }
             values.append(value)
@@ -171,7 +171,7 @@ extension ScriptParser {
     }
 
     /// `=> statement`, and the comma after one that does not end by itself.
-    private mutating func action(_ context: Context) throws(SyntaxFault) -> any ScriptNode {
+    private mutating func action(_ context: Context) throws(ScriptSyntaxError) -> any ScriptNode {
         try expect(.doubleArrow, "in this switch case")
         let action: ParsedStatement
         if context.isExpressionOnly {
@@ -185,9 +185,9 @@ extension ScriptParser {
         switch found.token {
         case .symbol(.comma): next()
         case .symbol(.rightBrace): break
-        case .end: throw SyntaxFault.missing(")", "to end this switch block", found.position)
+        case .end: throw ScriptSyntaxError.missing(")", "to end this switch block", found.position)
         case .fault(let fault): throw fault
-        default: if !action.endsItself { throw SyntaxFault.missing(",", "to separate the items in this switch block", found.position) }
+        default: if !action.endsItself { throw ScriptSyntaxError.missing(",", "to separate the items in this switch block", found.position) }
         }
         return action.node
     }

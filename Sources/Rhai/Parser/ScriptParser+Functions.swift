@@ -1,11 +1,11 @@
 extension ScriptParser {
-    mutating func functionDefinition(_ outer: Context) throws(SyntaxFault) {
+    mutating func functionDefinition(_ outer: Context) throws(ScriptSyntaxError) {
         let start = peek().position
         let isPrivate = take(.private) != nil
         let keyword = next()
-        guard keyword.token.symbol == .fn else { throw SyntaxFault.missing("fn", "following 'private'", keyword.position) }
+        guard keyword.token.symbol == .fn else { throw ScriptSyntaxError.missing("fn", "following 'private'", keyword.position) }
         guard outer.isOutermost else {
-            throw SyntaxFault(
+            throw ScriptSyntaxError(
                 .functionPlace, "Function definitions must be at global level and cannot be inside a block or another function", start)
         }
         try checkFunctionCount(keyword.position)
@@ -23,26 +23,26 @@ extension ScriptParser {
         let function = ScriptFunction(
             name: name, parameterCount: parameters, thisType: type, isPrivate: isPrivate, body: ConstantNode(.unit, keyword.position))
         guard symbol() == .leftBrace else {
-            throw SyntaxFault(.functionBodyMissing, "Expecting body statement block for function \(name)", peek().position)
+            throw ScriptSyntaxError(.functionBodyMissing, "Expecting body statement block for function \(name)", peek().position)
         }
         let body = try block(context)
         guard functions[key] == nil else {
             let count = parameters == 0 ? "no parameters" : parameters == 1 ? "1 parameter" : "\(parameters) parameters"
-            throw SyntaxFault(.functionDuplicated, "Function \(name) with \(count) already exists", keyword.position)
+            throw ScriptSyntaxError(.functionDuplicated, "Function \(name) with \(count) already exists", keyword.position)
         }
         function.complete(body, slotCount: scope.slotCount)
         functions[key] = function
         functionNames.insert(name)
     }
 
-    private func checkFunctionCount(_ position: ScriptPosition) throws(SyntaxFault) {
+    private func checkFunctionCount(_ position: ScriptPosition) throws(ScriptSyntaxError) {
         guard limits.functions == 0 || functions.count < limits.functions else {
-            throw SyntaxFault(.tooManyFunctions, "Number of functions defined exceeds maximum limit", position)
+            throw ScriptSyntaxError(.tooManyFunctions, "Number of functions defined exceeds maximum limit", position)
         }
     }
 
     /// `name`, or `type.name` for a method of one type.
-    private mutating func functionName() throws(SyntaxFault) -> (name: String, type: String?) {
+    private mutating func functionName() throws(ScriptSyntaxError) -> (name: String, type: String?) {
         var found = next()
         var type: String?
         if symbol() == .period {
@@ -54,19 +54,19 @@ extension ScriptParser {
             default: break
             }
         } else if case .string = found.token {
-            throw SyntaxFault.missing(".", "after the type name for 'this'", peek().position)
+            throw ScriptSyntaxError.missing(".", "after the type name for 'this'", peek().position)
         }
         switch found.token {
         case .identifier(let name): return (name, type)
-        case .reserved(let word): throw SyntaxFault.reserved(word, found.position)
-        default: throw SyntaxFault(.functionNameMissing, "Expecting function name in function declaration", found.position)
+        case .reserved(let word): throw ScriptSyntaxError.reserved(word, found.position)
+        default: throw ScriptSyntaxError(.functionNameMissing, "Expecting function name in function declaration", found.position)
         }
     }
 
-    private mutating func parameters(of name: String) throws(SyntaxFault) -> Int {
+    private mutating func parameters(of name: String) throws(ScriptSyntaxError) -> Int {
         if take(.unit) != nil { return 0 }
         guard take(.leftParenthesis) != nil else {
-            throw SyntaxFault(.functionParametersMissing, "Expecting parameters for function \(name)", peek().position)
+            throw ScriptSyntaxError(.functionParametersMissing, "Expecting parameters for function \(name)", peek().position)
         }
         return try parameters(
             until: .rightParenthesis, of: name, closing: "to close the parameters list of function '\(name)'",
@@ -76,36 +76,36 @@ extension ScriptParser {
     /// Names with commas between them, which become the first variables.
     private mutating func parameters(
         until end: ScriptSymbol, of function: String, closing: String, separating: String
-    ) throws(SyntaxFault) -> Int {
+    ) throws(ScriptSyntaxError) -> Int {
         var names: Set<String> = []
         while take(end) == nil {
             let found = next()
             switch found.token {
             case .identifier(let name):
                 guard names.insert(name).inserted else {
-                    throw SyntaxFault(
+                    throw ScriptSyntaxError(
                         .functionParameterDuplicated, "Duplicated parameter \(name) for function \(function)", found.position)
                 }
                 _ = scope.declare(name)
             case .fault(let fault): throw fault
-            case .reserved(let word): throw SyntaxFault.reserved(word, found.position)
+            case .reserved(let word): throw ScriptSyntaxError.reserved(word, found.position)
             case .symbol(let symbol) where symbol.isKeyword:
-                throw SyntaxFault(.variableExpected, "Expecting name of a variable", found.position)
-            default: throw SyntaxFault.missing(end.rawValue, closing, found.position)
+                throw ScriptSyntaxError(.variableExpected, "Expecting name of a variable", found.position)
+            default: throw ScriptSyntaxError.missing(end.rawValue, closing, found.position)
             }
             let after = next()
             switch after.token {
             case .symbol(end): return names.count
             case .symbol(.comma): continue
             case .fault(let fault): throw fault
-            default: throw SyntaxFault.missing(",", separating, after.position)
+            default: throw ScriptSyntaxError.missing(",", separating, after.position)
             }
         }
         return names.count
     }
 
     /// `|a, b| a + b`, and `|| a` without parameters.
-    mutating func closure(_ outer: Context) throws(SyntaxFault) -> any ScriptNode {
+    mutating func closure(_ outer: Context) throws(ScriptSyntaxError) -> any ScriptNode {
         let start = next()
         try checkFunctionCount(start.position)
         let inner = FunctionScope(.closure, parent: scope)

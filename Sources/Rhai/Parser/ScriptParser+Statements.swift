@@ -6,7 +6,7 @@ struct ParsedStatement {
 
 extension ScriptParser {
     /// The next statement; nil for one that does nothing.
-    mutating func statement(_ outer: Context) throws(SyntaxFault) -> ParsedStatement? {
+    mutating func statement(_ outer: Context) throws(ScriptSyntaxError) -> ParsedStatement? {
         let found = peek()
         var context = outer
         context.position = found.position
@@ -38,7 +38,7 @@ extension ScriptParser {
             case .import: return ParsedStatement(node: try importModule(try context.deeper()))
             case .export:
                 guard context.isOutermost else {
-                    throw SyntaxFault(.exportPlace, "Export statement can only appear at global level", found.position)
+                    throw ScriptSyntaxError(.exportPlace, "Export statement can only appear at global level", found.position)
                 }
                 return ParsedStatement(node: try export(try context.deeper()))
             default: break
@@ -48,7 +48,7 @@ extension ScriptParser {
         return ParsedStatement(node: try expressionStatement(try context.deeper()))
     }
 
-    mutating func block(_ outer: Context) throws(SyntaxFault) -> BlockNode {
+    mutating func block(_ outer: Context) throws(ScriptSyntaxError) -> BlockNode {
         let start = try expect(.leftBrace, "to start a statement block")
         var context = try outer.deeper(start)
         if context.isExpressionOnly {
@@ -65,7 +65,7 @@ extension ScriptParser {
         blockStart = count
         var statements: [any ScriptNode] = []
         while take(.rightBrace) == nil {
-            if case .end = peek().token { throw SyntaxFault.missing("}", "to terminate this block", peek().position) }
+            if case .end = peek().token { throw ScriptSyntaxError.missing("}", "to terminate this block", peek().position) }
             guard let found = try statement(context) else { continue }
             statements.append(found.node)
             _ = try separator(after: found, inBlock: true)
@@ -78,7 +78,7 @@ extension ScriptParser {
     }
 
     /// An expression, or an assignment to one.
-    private mutating func expressionStatement(_ outer: Context) throws(SyntaxFault) -> any ScriptNode {
+    private mutating func expressionStatement(_ outer: Context) throws(ScriptSyntaxError) -> any ScriptNode {
         var context = outer
         context.position = peek().position
         let target = try expression(context)
@@ -90,32 +90,32 @@ extension ScriptParser {
         return AssignmentNode(target, Assignment(operation: symbol.assigned, position: position), new)
     }
 
-    private func checkTarget(_ target: any ScriptNode, _ symbol: ScriptSymbol, _ position: ScriptPosition) throws(SyntaxFault) {
-        let fault = { (position: ScriptPosition) in SyntaxFault(.assignmentTarget, "Expression cannot be assigned to", position) }
+    private func checkTarget(_ target: any ScriptNode, _ symbol: ScriptSymbol, _ position: ScriptPosition) throws(ScriptSyntaxError) {
+        let fault = { (position: ScriptPosition) in ScriptSyntaxError(.assignmentTarget, "Expression cannot be assigned to", position) }
         switch target {
         case let local as LocalNode where local.isConstant:
-            throw SyntaxFault(.assignmentToConstant, "Cannot assign to constant \(local.name)", local.position)
+            throw ScriptSyntaxError(.assignmentToConstant, "Cannot assign to constant \(local.name)", local.position)
         case is any PlaceNode: return
         case let chain as ChainNode:
             for step in chain.steps { if case .method = step.kind { throw fault(step.position) } }
             if !(chain.root is any PlaceNode) { throw fault(chain.root.position) }
-        case is ConstantNode: throw SyntaxFault(.assignmentToConstant, "Cannot assign to a constant value", target.start)
+        case is ConstantNode: throw ScriptSyntaxError(.assignmentToConstant, "Cannot assign to a constant value", target.start)
         case is LogicNode where symbol == .assign, is CoalesceNode where symbol == .assign:
-            throw SyntaxFault(.badInput, "Possibly a typo of '=='?", position)
+            throw ScriptSyntaxError(.badInput, "Possibly a typo of '=='?", position)
         default: throw fault(target.position)
         }
     }
 
-    private mutating func loopJump(_ symbol: ScriptSymbol, _ context: Context) throws(SyntaxFault) -> any ScriptNode {
+    private mutating func loopJump(_ symbol: ScriptSymbol, _ context: Context) throws(ScriptSyntaxError) -> any ScriptNode {
         let position = peek().position
-        guard context.isInLoop else { throw SyntaxFault(.loopBreak, "Break statement should only be used inside a loop", position) }
+        guard context.isInLoop else { throw ScriptSyntaxError(.loopBreak, "Break statement should only be used inside a loop", position) }
         next()
         if symbol == .continue { return JumpNode(.nextTurn, nil, position) }
         return JumpNode(.exitLoop, try carried(context), position)
     }
 
     /// Parses the optional operand of `return`, `throw` or `break`.
-    private mutating func carried(_ context: Context) throws(SyntaxFault) -> (any ScriptNode)? {
+    private mutating func carried(_ context: Context) throws(ScriptSyntaxError) -> (any ScriptNode)? {
         let position = peek().position
         do {
             return try expression(try context.deeper())
@@ -125,7 +125,7 @@ extension ScriptParser {
         }
     }
 
-    private mutating func declaration(_ outer: Context, isExported: Bool) throws(SyntaxFault) -> any ScriptNode {
+    private mutating func declaration(_ outer: Context, isExported: Bool) throws(ScriptSyntaxError) -> any ScriptNode {
         let keyword = next()
         let isConstant = keyword.token.symbol == .const
         var context = outer
@@ -144,7 +144,7 @@ extension ScriptParser {
             isExported: isExported, ordinal: ordinal, keyword.position)
     }
 
-    private mutating func importModule(_ outer: Context) throws(SyntaxFault) -> any ScriptNode {
+    private mutating func importModule(_ outer: Context) throws(ScriptSyntaxError) -> any ScriptNode {
         let start = next().position
         let path = try expression(try outer.deeper(start))
         let name = take(.as) == nil ? nil : try variableName().name
@@ -152,7 +152,7 @@ extension ScriptParser {
         return ImportNode(path, as: name, start)
     }
 
-    private mutating func export(_ context: Context) throws(SyntaxFault) -> any ScriptNode {
+    private mutating func export(_ context: Context) throws(ScriptSyntaxError) -> any ScriptNode {
         let start = next().position
         if symbol() == .let || symbol() == .const { return try declaration(try context.deeper(), isExported: true) }
         let (name, position) = try variableName()
@@ -160,24 +160,24 @@ extension ScriptParser {
         return ExportNode(scope.place(name, position, isFunction: functionNames.contains(name)), as: alias, start)
     }
 
-    private mutating func tryCatch(_ outer: Context) throws(SyntaxFault) -> any ScriptNode {
+    private mutating func tryCatch(_ outer: Context) throws(ScriptSyntaxError) -> any ScriptNode {
         let context = try outer.deeper(next().position)
         let body = try block(context)
         let found = peek()
-        guard take(.catch) != nil else { throw SyntaxFault.missing("catch", "for the 'try' statement", found.position) }
+        guard take(.catch) != nil else { throw ScriptSyntaxError.missing("catch", "for the 'try' statement", found.position) }
         let count = scope.count
         defer { scope.forget(from: count) }
         var slot: Int?
         if take(.leftParenthesis) != nil {
             let name = try variableName().name
-            guard take(.rightParenthesis) != nil else { throw SyntaxFault.missing(")", "to enclose the catch variable", peek().position) }
+            guard take(.rightParenthesis) != nil else { throw ScriptSyntaxError.missing(")", "to enclose the catch variable", peek().position) }
             slot = scope.declare(name)
         }
         return TryNode(body, catch: slot, try block(context), context.position)
     }
 
     /// Text of a template up to its next code, and what `<%= %>` writes.
-    private mutating func templateText(_ context: Context) throws(SyntaxFault) -> any ScriptNode {
+    private mutating func templateText(_ context: Context) throws(ScriptSyntaxError) -> any ScriptNode {
         let found = next()
         let writer = scope.place(WriteNode.writerName, found.position, isFunction: false)
         switch found.token {
@@ -187,13 +187,13 @@ extension ScriptParser {
             let end = next()
             if case .outputEnd = end.token { return WriteNode(value, to: writer, found.position) }
             if case .fault(let fault) = end.token { throw fault }
-            throw SyntaxFault.missing("%>", "after the value to write", end.position)
+            throw ScriptSyntaxError.missing("%>", "after the value to write", end.position)
         case .interpolatedText(let text):
             var parts: [any ScriptNode] = text.isEmpty ? [] : [ConstantNode(.string(text), found.position)]
             parts.append(try block(context))
             resumeTemplate()
             return WriteNode(InterpolationNode(parts, found.position), to: writer, found.position)
-        default: throw SyntaxFault.unexpected(found.token, found.position)
+        default: throw ScriptSyntaxError.unexpected(found.token, found.position)
         }
     }
 }

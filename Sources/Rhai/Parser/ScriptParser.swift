@@ -14,14 +14,14 @@ struct ScriptParser {
         var isExpressionOnly = false
         let stack = StackAllowance(bytes: StackAllowance.threadBytes / 4)
 
-        func deeper(_ position: ScriptPosition? = nil) throws(SyntaxFault) -> Context {
+        func deeper(_ position: ScriptPosition? = nil) throws(ScriptSyntaxError) -> Context {
             // Running and releasing a syntax tree are recursive, so no setting lifts the fixed limit.
             guard maximum == 0 || depth < maximum, depth < ScriptLimits.nesting else {
                 let setting = depth == maximum ? "\(limit) = \(maximum)" : ScriptLimits.nestingSetting
-                throw SyntaxFault(.tooDeep, "Expression exceeds maximum complexity", self.position, limit: setting)
+                throw ScriptSyntaxError(.tooDeep, "Expression exceeds maximum complexity", self.position, limit: setting)
             }
             guard !stack.isExhausted else {
-                throw SyntaxFault(.tooDeep, "Expression exceeds maximum complexity", self.position, limit: stack.setting)
+                throw ScriptSyntaxError(.tooDeep, "Expression exceeds maximum complexity", self.position, limit: stack.setting)
             }
             var context = self
             context.depth += 1
@@ -85,20 +85,20 @@ struct ScriptParser {
 
     /// Consumes a required symbol or keyword.
     @discardableResult
-    mutating func expect(_ symbol: ScriptSymbol, _ purpose: String) throws(SyntaxFault) -> ScriptPosition {
+    mutating func expect(_ symbol: ScriptSymbol, _ purpose: String) throws(ScriptSyntaxError) -> ScriptPosition {
         let found = next()
         if found.token.symbol == symbol { return found.position }
         if case .fault(let fault) = found.token { throw fault }
-        throw SyntaxFault.missing(symbol.rawValue, purpose, found.position)
+        throw ScriptSyntaxError.missing(symbol.rawValue, purpose, found.position)
     }
 
-    mutating func variableName() throws(SyntaxFault) -> (name: String, position: ScriptPosition) {
+    mutating func variableName() throws(ScriptSyntaxError) -> (name: String, position: ScriptPosition) {
         let found = next()
         switch found.token {
         case .identifier(let name): return (name, found.position)
-        case .reserved(let word) where ReservedWords.isIdentifier(word): throw SyntaxFault.reserved(word, found.position)
+        case .reserved(let word) where ReservedWords.isIdentifier(word): throw ScriptSyntaxError.reserved(word, found.position)
         case .fault(let fault): throw fault
-        default: throw SyntaxFault(.variableExpected, "Expecting name of a variable", found.position)
+        default: throw ScriptSyntaxError(.variableExpected, "Expecting name of a variable", found.position)
         }
     }
 
@@ -108,7 +108,7 @@ struct ScriptParser {
     // MARK: Whole texts
 
     /// A script up to its end.
-    mutating func script() throws(SyntaxFault) -> BlockNode {
+    mutating func script() throws(ScriptSyntaxError) -> BlockNode {
         var context = Context(maximum: limits.expressionDepth)
         context.isOutermost = true
         var statements: [any ScriptNode] = []
@@ -123,14 +123,14 @@ struct ScriptParser {
     }
 
     /// One expression and nothing else.
-    mutating func expressionAlone() throws(SyntaxFault) -> any ScriptNode {
+    mutating func expressionAlone() throws(ScriptSyntaxError) -> any ScriptNode {
         var context = Context(maximum: limits.expressionDepth)
         context.isOutermost = true
         context.isExpressionOnly = true
         let node = try expression(context)
         let found = peek()
         if case .fault(let fault) = found.token { throw fault }
-        guard case .end = found.token else { throw SyntaxFault.unexpected(found.token, found.position) }
+        guard case .end = found.token else { throw ScriptSyntaxError.unexpected(found.token, found.position) }
         link()
         return node
     }
@@ -142,7 +142,7 @@ struct ScriptParser {
     }
 
     /// Whether more may follow a statement: after a semicolon, or after one that ends by itself.
-    mutating func separator(after statement: ParsedStatement, inBlock: Bool) throws(SyntaxFault) -> Bool {
+    mutating func separator(after statement: ParsedStatement, inBlock: Bool) throws(ScriptSyntaxError) -> Bool {
         let found = peek()
         switch found.token {
         case .end where !inBlock: return false
@@ -152,7 +152,7 @@ struct ScriptParser {
             return true
         case _ where statement.endsItself: return true
         case .fault(let fault): throw fault
-        default: throw SyntaxFault.missing(";", "to terminate this statement", found.position)
+        default: throw ScriptSyntaxError.missing(";", "to terminate this statement", found.position)
         }
     }
 }

@@ -1,5 +1,5 @@
 /// Counts memory against a budget for as long as this object exists. Copies of a value share both their storage and their charge.
-public final class MemoryReceipt {
+public final class MemoryCharge {
     public let budget: ScriptBudget
     public var bytes: Int { didSet { budget.charge(bytes - oldValue) } }
     /// An upper bound of the levels of arrays, maps and functions in the value, its own included.
@@ -17,16 +17,16 @@ public final class MemoryReceipt {
 
 extension ScriptValue {
     /// Nil for values without storage of their own, for literals, and for values that were just made.
-    var receipt: MemoryReceipt? {
+    var memoryCharge: MemoryCharge? {
         switch self {
-        case .string(_, let receipt), .array(_, let receipt), .map(_, let receipt), .blob(_, let receipt), .sequence(_, let receipt),
-            .object(_, let receipt):
-            receipt
-        case .function(let pointer): pointer.receipt
-        case .shared(let shared): shared.value.receipt
+        case .string(_, let memoryCharge), .array(_, let memoryCharge), .map(_, let memoryCharge), .blob(_, let memoryCharge), .sequence(_, let memoryCharge),
+            .object(_, let memoryCharge):
+            memoryCharge
+        case .function(let pointer): pointer.memoryCharge
+        case .shared(let shared): shared.value.memoryCharge
         case .unit, .bool, .int, .float, .character, .byte, .range, .timestamp: nil
         }
     }
 
-    var depth: Int { receipt?.depth ?? 0 }
+    var depth: Int { memoryCharge?.depth ?? 0 }
 }

@@ -1,5 +1,5 @@
 /// A syntax error and its position.
-struct SyntaxFault: Error {
+struct ScriptSyntaxError: Error {
     enum Cause: String {
         case badInput = "BadInput"
         case unexpectedEnd = "UnexpectedEOF"
@@ -47,17 +47,17 @@ struct SyntaxFault: Error {
         self.position = position
     }
 
-    static func missing(_ token: String, _ purpose: String, _ position: ScriptPosition) -> SyntaxFault {
-        SyntaxFault(.missingToken, "Expecting '\(token)' \(purpose)", position)
+    static func missing(_ token: String, _ purpose: String, _ position: ScriptPosition) -> ScriptSyntaxError {
+        ScriptSyntaxError(.missingToken, "Expecting '\(token)' \(purpose)", position)
     }
 
-    static func unexpected(_ token: ScriptToken, _ position: ScriptPosition) -> SyntaxFault {
-        SyntaxFault(.badInput, "Unexpected '\(token.spelling)'", position)
+    static func unexpected(_ token: ScriptToken, _ position: ScriptPosition) -> ScriptSyntaxError {
+        ScriptSyntaxError(.badInput, "Unexpected '\(token.spelling)'", position)
     }
 
-    static func reserved(_ word: String, _ position: ScriptPosition) -> SyntaxFault {
-        SyntaxFault(.reserved, "'\(word)' is a reserved \(ReservedWords.isIdentifier(word) ? "keyword" : "symbol")", position)
+    static func reserved(_ word: String, _ position: ScriptPosition) -> ScriptSyntaxError {
+        ScriptSyntaxError(.reserved, "'\(word)' is a reserved \(ReservedWords.isIdentifier(word) ? "keyword" : "symbol")", position)
     }
 
-    static func endOfScript(_ position: ScriptPosition) -> SyntaxFault { SyntaxFault(.unexpectedEnd, "Script is incomplete", position) }
+    static func endOfScript(_ position: ScriptPosition) -> ScriptSyntaxError { ScriptSyntaxError(.unexpectedEnd, "Script is incomplete", position) }
 }

@@ -2,7 +2,7 @@ import PatinaJSON
 import PatinaRhai
 
 /// Runs a script that is described as JSON and returns its result as JSON, for `patina dev rhai` and for tests.
-package enum ScriptTrial {
+package enum ScriptHarness {
     /// - Parameter request: has `script`, and may have `mode`, `scope`, `modules` and `limits`.
     package static func answer(_ request: JSONValue) -> JSONValue {
         var limits = ScriptLimits()

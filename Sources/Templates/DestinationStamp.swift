@@ -3,7 +3,7 @@ import PatinaCore
 import PatinaIO
 
 /// Records the state of a destination after it was written, in order to detect later edits, deletion or replacement.
-struct DestinationMark {
+struct DestinationStamp {
     enum Change {
         case none
         /// The file was modified in place, by hand or by another program.
@@ -14,14 +14,14 @@ struct DestinationMark {
 
     private let path: String
     private let place: FileDestination?
-    private let file: FileMark
-    private let folder: FileMark
+    private let file: FileStamp
+    private let folder: FileStamp
 
     init(_ path: String) {
         self.path = path
         place = try? FileDestination(path)
-        file = FileMark(path)
-        if case .file(let path)? = place { folder = FileMark(Files.parent(of: path) ?? "/") } else { folder = .none }
+        file = FileStamp(path)
+        if case .file(let path)? = place { folder = FileStamp(Files.parent(of: path) ?? "/") } else { folder = .none }
     }
 
     /// Whether there was a destination at all.
@@ -29,8 +29,8 @@ struct DestinationMark {
 
     /// How the destination has changed since it was recorded.
     var change: Change {
-        if isThere, FileMark(path) == file { return .none }
-        let now = DestinationMark(path)
+        if isThere, FileStamp(path) == file { return .none }
+        let now = DestinationStamp(path)
         guard now.isThere else {
             // The template's command may have removed the file. If the whole directory is missing, wait until it returns.
             return isThere && Files.exists(Files.parent(of: path) ?? "/") ? .moved : .none
@@ -46,7 +46,7 @@ struct DestinationMark {
 }
 
 /// Schedules the checks of a destination. It backs off while another program keeps replacing the file, so that the two do not race.
-struct DestinationLooks {
+struct DestinationPoller {
     static let pauses = Duration.seconds(2)...Duration.seconds(300)
 
     private var pause = pauses.lowerBound

@@ -50,14 +50,14 @@ public struct Agent: Sendable {
         // Log rotation tools send these, and their default action would silently kill the agent.
         let foreign = signals.isEmpty ? [] : [SIGUSR1, SIGUSR2].filter { !signals.contains($0) }
         for number in hangup + foreign { signal(number, SIG_IGN) }
-        LastWords.atBusError(
+        BusErrorHandler.install(
             "error: failed to read a block of \(configuration.database.path) or a related file: the disk is damaged, or the "
                 + "file was truncated. Restart the agent. If that does not help, restore the database from a backup, or move it away "
                 + "and let the node rejoin with an empty one")
         // Flush, so that a final error message appears after the log.
         defer { log.flush() }
         OpenFiles.raiseLimit()
-        MemoryBudget(configuration).available.economise()
+        MemoryBudget(configuration).available.tuneAllocator()
         for warning in configuration.warnings { logger.warning("\(warning)") }
         let node = try await startNode(configuration, log.logger(label: "patina.node"))
         let end = OneShot<Void>()

@@ -108,11 +108,11 @@ struct TemplateOutput {
         ownership = FileOwnership(of: path) ?? ownership
         guard (try? Files.read(path)) != bytes else {
             // Without a marker file, it is unknown whether an earlier process ran the command.
-            if isFirst, !Files.takesNewFiles(folder) { isDue = true }
+            if isFirst, !Files.isWritableDirectory(folder) { isDue = true }
             return false
         }
         try Files.makeDirectory(folder)
-        if !command.isEmpty, let mark, Files.takesNewFiles(folder) { try Files.mark(mark) }
+        if !command.isEmpty, let mark, Files.isWritableDirectory(folder) { try Files.mark(mark) }
         try Files.renew(path, with: bytes, former: ownership)
         return true
     }

@@ -44,21 +44,21 @@ private struct RuntimeSQLAccess: SQLAccess {
     }
 
     func subscribeToChanges(after last: UInt64?, into sink: any ChangeFeedSink) async throws(StoreError) -> @Sendable () -> Void {
-        // The first who asks makes the node keep a history.
+        // The first subscriber makes the node start keeping a change history.
         if let rights = bearer?.rights, rights.followsNothing {
             throw .forbidden("the token \(rights.name) may not follow any table", sql: nil)
         }
         try await node.writer.request(lane: .control, timeout: nil) { (store: Store) throws(StoreError) in try store.keepChangeHistory() }
-        return node.subscriptions.followChanges(after: last, by: bearer, into: sink)
+        return node.subscriptions.subscribeToChanges(after: last, by: bearer, into: sink)
     }
 
     func confirm(
         _ version: UInt64, by wanted: ConfirmationRequest.Wanted, isRegional: Bool, timeout: Duration
     ) async -> ConfirmedVersion {
-        await node.confirm(version, by: wanted, isRegional: isRegional, patience: timeout)
+        await node.confirm(version, by: wanted, isRegional: isRegional, timeout: timeout)
     }
 
     func waitUntilSeen(_ versions: [ActorVersion], timeout: Duration) async -> Bool {
-        await node.waitUntilSeen(versions, patience: timeout)
+        await node.waitUntilSeen(versions, timeout: timeout)
     }
 }

@@ -2,7 +2,7 @@ import PatinaIO
 import PatinaProtocol
 import PatinaStore
 
-/// What the writer does next, and how it waits for it.
+/// The writer's scheduling: what it does next, and how it waits.
 extension WriterThread {
     enum Turn: Sendable {
         case job(WriterJob)
@@ -12,33 +12,33 @@ extension WriterThread {
     }
 
     /// - Parameters:
-    ///   - notBefore: until then only checkpoints go on.
-    ///   - nextLook: when the database's file is looked for again.
-    ///   - attendant: has the socket of a client afterwards only if the turn is that client's transaction.
-    func nextTurn(_ plan: MaintenancePlan, notBefore: Instant?, _ nextLook: Instant, _ attendant: Attendant) -> Turn {
-        while let loan = attendant.loan() {
+    ///   - notBefore: the end of a throttling delay. Only checkpoints run before it.
+    ///   - nextCheck: when the database files are next checked.
+    ///   - handoff: keeps a client's socket afterwards only if the turn is that client's transaction.
+    func nextTurn(_ plan: MaintenancePlan, notBefore: Instant?, _ nextCheck: Instant, _ handoff: SocketHandoff) -> Turn {
+        while let loan = handoff.loan() {
             let (found, asked) = state.withLock { state in
-                let found = choose(&state, plan, notBefore, nextLook)
+                let found = choose(&state, plan, notBefore, nextCheck)
                 if case .waiting = found { state.loan = loan }
                 return (found, state.asked.take())
             }
             switch found {
-            case .waiting(let deadline): attendant.attend(until: deadline)
+            case .waiting(let deadline): handoff.waitAndRead(until: deadline)
             case .done(let turn):
-                if case .job(let job) = turn, job.id == asked { attendant.foundWork() } else { attendant.giveBack() }
+                if case .job(let job) = turn, job.id == asked { handoff.foundWork() } else { handoff.giveBack() }
                 return turn
             }
         }
-        return state.waitWithDeadline { choose(&$0, plan, notBefore, nextLook) } ?? .maintenance
+        return state.waitWithDeadline { choose(&$0, plan, notBefore, nextCheck) } ?? .maintenance
     }
 
     private func choose(
-        _ state: inout State, _ plan: MaintenancePlan, _ notBefore: Instant?, _ nextLook: Instant
+        _ state: inout State, _ plan: MaintenancePlan, _ notBefore: Instant?, _ nextCheck: Instant
     ) -> Monitor<State>.Outcome<Turn> {
         state.loan = nil
         if state.phase == .stopping { return .done(.stop) }
         let mayMaintain = state.phase == .running && state.maintenance != nil
-        // What the log has to wait for comes first: it is short, and the longer it waits the more there is.
+        // Finishing a checkpoint comes first: it is short, and grows the longer it waits.
         if mayMaintain, state.isCheckpointUnfinished {
             state.isCheckpointUnfinished = false
             return .done(.finishCheckpoint)
@@ -53,10 +53,10 @@ extension WriterThread {
             return .done(.job(job))
         }
         guard mayMaintain else { return .waiting(until: nil) }
-        return plan.earliest <= now ? .done(.maintenance) : .waiting(until: min(plan.earliest, nextLook))
+        return plan.earliest <= now ? .done(.maintenance) : .waiting(until: min(plan.earliest, nextCheck))
     }
 
-    /// Changes the state and has the thread look at it, however it waits.
+    /// Changes the state and wakes the thread, whether it waits on the condition or on a socket.
     func tell(_ change: (inout State) -> Void) {
         state.withLockSignalling { state in
             change(&state)

@@ -1,7 +1,7 @@
 import Synchronization
 
 extension Exchange {
-    /// The same exchange, in which somebody else than its handler has a say.
+    /// Wraps the exchange so that a third party, such as a token revocation, can abort it.
     ///
     /// - Parameter watch: receives a closure that aborts the exchange; to the handler this looks like a client disconnect. It returns a
     ///   closure that cancels the watch.
@@ -16,8 +16,8 @@ extension Exchange {
 }
 
 private final class RelayCarrier: ExchangeCarrier {
-    /// What the handler wants done when its client is gone; done once at most.
-    final class Farewell: Sendable {
+    /// The handler's disconnect callback, which runs at most once.
+    final class DisconnectCallback: Sendable {
         private struct Body { let run: @Sendable () -> Void }
 
         private let body: Mutex<Body?>
@@ -29,8 +29,8 @@ private final class RelayCarrier: ExchangeCarrier {
 
     struct State {
         var isRevoked = false
-        /// It holds on to the handler, which holds on to this: so it belongs to the connection, which drops it with the answer.
-        weak var farewell: Farewell?
+        /// Weak, because it retains the handler, which retains this carrier. The connection owns it and drops it with the response.
+        weak var onDisconnect: DisconnectCallback?
         var forget: (@Sendable () -> Void)?
     }
 
@@ -40,21 +40,21 @@ private final class RelayCarrier: ExchangeCarrier {
     init(_ exchange: Exchange) { self.exchange = exchange }
 
     func revoke() {
-        let farewell = state.withLock { state in
+        let onDisconnect = state.withLock { state in
             state.isRevoked = true
-            return state.farewell
+            return state.onDisconnect
         }
         exchange.abort()
-        farewell?.run()
+        onDisconnect?.run()
     }
 
     func onGone(_ number: Int32, _ body: @escaping @Sendable () -> Void) {
-        let farewell = Farewell(body)
+        let onDisconnect = DisconnectCallback(body)
         let isRevoked = state.withLock { state in
-            state.farewell = farewell
+            state.onDisconnect = onDisconnect
             return state.isRevoked
         }
-        if isRevoked { farewell.run() } else { exchange.onGone { farewell.run() } }
+        if isRevoked { onDisconnect.run() } else { exchange.onGone { onDisconnect.run() } }
     }
 
     func release(_ number: Int32) { state.withLock { $0.forget.take() }?() }
@@ -62,7 +62,7 @@ private final class RelayCarrier: ExchangeCarrier {
     func respond(_ number: Int32, _ response: Response) { exchange.respond(response) }
 
     func begin(_ number: Int32, _ head: ResponseHead) {
-        exchange.begin(status: head.status, contentType: head.contentType, fields: head.fields, signOfLife: head.signOfLife)
+        exchange.begin(status: head.status, contentType: head.contentType, fields: head.fields, keepAlive: head.keepAlive)
     }
 
     func write(_ number: Int32, _ bytes: [UInt8], whenWanted: @escaping @Sendable (WriteOutcome) -> Void) -> WriteOutcome? {

@@ -2,14 +2,14 @@ import PatinaProtocol
 import PatinaSimScenario
 import PatinaStore
 
-/// Local transactions: clients come, the store commits, checks and peers hear of it.
+/// Local transactions: queueing, group commit, and notifying the checks and the node.
 extension Simulation {
     /// How long clients wait for confirmations.
-    private static let confirmationPatience: Duration = .seconds(10)
+    private static let confirmationTimeout: Duration = .seconds(10)
 
     func scheduleTransaction(source: Int) {
         guard let next = workloads.sources[source].next else { return }
-        heap.push(.transactionArrives(source: source), at: next.nanoseconds)
+        timeline.heap.push(.transactionArrives(source: source), at: next.nanoseconds)
     }
 
     package func transactionArrives(source: Int) {
@@ -26,36 +26,36 @@ extension Simulation {
         let host = hosts[transaction.node]
         guard host.isUp, host.waiting.count < Self.waitingMaximum else { return refuse(at: host) }
         host.waiting.append(transaction)
-        callWriter(at: host)
+        scheduleCommit(at: host)
     }
 
     func refuse(at host: Host) {
-        trace.record(.refused, host: host.index, at: clock.now)
+        timeline.trace.record(.refused, host: host.index, at: clock.now)
         referee.metrics.transactionsRefused += 1
     }
 
-    /// So many transactions share a commit at most, and so many wait for the writer, as in an agent.
+    /// The maximum size of a group commit and of the writer's queue, as in an agent.
     private static let group = 64
     private static let waitingMaximum = 1_024
 
-    /// Puts those that wait into the writer's queue, once for all of them.
-    private func callWriter(at host: Host) {
+    /// Schedules one commit for all waiting transactions.
+    private func scheduleCommit(at host: Host) {
         guard !host.isAwaited, !host.waiting.isEmpty else { return }
         host.isAwaited = true
-        heap.push(.transactionFinishes(host: host.index, life: host.life), at: write(at: host).nanoseconds)
+        timeline.heap.push(.transactionFinishes(host: host.index, processID: host.processID), at: write(at: host).nanoseconds)
     }
 
-    /// The turn of the transactions that wait has come: they share a commit.
-    package func transactionFinishes(at host: Host, life: Int) {
-        guard host.life == life, let process = host.process, !host.waiting.isEmpty else { return }
+    /// Commits the waiting transactions as a group.
+    package func transactionFinishes(at host: Host, processID: Int) {
+        guard host.processID == processID, let process = host.process, !host.waiting.isEmpty else { return }
         host.isAwaited = false
-        defer { if host.life == life, host.isUp { callWriter(at: host) } }
+        defer { if host.processID == processID, host.isUp { scheduleCommit(at: host) } }
         let count = mutant == nil || mutant == .sharedCommitHalf ? min(host.waiting.count, Self.group) : 1
         let group = Array(host.waiting.prefix(count))
         host.waiting.removeFirst(count)
-        if mutant != nil, pretendsToCommit(group[0], at: host) { return }
+        if let mutant, injector.pretendsToCommit(group[0], at: host, by: mutant) { return }
         let results = commit(group, process, at: host)
-        // Before the process that a failure may end is gone, and with it the name under which it writes.
+        // Read this first, because a failure may end the process and change it.
         let writer = host.writer
         for (index, (transaction, result)) in zip(group, results).enumerated() {
             switch result {
@@ -64,16 +64,16 @@ extension Simulation {
             case .failure(let error): failed(transaction, error, writer, at: host)
             }
         }
-        // The store gave up the rest of the group.
+        // The store did not attempt the rest of the group.
         if results.count < count { host.waiting.insert(contentsOf: group[results.count...], at: 0) }
-        guard host.life == life, host.isUp else { return }
+        guard host.processID == processID, host.isUp else { return }
         checkpointIfLong(at: host)
         scheduleTurn(at: host)
     }
 
     private func commit(_ group: [PlannedTransaction], _ process: Process, at host: Host) -> [Result<TransactionOutcome, StoreError>] {
         guard let store = process.store else {
-            guard let light = host.light else { preconditionFailure("a process has a store of either kind") }
+            guard let light = host.light else { preconditionFailure("a process has a real or a light store") }
             let chunkBytes = host.settings.limits.chunkBytes
             return group.map { .success(light.transact($0, as: host.identity, wall: host.wall.nanoseconds, chunkBytes: chunkBytes)) }
         }
@@ -81,9 +81,9 @@ extension Simulation {
         let results = store.transactTogether {
             defer { next += 1 }
             guard next < group.count else { return nil }
-            return ownSQL == nil ? SharedTransaction(group[next].statements) : bounded(group[next], in: store)
+            return sqlRunner == nil ? SharedTransaction(group[next].statements) : bounded(group[next], in: store)
         }
-        if let shelf { for case .success(let outcome) in results where outcome.version != nil { shelf.add(outcome.chunks) } }
+        if let versionLog { for case .success(let outcome) in results where outcome.version != nil { versionLog.add(outcome.chunks) } }
         chargeSyncs(to: host)
         for point in store.chaos.takeStruck() { referee.metrics.struck(point) }
         return results
@@ -92,27 +92,27 @@ extension Simulation {
     private func failed(_ transaction: PlannedTransaction, _ error: StoreError, _ writer: Int, at host: Host) {
         if isRefusedForSchema(error) { return refuse(at: host) }
         if let client = transaction.own, !error.isOfStorage { return clientRefused(client, at: host, scenario.stepLimit.reason(error)) }
-        if !pretendsSuccess(transaction, of: writer, at: host) {
+        if !injector.pretendsSuccess(transaction, of: writer, at: host, by: mutant) {
             referee.metrics.transactionsRefused += 1
             referee.acknowledged.recordUncertain(host: writer, rows: transaction.rows)
         }
-        // The first failure of a shared commit has ended the process, if any does.
+        // An earlier failure in the group may already have ended the process.
         if host.isUp, !storeFailed(at: host, "\(error)") {
-            storeFailures.append("node:\(host.index) at \(clock.now): a transaction failed: \(error)")
+            stores.failures.append("node:\(host.index) at \(clock.now): a transaction failed: \(error)")
         }
     }
 
     func committed(_ transaction: PlannedTransaction, _ outcome: TransactionOutcome, _ process: Process, at host: Host) {
-        trace.record(.transaction, host: host.index, at: clock.now)
+        timeline.trace.record(.transaction, host: host.index, at: clock.now)
         referee.metrics.transactionsAcknowledged += 1
-        if let client = transaction.own { ownSQL?.tally.done(client, changed: outcome.version != nil) }
+        if let client = transaction.own { sqlRunner?.tally.done(client, changed: outcome.version != nil) }
         guard let version = outcome.version else { return }
-        trace.record(number: version)
-        for chunk in outcome.chunks { trace.record(bytes: chunk.body) }
+        timeline.trace.record(number: version)
+        for chunk in outcome.chunks { timeline.trace.record(bytes: chunk.body) }
         var rows: [RowWrite] = []
         rows.reserveCapacity(transaction.rows.count)
         for (row, result) in zip(transaction.rows, outcome.results) where result.rowsAffected > 0 { rows.append(row) }
-        noteForOracle(outcome.chunks, version: version, by: host)
+        oracle.record(outcome.chunks, version: version, by: host)
         noteForPauses(rows, transaction.own, outcome, version: version, by: host)
         if host.disk != nil, let actor = process.store?.actor {
             let reuse = versions.record(actor, version, by: host.index, isShared: isShared(actor), at: clock.now)
@@ -120,17 +120,17 @@ extension Simulation {
         }
         referee.acknowledged.record(host: host.writer, actor: host.identity, version: version, rows: rows)
         referee.committed(version: version, by: host.index, at: clock.now)
-        referee.metrics.lightBound.record(network.latencyToFarthest(from: host.index))
-        awaitEvents(host.identity, version, at: host)
+        referee.metrics.lightBound.record(transport.network.latencyToFarthest(from: host.index))
+        subscribers.awaitEvents(version, writtenBy: hostOf[host.identity], at: host)
         if let mutant {
-            guard let chunks = mutated(committed: outcome.chunks, by: mutant) else { return }
+            guard let chunks = injector.mutated(committed: outcome.chunks, by: mutant) else { return }
             deliver(.transactionCommitted(chunks), to: host)
         } else {
             deliver(.transactionCommitted(outcome.chunks), to: host)
         }
         guard transaction.confirmations > 0 else { return }
         let request = ConfirmationRequest(
-            number: version, version: version, wanted: .atLeast(transaction.confirmations), patience: Self.confirmationPatience)
+            number: version, version: version, wanted: .atLeast(transaction.confirmations), patience: Self.confirmationTimeout)
         referee.metrics.wants(transaction.confirmations, of: version, by: host.index)
         deliver(.commanded(.confirm(request)), to: host)
     }

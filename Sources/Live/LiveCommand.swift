@@ -55,7 +55,7 @@ public struct LiveCommand: Sendable {
             plan: plan, executable: executable, directory: keepsFiles ? output : nil, keepsFiles: keepsFiles, progress: progress
         ).run()
         progress("evaluating the checks")
-        let verdict = LiveJudge(evidence.forJudge).judge()
+        let verdict = LiveEvaluator(evidence.forEvaluator).judge()
         let shortcomings = evidence.relay.shortcomings(isDelayErrorBounded ? delayErrorBound : nil, judged: verdict.shortcomings)
         let outcome = Outcome(report: verdict.report, shortcomings: shortcomings, kept: keepsFiles ? evidence.files.root : nil)
         if let output {
@@ -78,7 +78,7 @@ extension LiveCommand.Outcome {
 
 extension LiveRun.Evidence {
     /// Converts the run's records into the input of `LiveEvaluator`.
-    var forJudge: LiveEvidence {
+    var forEvaluator: LiveEvidence {
         var evidence = LiveEvidence(scenario: plan.scenario, seed: plan.seed, faults: plan.faults, zero: zero)
         for life in lives {
             switch life.kind {

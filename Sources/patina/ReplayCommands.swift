@@ -47,7 +47,7 @@ struct SimShrink: ParsableCommand {
         command.executable = Environment.executable
         let outcome: ShrinkCommand.Outcome
         do {
-            if let out { try Places.prepare(file: out) }
+            if let out { try PathValidation.prepare(file: out) }
             outcome = try command.run { Output.error($0) }
             if let out { try outcome.write(to: out) }
         } catch {

@@ -68,7 +68,7 @@ struct SimWhy: ParsableCommand {
         do throws(ScenarioError) {
             if let misdeeds, let mutant = command.mutant { return try judge(misdeeds, of: mutant) }
             if lapse {
-                Output.line(try command.lapse() ?? "none")
+                Output.line(try command.violation() ?? "none")
                 return Output.flush()
             }
             guard !worker else {
@@ -77,14 +77,14 @@ struct SimWhy: ParsableCommand {
                     Output.flush()
                 }
             }
-            answer = try command.run { ticker.show("\($0.futures) forked runs, \($0.percent) % of the budget", isLast: false) }
+            answer = try command.run { ticker.show("\($0.forks) forked runs, \($0.percent) % of the budget", isLast: false) }
         } catch {
             throw Failure("\(error)", code: 2)
         }
         switch answer {
         case .holds(let advice): throw Failure(advice, code: 2)
         case .explained(let explanation):
-            ticker.show("\(explanation.cost.futures) forked runs, done", isLast: true)
+            ticker.show("\(explanation.cost.forks) forked runs, done", isLast: true)
             format.print(report: explanation.json) { for line in explanation.lines { Output.line(line) } }
             Output.flush()
         }
@@ -92,7 +92,7 @@ struct SimWhy: ParsableCommand {
 
     private func judge(_ steps: String, of mutant: Mutant) throws(ScenarioError) {
         let loaded = try Scenario.load(path: scenario.file, overrides: scenario.settings)
-        let truth = MutantMisdeeds(scenario: loaded, seed: seedOption.seed ?? loaded.seeds.first, mutant: mutant)
+        let truth = MutantGroundTruth(scenario: loaded, seed: seedOption.seed ?? loaded.seeds.first, mutant: mutant)
         for step in steps.split(separator: ",") { Output.line("\(truth.happened(at: Int(step) ?? 0))") }
         Output.flush()
     }

@@ -18,12 +18,12 @@ private func fired(_ name: String, _ count: UInt64) -> WorkerResult.Occurrence {
 
 @Suite struct SwarmGuideTests {
     @Test("guided swarm: a loan changes one choice and no other, and all loans of a seed give its draw")
-    func loans() throws {
+    func borrowedChoices() throws {
         let scenario = try Sample.scenario(adding: swarm)
         let choices = SwarmSpace(scenario).choices()
         #expect(choices.count == 3 + DrawnFaultKind.all.count + ChaosPoint.allCases.count)
-        #expect(scenario.drawn(seed: 1, loans: choices.map { SwarmLoan(choice: $0.key, seed: 2) }) == scenario.drawn(seed: 2))
-        var mixed = scenario.drawn(seed: 1, loans: [SwarmLoan(choice: SwarmChoice.value(path: ".link.0.loss").key, seed: 2)])
+        #expect(scenario.drawn(seed: 1, borrowedChoices: choices.map { BorrowedChoice(choice: $0.key, seed: 2) }) == scenario.drawn(seed: 2))
+        var mixed = scenario.drawn(seed: 1, borrowedChoices: [BorrowedChoice(choice: SwarmChoice.value(path: ".link.0.loss").key, seed: 2)])
         #expect(mixed.links == scenario.drawn(seed: 2).links && mixed.links != scenario.drawn(seed: 1).links)
         mixed.links = scenario.drawn(seed: 1).links
         #expect(mixed == scenario.drawn(seed: 1))
@@ -54,10 +54,10 @@ private func fired(_ name: String, _ count: UInt64) -> WorkerResult.Occurrence {
     private func draws(_ scenario: Scenario) -> [Scenario] {
         var guide = SwarmGuide(scenario: scenario, from: 1)
         return (UInt64(1)...64).map { seed in
-            let lenders = guide.propose(seed: seed)
-            guide.remember(lenders)
+            let sourceSeeds = guide.propose(seed: seed)
+            guide.remember(sourceSeeds)
             #expect(guide.corpusCount <= SwarmGuide.corpusMaximum)
-            return scenario.drawn(seed: seed, loans: guide.loans(lenders, seed: seed))
+            return scenario.drawn(seed: seed, borrowedChoices: guide.borrowedChoices(sourceSeeds, seed: seed))
         }
     }
 
@@ -77,13 +77,13 @@ private func fired(_ name: String, _ count: UInt64) -> WorkerResult.Occurrence {
     func never() throws {
         let scenario = try Sample.scenario("swarm.faults.kinds=0%", adding: swarm)
         var guide = SwarmGuide(scenario: scenario, from: 1)
-        let lenders = guide.propose(seed: 2)
-        let drawn = scenario.drawn(seed: 2, loans: guide.loans(lenders, seed: 2))
+        let sourceSeeds = guide.propose(seed: 2)
+        let drawn = scenario.drawn(seed: 2, borrowedChoices: guide.borrowedChoices(sourceSeeds, seed: 2))
         #expect(drawn.faults.allSatisfy { $0.id == "cut" } && !drawn.chaos.points.isEmpty)
         let orderly = try Sample.scenario("swarm.chaos.sites=0%", adding: swarm)
         guide = SwarmGuide(scenario: orderly, from: 1)
         let others = guide.propose(seed: 2)
-        #expect(!orderly.drawn(seed: 2, loans: guide.loans(others, seed: 2)).hasChaos)
+        #expect(!orderly.drawn(seed: 2, borrowedChoices: guide.borrowedChoices(others, seed: 2)).hasChaos)
     }
 }
 
@@ -140,8 +140,8 @@ private func fired(_ name: String, _ count: UInt64) -> WorkerResult.Occurrence {
 
     @Test("guided swarm: loans and fault counts survive their lines, and a damaged line is no request")
     func lines() throws {
-        for loans in [[], [SwarmLoan(choice: .max, seed: 0), SwarmLoan(choice: 1, seed: .max)]] {
-            let request = WorkerRequest(seed: 7, file: "/a b/c,d.toml", draws: true, loans: loans)
+        for borrowedChoices in [[], [BorrowedChoice(choice: .max, seed: 0), BorrowedChoice(choice: 1, seed: .max)]] {
+            let request = WorkerRequest(seed: 7, file: "/a b/c,d.toml", draws: true, borrowedChoices: borrowedChoices)
             #expect(WorkerRequest(line: request.line) == request)
         }
         for kind in ["", "guided,", "guided,1", "guided,1:x", "guided,1:2:3", "swarm,1:2"] {

@@ -109,9 +109,9 @@ import Testing
         #expect(report.valid && report.checks[1].detail.hasSuffix("violated a constraint"), "\(report.checks)")
     }
 
-    @Test("own SQL: a rule is not judged without writes, nor at rest while nodes differ")
+    @Test("own SQL: a rule is not evaluated without writes, nor at rest while nodes differ")
     func unjudged() throws {
-        #expect(try run(Self.harmless).checks[0].detail == "not judged: nothing was written")
+        #expect(try run(Self.harmless).checks[0].detail == "not evaluated: nothing was written")
         let result = try run(Self.insertion + Self.forever + Self.harmless).checks[0]
         #expect(!result.isJudged && result.detail.contains("do not have the same versions"))
     }

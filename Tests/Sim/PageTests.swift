@@ -117,10 +117,10 @@ extension String {
         let failing = try folder.run("failing", late)
         #expect(
             try failing.text(of: "verdict").hasPrefix(
-                "✗ A node did not receive earlier writes in time: node:0 lacks the transactions {1} of node:1.|"))
+                "✗ A node did not receive earlier writes in time: node:0 lacks versions {1} of node:1.|"))
         #expect(failing.split(separator: "<dt>version</dt>").count == 3)
         let apart = try folder.run("apart", late.replacing("caught-up", with: "converged"))
-        #expect(try apart.text(of: "verdict").contains("in time: 2 of 3 nodes differ from node:0 in which transactions they have.|"))
+        #expect(try apart.text(of: "verdict").contains("in time: the ledgers differ: 2 groups; 2 of 3 nodes"))
         // The first in the file begins to wait at the moment at which the other one fails.
         let second = "[[check]]\neventually = \"converged\"\nafter = \"1600ms\"\nwithin = \"100ms\"\n"
         let two = try folder.run("two", Folder.sound + second + late.dropFirst(Folder.sound.count))

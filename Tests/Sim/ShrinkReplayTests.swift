@@ -36,17 +36,18 @@ private func directory() throws -> String {
 
     @Test("shrink: reasons are what was seen, without times, numbers and nodes")
     func reasons() {
-        func violation(_ detail: String) -> Violation { Violation(WorkerResult.Failure(check: "it", detail: detail)) }
-        let details = [
-            "not within 6s after 14.000000s: the ledgers differ: 2 groups; node:0 has 73fc",
-            "not within 6s after 14.000000s: the rows differ",
-            "not within 6s after 14.000000s: no node is live", "at 20.000000s node:0 lacks versions that no live node has: {1-21}",
-            "at 20.000000s node:0 lacks versions that other nodes have: {1-21}", "3 times; first at 5.100000s node:1 suspects 10.0.0.2",
-            "3 times; first at 5.100000s node:1, pending-chunks",
+        func violation(_ observation: String, rows: [[String]] = []) -> Violation {
+            Violation(WorkerResult.Failure(check: "it", detail: "ignored", facts: FailureFacts(observation, rows: rows)))
+        }
+        let seen = [
+            "the ledgers differ: 2 groups; 1 of 3 nodes", "the rows differ", "no node is live",
+            "node:0 lacks versions that no live node has: {1-21}", "node:0 lacks versions that other nodes have: {1-21}",
+            "node:1 suspects 10.0.0.2", "node:1, pending-chunks",
         ]
-        #expect(Set(details.map(violation)).count == details.count)
-        #expect(violation(details[0]) == violation("not within 500ms after 3.250000s: the ledgers differ: 3 groups; node:2 has 0a1b"))
-        #expect(violation(details[3]) == violation("at 7.000000s node:3 lacks versions that no live node has: {4}"))
+        #expect(Set(seen.map { violation($0) }).count == seen.count)
+        #expect(violation(seen[0]) == violation("the ledgers differ: 3 groups; 4 of 5 nodes"))
+        #expect(violation(seen[3]) == violation("node:3 lacks versions that no live node has: {4}"))
+        #expect(violation("1 row", rows: [["a = 1"]]) == violation("2 rows", rows: [["a = 2"], ["a = 3"]]))
     }
 
     @Test("shrink: of two things that keep nodes apart the one is kept that the run failed with")

@@ -75,7 +75,7 @@ import Testing
         }
     }
 
-    @Test("sound nodes: a table that is dropped, and made again, is not judged, and the report says so")
+    @Test("sound nodes: a table that is dropped, and made again, is not evaluated, and the report says so")
     func droppedTable() throws {
         let report = try run(rollout(table("a TEXT"), "DROP TABLE IF EXISTS items;", table("a TEXT")))
         #expect(report.valid, "\(report.failures)")

@@ -93,7 +93,7 @@ private func temporaryFile(_ text: String) throws -> String {
         #expect(throws: JSONFailure.self) { try SwarmReport.merge([]) }
     }
 
-    @Test("swarm: checks that were not judged are counted, with the lowest seed, also over shards")
+    @Test("swarm: checks that were not evaluated are counted, with the lowest seed, also over shards")
     func unjudged() throws {
         let check = "[[check]]\nmetric = \"propagation.p99_ms\"\nat_most = 5\n"
         let idle = "format = 1\nname = \"idle\"\nabout = \"No write.\"\n[run]\nduration = \"1s\"\n[topology]\nnodes = 2\n" + check

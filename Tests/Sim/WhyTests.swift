@@ -16,25 +16,25 @@ import Testing
         let lost = try #require(journal.commits.first { $0.versions.isEmpty }).step
         let kept = try #require(journal.commits.first { !$0.versions.isEmpty }).step
         func fails(after steps: Int) -> Bool {
-            Future(kind: .calm, steps: steps, check: check, workMaximum: .max).outcome(of: run).objection != nil
+            ForkedRun(kind: .calm, steps: steps, check: check, workMaximum: .max).outcome(of: run).failure != nil
         }
         #expect(!fails(after: lost - 1))
         #expect(fails(after: lost))
-        #expect(FirstFlaw.find(from: lost, in: run, journal)?.step == lost)
-        let truth = MutantMisdeeds(scenario: scenario, seed: 1, mutant: .acknowledgedWithoutCommit)
+        #expect(FirstSymptom.find(from: lost, in: run, journal)?.step == lost)
+        let truth = MutantGroundTruth(scenario: scenario, seed: 1, mutant: .acknowledgedWithoutCommit)
         #expect([lost - 1, lost, kept].map(truth.happened) == [false, true, false])
     }
 
     @Test("why: futures that are given up are counted, and the explanation says so")
     func givenUp() throws {
         let run = FailingRun(scenario: try Sample.scenario(), seed: 1, mutant: .acknowledgedWithoutCommit)
-        let pool = FuturePool(run: run, file: "sample.toml", worker: nil, jobs: 1)
-        let explorer = Explorer(journal: RunJournal(run, check: nil), check: "", witness: nil, pool: pool, workOfRun: 1, budget: 1) { _ in }
-        #expect(try explorer.failures([(.open, 0, 0), (.open, 0, 1)]) == [false, false])
+        let pool = ForkPool(run: run, file: "sample.toml", worker: nil, jobs: 1)
+        let runner = ForkRunner(journal: RunJournal(run, check: nil), check: "", witness: nil, pool: pool, workOfRun: 1, budget: 1) { _ in }
+        #expect(try runner.failures([(.open, 0, 0), (.open, 0, 1)]) == [false, false])
         let points = [Explanation.Point(step: 0, at: .zero)]
         let explanation = Explanation(
             scenario: "", seed: 1, check: "", objection: "", witness: nil, candidates: [], open: points, calm: points, faults: [],
-            cost: explorer.cost, reproduction: "")
+            cost: runner.cost, reproduction: "")
         #expect(explanation.lines.contains { $0.contains("2 of them were abandoned") })
         #expect(explanation.json.contains("\"futures_given_up\": 2"))
     }
@@ -49,30 +49,32 @@ import Testing
         let journal = RunJournal(run, check: nil)
         let commit = try #require(journal.commits.first { $0.endsProcess })
         #expect(journal.commits.contains { $0.transactions.count > 1 })
-        var words = StepWords(run, journal)
+        var words = StepDescriber(run, journal)
         let text = words.words(at: commit.step)
         #expect(text.hasPrefix("node:0 began a commit with a write") && text.contains("was down") && !text.contains("more"), "\(text)")
     }
 
     @Test("why: a witness is the first row or its first column, and is not found in a longer value")
     func witness() throws {
-        let objection = "at 2s the invariant is violated on node:1, 2 rows: (seat = 1, n = 2), (seat = 3, n = 2)"
-        let witness = try #require(Witness(objection: objection, isWhole: false))
+        let rows = [["seat = 1", "n = 2"], ["seat = 3", "n = 2"]]
+        let witness = try #require(Witness(rows: rows, isWhole: false))
         #expect(witness.words == "seat = 1")
-        #expect(witness.isShown(in: "2 rows: (seat = 0, n = 2), (seat = 1, n = 3)"))
-        #expect(!witness.isShown(in: "1 row: (seat = 12, n = 2)"))
-        #expect(Witness(objection: objection, isWhole: true)?.words == "seat = 1, n = 2")
-        #expect(Witness(objection: "node:1 cannot run the query", isWhole: true) == nil)
+        #expect(witness.isAmong([["seat = 0", "n = 2"], ["seat = 1", "n = 3"]]))
+        #expect(!witness.isAmong([["seat = 12", "n = 2"]]))
+        let whole = try #require(Witness(rows: rows, isWhole: true))
+        #expect(whole.words == "seat = 1, n = 2" && whole.isAmong(rows) && !whole.isAmong([["seat = 1", "n = 3"]]))
+        #expect(Witness(rows: [], isWhole: true) == nil)
     }
 
     @Test("why: a future and its outcome pass to a worker and back, whatever a check is called")
     func lines() throws {
-        let future = Future(kind: .omitting, steps: 7, number: 3, until: .zero + .seconds(2), check: "a \"b\"\nc", workMaximum: 9)
-        #expect(!future.line.contains("\n"))
-        #expect(try Future(line: future.line) == future)
-        for outcome in [Future.Outcome(work: 4, isGivenUp: true), Future.Outcome(objection: "x\n\\", work: 5)] {
-            #expect(try Future.Outcome(line: outcome.line) == outcome)
+        let forked = ForkedRun(kind: .omitting, steps: 7, number: 3, until: .zero + .seconds(2), check: "a \"b\"\nc", workMaximum: 9)
+        #expect(!forked.line.contains("\n"))
+        #expect(try ForkedRun(line: forked.line) == forked)
+        let failures = [ForkedRun.Failure(), ForkedRun.Failure(exceedsUpperBound: true, rows: [["a = 'x\n\\'", "b = 1"], ["a = 2"]])]
+        for outcome in [ForkedRun.Outcome(work: 4, isGivenUp: true)] + failures.map({ ForkedRun.Outcome(failure: $0, work: 5) }) {
+            #expect(try ForkedRun.Outcome(line: outcome.line) == outcome)
         }
-        #expect(throws: JSONFailure.self) { try Future(line: "[\"calm\"]") }
+        #expect(throws: JSONFailure.self) { try ForkedRun(line: "[\"calm\"]") }
     }
 }

@@ -8,7 +8,7 @@ import PatinaProtocol
 /// process is killed.
 actor AgentFleet {
     /// A change of a process's state, which its own event log cannot record.
-    struct LifeEvent: Sendable {
+    struct ProcessEvent: Sendable {
         enum Kind: Sendable { case started, ended, paused, resumed }
 
         let node: Int
@@ -16,7 +16,7 @@ actor AgentFleet {
         let kind: Kind
     }
 
-    private enum Patience {
+    private enum Timeouts {
         /// For an agent to respond over HTTP.
         static let start: Duration = .seconds(60)
         /// For an agent to exit after SIGTERM. Agents promise five seconds.
@@ -41,7 +41,7 @@ actor AgentFleet {
     private var slowing: [Int: Task<Void, any Error>] = [:]
     /// Agents whose files were corrupted, and which may therefore exit by themselves.
     private var damaged: Set<Int> = []
-    private(set) var lives: [LifeEvent] = []
+    private(set) var lives: [ProcessEvent] = []
     /// Unexpected exits and other failures that no fault caused.
     private(set) var incidents: [String] = []
     private var isEnding = false
@@ -87,7 +87,7 @@ actor AgentFleet {
             throw LiveError("cannot start agent \(node): \(error)")
         }
         children[node] = child
-        lives.append(LifeEvent(node: node, at: Monotonic.now, kind: .started))
+        lives.append(ProcessEvent(node: node, at: Monotonic.now, kind: .started))
     }
 
     /// Starts an agent from a thread that lives as long as the agent. The agent receives SIGCONT when that thread exits (see `Scheduling`),
@@ -124,19 +124,19 @@ actor AgentFleet {
 
     private func waitUntilReady(_ node: Int) async throws {
         let client = AgentClient(address: addresses.bound(node))
-        let deadline = Monotonic.now + Patience.start
+        let deadline = Monotonic.now + Timeouts.start
         while (try? await client.health()) == nil {
             try Task.checkCancellation()
             if children[node]?.hasEnded ?? true { throw LiveError("agent \(node) exited during startup:\n\(files.endOfLog(node))") }
             guard Monotonic.now < deadline else {
-                throw LiveError("agent \(node) did not respond within \(Patience.start.components.seconds) s:\n\(files.endOfLog(node))")
+                throw LiveError("agent \(node) did not respond within \(Timeouts.start.components.seconds) s:\n\(files.endOfLog(node))")
             }
-            try await Task.sleep(for: Patience.poll)
+            try await Task.sleep(for: Timeouts.poll)
         }
     }
 
     private func ended(_ node: Int, _ how: String, at now: Instant) {
-        lives.append(LifeEvent(node: node, at: now, kind: .ended))
+        lives.append(ProcessEvent(node: node, at: now, kind: .ended))
         guard let child = children[node], child.hasEnded, expected.remove(child.identifier) == nil, !isEnding, !damaged.contains(node)
         else { return }
         incidents.append("node:\(node) \(how) unexpectedly; last lines of its log:\n\(files.endOfLog(node))")
@@ -173,14 +173,14 @@ actor AgentFleet {
         pausedBy[node] += 1
         guard pausedBy[node] == 1, let child = children[node], !child.hasEnded else { return }
         child.signal(SIGSTOP)
-        lives.append(LifeEvent(node: node, at: Monotonic.now, kind: .paused))
+        lives.append(ProcessEvent(node: node, at: Monotonic.now, kind: .paused))
     }
 
     func resume(_ node: Int) {
         pausedBy[node] -= 1
         guard pausedBy[node] == 0, let child = children[node], !child.hasEnded else { return }
         child.signal(SIGCONT)
-        lives.append(LifeEvent(node: node, at: Monotonic.now, kind: .resumed))
+        lives.append(ProcessEvent(node: node, at: Monotonic.now, kind: .resumed))
     }
 
     /// Runs `body` while the agent's process, if any, is stopped.
@@ -190,10 +190,10 @@ actor AgentFleet {
         guard let child = children[node], !child.hasEnded else { return try body() }
         child.signal(SIGSTOP)
         defer { if pausedBy[node] == 0 { child.signal(SIGCONT) } }
-        let deadline = Monotonic.now + Patience.stop
+        let deadline = Monotonic.now + Timeouts.stop
         while !child.hasEnded, !Self.isStopped(child.identifier) {
             guard Monotonic.now < deadline else {
-                throw LiveError("agent \(node) did not stop within \(Patience.stop.components.seconds) s of SIGSTOP")
+                throw LiveError("agent \(node) did not stop within \(Timeouts.stop.components.seconds) s of SIGSTOP")
             }
             usleep(200)
         }
@@ -235,7 +235,7 @@ actor AgentFleet {
                 await self?.hold(node)
                 try await Task.sleep(for: time, tolerance: .zero)
                 await self?.letRun(node)
-                try await Task.sleep(for: Patience.slice, tolerance: .zero)
+                try await Task.sleep(for: Timeouts.slice, tolerance: .zero)
             }
         }
     }
@@ -261,7 +261,7 @@ actor AgentFleet {
             child.signal(gracefully ? SIGCONT : SIGKILL)
         }
         let deadline = Task {
-            try await Task.sleep(for: Patience.end)
+            try await Task.sleep(for: Timeouts.end)
             for child in running { child.signal(SIGKILL) }
         }
         for child in running { _ = await child.waitUntilEnded() }

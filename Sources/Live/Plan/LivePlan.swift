@@ -45,7 +45,7 @@ struct LivePlan: Sendable {
         let root = Random(seed: seed)
         self.scenario = scenario
         self.seed = seed
-        try Self.demandAgents(scenario)
+        try Self.validateScenario(scenario)
         faults = FaultPlan(scenario: scenario, random: root.fork("faults"))
         network = NetworkTimeline(faults)
         processes = try ProcessStep.all(of: faults, scenario)
@@ -60,7 +60,7 @@ struct LivePlan: Sendable {
             let own = random.fork("host", UInt64(index))
             var choices = own.fork("choices")
             let machine = settings[index].machine
-            try Self.demandMachine(machine, of: index, scenario)
+            try Self.validateMachine(machine, of: index, scenario)
             let limit = machine.clockSkew
             var drift = own.fork("drift")
             drifts.append(machine.clockDrift > 0 ? drift.below(2 * machine.clockDrift + 1) - machine.clockDrift : 0)
@@ -75,7 +75,7 @@ struct LivePlan: Sendable {
     /// A network model that makes the same random choices as the simulator's.
     func makeNetwork() -> Network { Network(scenario: scenario, random: Random(seed: seed).fork("link")) }
 
-    private static func demandAgents(_ scenario: Scenario) throws(LiveError) {
+    private static func validateScenario(_ scenario: Scenario) throws(LiveError) {
         let file = scenario.file
         guard scenario.topology.nodes <= LoopbackPlan.agentsMaximum else {
             throw LiveError(
@@ -110,7 +110,7 @@ struct LivePlan: Sendable {
     }
 
     /// Agents support every protocol setting, but only those machine settings that can be applied to a real machine.
-    private static func demandMachine(_ machine: NodeSettings.Machine, of node: Int, _ scenario: Scenario) throws(LiveError) {
+    private static func validateMachine(_ machine: NodeSettings.Machine, of node: Int, _ scenario: Scenario) throws(LiveError) {
         let key: (name: String, reason: String)? =
             if machine.hasDisk {
                 ("disk.simulated", DiskFault.needsOwnDisk)

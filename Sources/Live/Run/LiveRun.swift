@@ -13,7 +13,7 @@ struct LiveRun: Sendable {
         /// When the scenario began, by the clock of this machine.
         let zero: Instant
         let relay: RelayReport
-        let lives: [AgentFleet.LifeEvent]
+        let lives: [AgentFleet.ProcessEvent]
         let incidents: [String]
         let workload: WorkloadDriver.Result
         let rules: SQLCheckTracker
@@ -76,7 +76,7 @@ struct LiveRun: Sendable {
         progress("all agents are ready; running the scenario for \(plan.scenario.duration.components.seconds) s")
         let end = zero + plan.scenario.duration
         let workload = WorkloadDriver(scenario: plan.scenario, addresses: relay.plan, clocks: clocks)
-        let rules = RuleDriver(plan: plan, fleet: fleet, addresses: relay.plan)
+        let rules = SQLCheckDriver(plan: plan, fleet: fleet, addresses: relay.plan)
         let driver = FaultDriver(plan: plan, fleet: fleet, files: files, addresses: relay.plan, clocks: clocks)
         let lateness = try await withThrowingTaskGroup(of: Duration?.self) { group in
             group.addTask { try await driver.run(zero: zero) }

@@ -10,7 +10,7 @@ struct TableDump: Sendable {
     var failure: String?
 
     /// The timeout of one query.
-    private static let patience: Duration = .seconds(30)
+    private static let timeout: Duration = .seconds(30)
 
     /// The tables of all agents that are running.
     static func all(_ plan: LivePlan, _ addresses: LoopbackPlan, running: [Int]) async -> [TableDump?] {
@@ -29,7 +29,7 @@ struct TableDump: Sendable {
 
     private static func rows(of table: WorkloadTable, at address: Address) async throws -> [[Value]] {
         var client = AgentClient(address: address)
-        client.timeout = patience
+        client.timeout = timeout
         let columns = (table.keys + table.values).map { WorkloadTable.quote($0.name) }.joined(separator: ", ")
         let keys = table.keys.map { WorkloadTable.quote($0.name) }.joined(separator: ", ")
         return try await client.query("SELECT \(columns) FROM \(WorkloadTable.quote(table.name)) ORDER BY \(keys)").all().map(\.values)

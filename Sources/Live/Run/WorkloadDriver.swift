@@ -87,7 +87,7 @@ final class WorkloadDriver: Sendable {
             let rows = zip(transaction.rows, reply.results).filter { $0.1.rowsAffected > 0 }.map(\.0)
             outcome = .acknowledged(actor: reply.actor, version: reply.version, rows: rows)
         } catch {
-            if let own = transaction.own, let reason = error.objection {
+            if let own = transaction.own, let reason = error.rejection {
                 result.withLock { $0.tally.refused(own, by: transaction.node, at: .zero + (Monotonic.now - zero), reason) }
             }
             switch error {

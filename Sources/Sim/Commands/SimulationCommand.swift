@@ -97,7 +97,7 @@ public enum SimulationCommand {
         } catch {
             throw ScenarioError(file: directory, line: nil, message: "cannot create the directory: \(error.reason)")
         }
-        try Places.requireWritable(directory)
+        try PathValidation.requireWritable(directory)
     }
 
     static func write(_ text: String, to path: String) throws(ScenarioError) { try write(Array(text.utf8), to: path) }

@@ -19,8 +19,10 @@ extension Simulation {
             guard case .metric(let name, let atMost?, _) = check, let value = ReportMetrics.counts[name]?.value(referee.metrics) else {
                 return nil
             }
-            let (valid, detail) = MetricBound.judge(value, atMost: atMost, atLeast: nil)
-            return valid ? nil : SimulationReport.CheckResult(name: check.name, valid: false, detail: "\(detail) as early as \(clock.now)")
+            guard let facts = MetricBound.judge(value, atMost: atMost, atLeast: nil).facts else { return nil }
+            var result = SimulationReport.CheckResult(name: check.name, valid: false, detail: "\(facts.observation) as early as \(clock.now)")
+            result.facts = facts
+            return result
         }
     }
 
@@ -51,7 +53,7 @@ extension Simulation {
     }
 
     /// The violation that an SQL check would report if it were evaluated now.
-    package func objection(of rule: SQLCheck) -> String? {
+    package func violation(of rule: SQLCheck) -> FailureFacts? {
         var alone = scenario
         alone.rules = [rule]
         alone.rules[0].timing = .always(after: TimeAnchor(.beginning))
@@ -64,6 +66,6 @@ extension Simulation {
             }
             board.judge(index, at: clock.now)
         }
-        return board.results(in: self, hasWrites: true).first { !$0.valid }?.detail
+        return board.results(in: self, hasWrites: true).first { !$0.valid }?.facts
     }
 }

@@ -63,6 +63,8 @@ public struct SimulationReport: Hashable, Sendable {
         public var isJudged = true
         /// For a failed SQL check, the results of the nodes.
         package var answers: RuleAnswers?
+        /// Set if a check of the scenario failed. The implicit checks have only a `detail`.
+        package var facts: FailureFacts?
 
         package init(name: String, valid: Bool, detail: String, occurrences: UInt64? = nil, mustOccur: Bool = false, isJudged: Bool = true)
         {

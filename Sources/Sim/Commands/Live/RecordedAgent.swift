@@ -4,7 +4,7 @@ import PatinaSimEngine
 /// The state of one agent across all of its processes, reconstructed from the event logs of a live run.
 package final class RecordedAgent: ObservedNode {
     package let index: Int
-    var process: RecordedLife? { didSet { lastLife = process?.number ?? lastLife } }
+    var process: RecordedProcess? { didSet { lastLife = process?.number ?? lastLife } }
     /// The number of its newest process so far.
     private(set) var lastLife = 0
     package var upSince = Instant.zero

@@ -86,7 +86,7 @@ public struct NodeReplay {
         case .header: preconditionFailure("the reader accepts only one header")
         case .step(let step):
             steps += 1
-            if let reason = contract.objection(to: step.event) { throw .impossible(step: steps, event: step.event, reason: reason) }
+            if let reason = contract.violation(to: step.event) { throw .impossible(step: steps, event: step.event, reason: reason) }
             node.handle(step.event, now: step.now, into: &effects)
             var replayed: [Effect] = []
             replayed.reserveCapacity(effects.items.count)
@@ -143,7 +143,7 @@ private struct EngineContract {
         }
     }
 
-    mutating func objection(to event: Event) -> String? {
+    mutating func violation(to event: Event) -> String? {
         switch event {
         case .stored(let token, let result):
             guard let index = out.firstIndex(where: { $0.token == token }) else {

@@ -67,7 +67,7 @@ public struct RecordingReplay: Sendable {
             switch error {
             case .impossible(let step, let event, _):
                 // All earlier effects matched, so the log itself is invalid.
-                log.verdict = .unreadable("\(error): \(EventWords.of(event)) (event \(step))")
+                log.verdict = .unreadable("\(error): \(EventDescription.of(event)) (event \(step))")
             case .unreadable, .noHeader, .log: log.verdict = .unreadable("\(error)")
             }
         }
@@ -76,14 +76,14 @@ public struct RecordingReplay: Sendable {
 
     private static func difference(_ step: NodeReplay.Step, header: EventLogHeader) -> RecordingReport.Difference {
         var difference = RecordingReport.Difference(
-            event: step.number, instant: step.now, since: step.now - header.start, words: EventWords.of(step.event))
-        let replayed = step.replayed.map { EventWords.of($0) }
+            event: step.number, instant: step.now, since: step.now - header.start, words: EventDescription.of(step.event))
+        let replayed = step.replayed.map { EventDescription.of($0) }
         switch step.recorded {
         case .digest(_, let count):
             difference.recorded = ["\(count) effects, recorded only as a digest"]
             difference.replayed = Array(replayed.prefix(effectsMaximum))
         case .whole(let effects):
-            let recorded = effects.map { EventWords.of($0) }
+            let recorded = effects.map { EventDescription.of($0) }
             let same = zip(effects, step.replayed).prefix { $0 == $1 }.count
             difference.equalEffects = same
             difference.recorded = Array(recorded.dropFirst(same).prefix(effectsMaximum))
@@ -144,7 +144,7 @@ public struct RecordingReplay: Sendable {
         guard let last = recent.last else { return ["there is no event in this log"] }
         var lines = ["stopped after event \(last.number), \(words(last.now - start)) after the beginning, at \(last.now)"]
         lines += ["what happened before:"] + recent.map { line($0, start: start) }
-        lines += ["", "effects of the last event:"] + last.replayed.prefix(effectsMaximum).map { "  \(EventWords.of($0))" }
+        lines += ["", "effects of the last event:"] + last.replayed.prefix(effectsMaximum).map { "  \(EventDescription.of($0))" }
         if last.replayed.count > effectsMaximum { lines.append("  and \(last.replayed.count - effectsMaximum) more") }
         lines += ["", "the node:"] + state(of: replay.node)
         lines += ["", "what happens next:"]
@@ -156,7 +156,7 @@ public struct RecordingReplay: Sendable {
     }
 
     private static func line(_ step: NodeReplay.Step, start: Instant) -> String {
-        "  event \(step.number) at \(words(step.now - start)): \(EventWords.of(step.event))\(step.isEqual ? "" : " (DIFFERENT)")"
+        "  event \(step.number) at \(words(step.now - start)): \(EventDescription.of(step.event))\(step.isEqual ? "" : " (DIFFERENT)")"
     }
 
     private static func state(of node: borrowing Node) -> [String] {

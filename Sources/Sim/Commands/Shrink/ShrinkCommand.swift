@@ -131,17 +131,9 @@ extension ShrinkCommand.Size {
 /// A failed check together with its cause. One check can fail for several reasons, and shrinking must not switch to a different bug.
 struct Violation: Hashable {
     let check: String
-    /// The first words of what was seen, without names of nodes and numbers, and without when and how often.
-    let reason: [Substring]
+    let signature: String
 
-    init(_ failure: WorkerResult.Failure) {
-        check = failure.check
-        let words = failure.detail.split { !$0.isLetter && !$0.isNumber && $0 != "." }
-        // Times and digests have digits; what a checker saw stands behind the last word about time.
-        let opening = ["not", "within", "after", "times", "first", "at"]
-        let seen = words.drop { word in opening.contains(String(word)) || word.contains(where: \.isNumber) }
-        reason = Array(seen.filter { $0 != "node" && !$0.contains(where: \.isNumber) }.prefix(4))
-    }
+    init(_ failure: WorkerResult.Failure) { (check, signature) = (failure.check, failure.signature) }
 }
 
 extension WorkerResult {

@@ -23,7 +23,7 @@ struct GuidedSearch {
         guidance = SwarmReport.Guidance(directory: directory)
     }
 
-    func loans(ofFailure seed: UInt64) -> [SwarmLoan]? { failed.first { $0.seed == seed }?.loans }
+    func borrowedChoices(ofFailure seed: UInt64) -> [BorrowedChoice]? { failed.first { $0.seed == seed }?.borrowedChoices }
 
     /// Continues until all seeds have run, or `done` returns false.
     ///
@@ -35,8 +35,8 @@ struct GuidedSearch {
             let size = min(count - finished, max(Self.generationSize.lowerBound, min(Self.generationSize.upperBound, finished / 8)))
             let start = first.seed + finished
             let draws = (start..<(start + size)).map { guide.propose(seed: $0) }
-            let requests = zip(start..<(start + size), draws).map { seed, lenders in
-                WorkerRequest(seed: seed, file: first.file, draws: true, mutant: first.mutant, loans: guide.loans(lenders, seed: seed))
+            let requests = zip(start..<(start + size), draws).map { seed, sourceSeeds in
+                WorkerRequest(seed: seed, file: first.file, draws: true, mutant: first.mutant, borrowedChoices: guide.borrowedChoices(sourceSeeds, seed: seed))
             }
             var waiting = requests[...]
             var results = [WorkerResult?](repeating: nil, count: requests.count)
@@ -58,13 +58,13 @@ struct GuidedSearch {
         return nil
     }
 
-    private mutating func take(_ result: WorkerResult, of request: WorkerRequest, _ lenders: SwarmGuide.Lenders) {
+    private mutating func take(_ result: WorkerResult, of request: WorkerRequest, _ sourceSeeds: SwarmGuide.SourceSeeds) {
         // A failed run does not become a parent, because similar runs would report the same failure again.
         guard result.valid else {
             if failed.count < SwarmReport.failuresMaximum { failed.append(request) }
             return
         }
-        guide.remember(lenders)
+        guide.remember(sourceSeeds)
         guard coverage.add(result.faults + result.chaos) else { return }
         guidance.states = coverage.states
         guidance.discoveries += 1

@@ -53,7 +53,7 @@ public struct SwarmCommand: Sendable {
     /// - Throws: when the scenario cannot be read, a directory cannot be written, no worker can be started, or a guided swarm has shards
     ///   or nothing to vary.
     public func run(progress: (Progress) -> Void) throws(ScenarioError) -> SwarmReport {
-        if executable != nil { try Places.requireRereadable(file) }
+        if executable != nil { try PathValidation.requireRereadable(file) }
         let scenario = try Scenario.load(path: file, overrides: overrides)
         let first = from ?? scenario.seeds.first
         var count = count
@@ -66,7 +66,7 @@ public struct SwarmCommand: Sendable {
         }
         var search = isGuided ? try guidedSearch(of: scenario, from: first, count: count) : nil
         if let directory { try SimulationCommand.prepare(directory) }
-        if let search { try Places.requireWritable(search.guidance.directory) }
+        if let search { try PathValidation.requireWritable(search.guidance.directory) }
         var report = SwarmReport(
             scenario: scenario.name, scenarioHash: scenario.hash, file: file, overrides: overrides, from: first, count: count,
             shards: [shard.number], shardCount: shard.of)
@@ -99,7 +99,7 @@ public struct SwarmCommand: Sendable {
         if let directory { try SimulationCommand.write(report.json, to: "\(directory)/swarm.json") }
         guard let folder = report.guidance?.directory ?? directory else { return report }
         for (place, failure) in report.failures.enumerated() where isGuided || place < Self.foldersMaximum {
-            let drawn = scenario.drawn(seed: failure.seed, loans: search?.loans(ofFailure: failure.seed) ?? [])
+            let drawn = scenario.drawn(seed: failure.seed, borrowedChoices: search?.borrowedChoices(ofFailure: failure.seed) ?? [])
             try keep(failure, of: drawn, in: folder, isRecorded: place < Self.foldersMaximum)
         }
         return report

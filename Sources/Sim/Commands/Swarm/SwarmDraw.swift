@@ -4,14 +4,14 @@ import PatinaSimScenario
 extension Scenario {
     /// The scenario as a swarm runs it with one seed: every parameter listed in `[swarm]` is randomised deterministically from the seed. An
     /// invalid combination, such as a timeout longer than its period, is retried. After 20 attempts the file's own values are used.
-    public func drawn(seed: UInt64) -> Scenario { drawn(seed: seed, loans: []) }
+    public func drawn(seed: UInt64) -> Scenario { drawn(seed: seed, borrowedChoices: []) }
 
     /// The same, but some choices are taken from other seeds.
-    func drawn(seed: UInt64, loans: [SwarmLoan]) -> Scenario {
+    func drawn(seed: UInt64, borrowedChoices: [BorrowedChoice]) -> Scenario {
         guard swarm != SwarmSettings() else { return self }
         let space = SwarmSpace(self)
         for attempt in UInt64(0)..<20 {
-            if let scenario = space.draw(seed: seed, loans: loans, attempt: attempt) { return scenario }
+            if let scenario = space.draw(seed: seed, borrowedChoices: borrowedChoices, attempt: attempt) { return scenario }
         }
         return space.base
     }
@@ -105,7 +105,7 @@ struct SwarmDraw {
         guard settings.faults != nil, case .table(var entries) = document else { return document }
         var added: [DocumentValue] = []
         let breaksDisks = scenario.node.machine.synchronous == .full && !scenario.sharesVersions
-        for kind in DrawnFaultKind.all + (breaksDisks ? DrawnFaultKind.disks : []) { addStrikes(of: kind, to: &added) }
+        for kind in DrawnFaultKind.all + (breaksDisks ? DrawnFaultKind.disks : []) { addOccurrences(of: kind, to: &added) }
         guard !added.isEmpty else { return document }
         if let place = entries.firstIndex(where: { $0.key == "fault" }), case .array(let present) = entries[place].value {
             entries[place].value = .array(present + added)
@@ -116,7 +116,7 @@ struct SwarmDraw {
         return .table(entries)
     }
 
-    func addStrikes(of kind: DrawnFaultKind, to added: inout [DocumentValue]) {
+    func addOccurrences(of kind: DrawnFaultKind, to added: inout [DocumentValue]) {
         let first = scenario.warmup.nanoseconds / 1_000_000_000
         let last = (scenario.duration - scenario.drain).nanoseconds / 1_000_000_000
         var random = stream(.fault(kind: kind.name))

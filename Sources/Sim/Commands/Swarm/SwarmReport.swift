@@ -76,6 +76,10 @@ public struct SwarmReport: Hashable, Sendable {
         public var seeds: UInt64
     }
 
+    /// The standard name of `Strikes`.
+    public typealias Firings = Strikes
+
+    /// How often one chaos point fired over all seeds.
     public struct Strikes: Hashable, Sendable {
         public var point: String
         /// The number of seeds in which it was enabled, and in which it fired.
@@ -110,8 +114,8 @@ public struct SwarmReport: Hashable, Sendable {
         for occurrence in result.occurrences where occurrence.count > 0 {
             if let place = coverage.firstIndex(where: { $0.check == occurrence.check }) { coverage[place].seeds += 1 }
         }
-        for struck in result.chaos {
-            add(Strikes(point: struck.check, on: 1, seeds: struck.count > 0 ? 1 : 0, count: struck.count))
+        for fired in result.chaos {
+            add(Strikes(point: fired.check, on: 1, seeds: fired.count > 0 ? 1 : 0, count: fired.count))
         }
         // Two checks may have one name.
         for (place, each) in result.unjudged.enumerated() where !result.unjudged[..<place].contains(where: { $0.check == each.check }) {

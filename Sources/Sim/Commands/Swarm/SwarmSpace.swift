@@ -34,7 +34,7 @@ enum SwarmChoice: Hashable {
 }
 
 /// A choice that a run takes from another seed. Any combination of borrowed choices could also occur in an unguided swarm.
-struct SwarmLoan: Hashable {
+struct BorrowedChoice: Hashable {
     /// `SwarmChoice.key`.
     var choice: UInt64
     var seed: UInt64
@@ -42,7 +42,7 @@ struct SwarmLoan: Hashable {
     var text: String { "\(choice):\(seed)" }
 }
 
-extension SwarmLoan {
+extension BorrowedChoice {
     init?(text: Substring) {
         let numbers = text.split(separator: ":", omittingEmptySubsequences: false).map { UInt64($0) }
         guard numbers.count == 2, let choice = numbers[0], let seed = numbers[1] else { return nil }
@@ -77,12 +77,12 @@ struct SwarmSpace {
     }
 
     /// Nil if the result is not a valid scenario.
-    func draw(seed: UInt64, loans: [SwarmLoan], attempt: UInt64 = 0) -> Scenario? {
+    func draw(seed: UInt64, borrowedChoices: [BorrowedChoice], attempt: UInt64 = 0) -> Scenario? {
         var draw = drawing { choice in
             let key = choice.key
-            return choice.stream(seed: loans.first { $0.choice == key }?.seed ?? seed, attempt: attempt)
+            return choice.stream(seed: borrowedChoices.first { $0.choice == key }?.seed ?? seed, attempt: attempt)
         }
-        draw.often = dividing.filter { point in loans.contains { $0.choice == SwarmChoice.often(point: point.name).key } }
+        draw.often = dividing.filter { point in borrowedChoices.contains { $0.choice == SwarmChoice.often(point: point.name).key } }
         return try? ScenarioReader(document: draw.apply(), source: DocumentSource(file: base.file, locator: KeyLocator(""))).read()
     }
 
@@ -115,7 +115,7 @@ struct SwarmSpace {
             guard let kind = DrawnFaultKind.all.first(where: { $0.name == name }) ?? DrawnFaultKind.disks.first(where: { $0.name == name })
             else { return 0 }
             var strikes: [DocumentValue] = []
-            drawing { [random] _ in random }.addStrikes(of: kind, to: &strikes)
+            drawing { [random] _ in random }.addOccurrences(of: kind, to: &strikes)
             return strikes.count
         }
     }

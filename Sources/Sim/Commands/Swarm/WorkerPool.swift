@@ -18,7 +18,7 @@ struct WorkerPool {
     var overrides: [String]
     var jobs: Int
     /// A run that takes longer is killed and counts as failed.
-    var patience: Duration = .seconds(900)
+    var timeout: Duration = .seconds(900)
 
     /// The maximum number of workers.
     static let jobsMaximum = 256
@@ -93,10 +93,10 @@ struct WorkerPool {
     /// The result of a slot's run; nil while it is under way.
     private func look(at slot: inout Slot, isReady: Bool) -> WorkerResult? {
         if !isReady {
-            guard SimulationCommand.monotonicNanoseconds() - slot.startedAt > patience.nanoseconds else { return nil }
+            guard SimulationCommand.monotonicNanoseconds() - slot.startedAt > timeout.nanoseconds else { return nil }
             slot.isDead = true
             _ = slot.process.finish(kill: true)
-            return WorkerResult(failing: "the run ends", "the run was killed after \(Quantity.print(patience))")
+            return WorkerResult(failing: "the run ends", "the run was killed after \(Quantity.print(timeout))")
         }
         switch slot.process.receive() {
         case .nothingYet: return nil

@@ -14,20 +14,20 @@ struct WorkerRequest: Hashable {
     /// The bug to inject into all nodes.
     var mutant: Mutant?
     /// In a guided swarm, the choices that are drawn from other seeds.
-    var loans: [SwarmLoan]?
+    var borrowedChoices: [BorrowedChoice]?
 
     /// One line of the protocol between a pool and its workers.
     var line: String {
-        let kind = loans.map { (["guided"] + $0.map(\.text)).joined(separator: ",") } ?? (draws ? "swarm" : "plain")
+        let kind = borrowedChoices.map { (["guided"] + $0.map(\.text)).joined(separator: ",") } ?? (draws ? "swarm" : "plain")
         return "\(kind) \(seed) \(mutant?.rawValue ?? "-") \(file)"
     }
 
-    init(seed: UInt64, file: String, draws: Bool, mutant: Mutant? = nil, loans: [SwarmLoan]? = nil) {
+    init(seed: UInt64, file: String, draws: Bool, mutant: Mutant? = nil, borrowedChoices: [BorrowedChoice]? = nil) {
         self.seed = seed
         self.file = file
         self.draws = draws
         self.mutant = mutant
-        self.loans = loans
+        self.borrowedChoices = borrowedChoices
     }
 
     /// Nil for a line that no pool writes.
@@ -35,11 +35,11 @@ struct WorkerRequest: Hashable {
         let parts = line.split(separator: " ", maxSplits: 3, omittingEmptySubsequences: false)
         guard parts.count == 4, let seed = UInt64(parts[1]), !parts[3].isEmpty else { return nil }
         let words = parts[0].split(separator: ",", omittingEmptySubsequences: false)
-        let loans = words[0] == "guided" ? words.dropFirst().compactMap { SwarmLoan(text: $0) } : nil
-        guard loans?.count == words.count - 1 || ["swarm", "plain"].contains(parts[0]) else { return nil }
+        let borrowedChoices = words[0] == "guided" ? words.dropFirst().compactMap { BorrowedChoice(text: $0) } : nil
+        guard borrowedChoices?.count == words.count - 1 || ["swarm", "plain"].contains(parts[0]) else { return nil }
         let mutant = Mutant(rawValue: String(parts[2]))
         guard mutant != nil || parts[2] == "-" else { return nil }
-        self.init(seed: seed, file: String(parts[3]), draws: parts[0] != "plain", mutant: mutant, loans: loans)
+        self.init(seed: seed, file: String(parts[3]), draws: parts[0] != "plain", mutant: mutant, borrowedChoices: borrowedChoices)
     }
 }
 
@@ -48,6 +48,8 @@ struct WorkerResult: Hashable {
     struct Failure: Hashable {
         var check: String
         var detail: String
+        /// Equal for failures of one check that have the same cause. See `Violation`.
+        var signature = ""
     }
 
     struct Occurrence: Hashable {
@@ -81,7 +83,7 @@ struct WorkerResult: Hashable {
         events = report.events
         simulated = report.simulatedTime
         let failed = report.checks.filter { !$0.valid && !(isVaried && $0.name == SimulationReport.idleFaultsCheck) }
-        failures = failed.map { Failure(check: $0.name, detail: $0.detail) }
+        failures = failed.map { Failure(check: $0.name, detail: $0.detail, facts: $0.facts) }
         unjudged = report.checks.filter { !$0.isJudged }.map { Failure(check: $0.name, detail: $0.detail) }
         judgedNothing = !unjudged.isEmpty && unjudged.count == report.checks.count
         occurrences = report.checks.filter(\.mustOccur).map { Occurrence(check: $0.name, count: $0.occurrences ?? 0) }
@@ -92,12 +94,13 @@ struct WorkerResult: Hashable {
     /// The check name under which a crashed worker is reported.
     static let deadProcess = "the process survives"
 
-    init(failing check: String, _ detail: String) { failures = [Failure(check: check, detail: detail)] }
+    init(failing check: String, _ detail: String) { failures = [Failure(check: check, detail: detail, facts: nil)] }
 
     /// One line of JSON.
     var line: String {
         func details(_ checks: [Failure]) -> String {
-            checks.map { "[\(IndentedJSONWriter.quote($0.check)),\(IndentedJSONWriter.quote($0.detail))]" }.joined(separator: ",")
+            checks.map { "[\([$0.check, $0.detail, $0.signature].map(IndentedJSONWriter.quote).joined(separator: ","))]" }
+                .joined(separator: ",")
         }
         func pairs(_ occurrences: [Occurrence]) -> String {
             occurrences.map { "[\(IndentedJSONWriter.quote($0.check)),\($0.count)]" }.joined(separator: ",")
@@ -125,8 +128,8 @@ struct WorkerResult: Hashable {
         var checks: [Failure] = []
         for pair in try document.elements() {
             let words = try pair.elements()
-            guard words.count == 2 else { throw JSONFailure("a check and its detail are not a pair") }
-            checks.append(Failure(check: try words[0].string(), detail: try words[1].string()))
+            guard words.count == 3 else { throw JSONFailure("expected a check, its detail and its signature") }
+            checks.append(Failure(check: try words[0].string(), detail: try words[1].string(), signature: try words[2].string()))
         }
         return checks
     }
@@ -139,6 +142,15 @@ struct WorkerResult: Hashable {
             pairs.append(Occurrence(check: try words[0].string(), count: try words[1].whole()))
         }
         return pairs
+    }
+}
+
+extension WorkerResult.Failure {
+    /// Any rows that violate an SQL check count as the same cause. Other failures are bucketed like crash reports, by the first words of
+    /// the observation without node names and numbers. Signatures are only compared with each other, so the wording is free to change.
+    init(check: String, detail: String, facts: FailureFacts?) {
+        let words = (facts?.observation ?? detail).split(separator: " ").filter { !$0.contains(where: \.isNumber) }
+        self.init(check: check, detail: detail, signature: facts?.rows.isEmpty == false ? "rows" : words.prefix(4).joined(separator: " "))
     }
 }
 
@@ -163,7 +175,7 @@ public enum SwarmWorker {
         do throws(ScenarioError) {
             var scenario = try Scenario.load(path: request.file, overrides: overrides)
             let isVaried = !request.draws || scenario.swarm != SwarmSettings()
-            if request.draws { scenario = scenario.drawn(seed: request.seed, loans: request.loans ?? []) }
+            if request.draws { scenario = scenario.drawn(seed: request.seed, borrowedChoices: request.borrowedChoices ?? []) }
             return WorkerResult(Simulation(scenario: scenario, seed: request.seed, mutant: request.mutant).run(), isVaried: isVaried)
         } catch {
             return WorkerResult(failing: "the scenario is understood", error.description)

@@ -21,24 +21,24 @@ enum Counterpart {
 
     /// The maximum number of transactions to try omitting, and the numbers of forked runs for screening, the control and the result.
     private static let trialsMaximum = 12
-    private static let futures = (glance: 2, control: 8, reported: 16)
+    private static let forks = (glance: 2, control: 8, reported: 16)
 
     /// Nil when no transaction stands out.
     static func find(
-        of commit: RunJournal.Commit, in run: FailingRun, _ explorer: Explorer
+        of commit: RunJournal.Commit, in run: FailingRun, _ runner: ForkRunner
     ) throws(ScenarioError) -> (step: Int, finding: Explanation.Finding)? {
-        let journal = explorer.journal
-        let suspects = suspects(of: commit, in: run, explorer)
-        for suspect in suspects.prefix(trialsMaximum) where explorer.hasBudget() {
-            func failing(_ kind: Future.Kind, _ numbers: Range<Int>) throws(ScenarioError) -> Int {
-                try explorer.failures(numbers.map { (kind, suspect.step - 1, $0) }, until: journal.steps[commit.step].at).count { $0 }
+        let journal = runner.journal
+        let suspects = suspects(of: commit, in: run, runner)
+        for suspect in suspects.prefix(trialsMaximum) where runner.hasBudget() {
+            func failing(_ kind: ForkedRun.Kind, _ numbers: Range<Int>) throws(ScenarioError) -> Int {
+                try runner.failures(numbers.map { (kind, suspect.step - 1, $0) }, until: journal.steps[commit.step].at).count { $0 }
             }
-            guard try failing(.omitting, 0..<futures.glance) == 0 else { continue }
+            guard try failing(.omitting, 0..<forks.glance) == 0 else { continue }
             // A narrow race disappears whichever transaction is omitted.
-            if !suspect.isRelated, try failing(.shaken, 0..<futures.control) < futures.control { continue }
+            if !suspect.isRelated, try failing(.shaken, 0..<forks.control) < forks.control { continue }
             var point = Explanation.Point(step: suspect.step, at: journal.steps[suspect.step].at)
-            point.futures = futures.reported
-            point.failed = try failing(.omitting, futures.glance..<futures.reported)
+            point.forks = forks.reported
+            point.failed = try failing(.omitting, forks.glance..<forks.reported)
             if point.percent <= 100 - JumpSearch.certain { return (suspect.step, .needed(without: point)) }
         }
         // If one transaction is omitted, another may take its place.
@@ -46,16 +46,16 @@ enum Counterpart {
     }
 
     /// Sorted by weight, and then latest first.
-    private static func suspects(of commit: RunJournal.Commit, in run: FailingRun, _ explorer: Explorer) -> [Suspect] {
+    private static func suspects(of commit: RunJournal.Commit, in run: FailingRun, _ runner: ForkRunner) -> [Suspect] {
         let simulation = run.begin()
         simulation.advance(steps: commit.step - 1)
         let known = simulation.hosts[commit.node].ledger ?? VersionLedger()
         let own = parameters(of: commit)
-        let witness = explorer.witness?.firstColumn
-        let suspects = explorer.journal.commits.filter { $0.step < commit.step && !$0.versions.isEmpty }.map { other in
+        let witness = runner.witness?.firstColumn
+        let suspects = runner.journal.commits.filter { $0.step < commit.step && !$0.versions.isEmpty }.map { other in
             let theirs = parameters(of: other)
             let wasRead = theirs.contains { one in own.contains { $0.value == one.value && $0.name.hasPrefix("read.") } }
-            let isWitness = theirs.contains { witness?.hasSuffix(" = \(StepWords.words($0.value))") == true }
+            let isWitness = theirs.contains { witness?.hasSuffix(" = \(StepDescriber.words($0.value))") == true }
             return Suspect(
                 step: other.step, isRelated: wasRead || isWitness || theirs.contains(where: own.contains), wasRead: wasRead,
                 isUnheard: !known.isComplete(other.writer, other.versions.lowerBound))

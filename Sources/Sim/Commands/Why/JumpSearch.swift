@@ -1,14 +1,15 @@
 import PatinaProtocol
 import PatinaSimEngine
+import PatinaSimMeasures
 import PatinaSimReport
 import PatinaSimScenario
 
 /// Executes forked runs, decides which of them reproduce the failure, and tracks their cost against the budget.
-final class Explorer {
+final class ForkRunner {
     let journal: RunJournal
     let check: String
     let witness: Witness?
-    private let pool: FuturePool
+    private let pool: ForkPool
     private let progress: (WhyCommand.Progress) -> Void
     /// The cost of the original run.
     private let workOfRun: Int
@@ -18,7 +19,7 @@ final class Explorer {
     private static let overrun = 8
 
     init(
-        journal: RunJournal, check: String, witness: Witness?, pool: FuturePool, workOfRun: Int, budget: Int,
+        journal: RunJournal, check: String, witness: Witness?, pool: ForkPool, workOfRun: Int, budget: Int,
         progress: @escaping (WhyCommand.Progress) -> Void
     ) {
         (self.journal, self.check, self.witness, self.pool) = (journal, check, witness, pool)
@@ -34,23 +35,23 @@ final class Explorer {
     }
 
     /// Whether each forked run fails. An `open` fork may fail with any row; all others must fail with the witness.
-    func failures(_ futures: [(kind: Future.Kind, steps: Int, number: Int)], until: Instant = .zero) throws(ScenarioError) -> [Bool] {
+    func failures(_ forks: [(kind: ForkedRun.Kind, steps: Int, number: Int)], until: Instant = .zero) throws(ScenarioError) -> [Bool] {
         // For a metric with two bounds, too small and too large are different failures.
-        let isExcess = journal.failure?.detail.contains(MetricBound.excess) == true
+        let isExcess = journal.failure?.facts?.exceedsUpperBound == true
         let outcomes = try pool.outcomes(
-            of: futures.map {
-                Future(
+            of: forks.map {
+                ForkedRun(
                     kind: $0.kind, steps: $0.steps, number: UInt64($0.number), until: until, check: check,
                     workMaximum: Self.overrun * workOfRun)
             })
-        cost.futures += outcomes.count
+        cost.forks += outcomes.count
         cost.died += outcomes.count(where: \.hasDied)
         cost.givenUp += outcomes.count(where: \.isGivenUp)
         cost.work += outcomes.reduce(0) { $0 + ($1.hasDied ? workOfRun : $1.work) }
-        progress(WhyCommand.Progress(futures: cost.futures, percent: min(100, cost.work / max(1, cost.budget / 100))))
-        return zip(futures, outcomes).map { future, outcome in
-            guard let objection = outcome.objection, objection.contains(MetricBound.excess) == isExcess else { return false }
-            return future.kind == .open || witness?.isShown(in: objection) != false
+        progress(WhyCommand.Progress(forks: cost.forks, percent: min(100, cost.work / max(1, cost.budget / 100))))
+        return zip(forks, outcomes).map { forked, outcome in
+            guard let failure = outcome.failure, failure.exceedsUpperBound == isExcess else { return false }
+            return forked.kind == .open || witness?.isAmong(failure.rows) != false
         }
     }
 }
@@ -60,8 +61,8 @@ final class Explorer {
 struct JumpSearch {
     typealias Point = Explanation.Point
 
-    private let explorer: Explorer
-    private let kind: Future.Kind
+    private let runner: ForkRunner
+    private let kind: ForkedRun.Kind
     /// Ascending. The last is the failure itself.
     private(set) var points: [Point]
 
@@ -72,11 +73,11 @@ struct JumpSearch {
     /// Points that are measured before any is chosen.
     private static let grid = 4
     /// The numbers of forked runs for an intermediate point, a close decision, a reported point and a small jump.
-    private static let futures = (glance: 4, close: 12, reported: 16, small: 32)
+    private static let forks = (glance: 4, close: 12, reported: 16, small: 32)
 
-    init(_ explorer: Explorer, kind: Future.Kind) {
-        (self.explorer, self.kind) = (explorer, kind)
-        let journal = explorer.journal
+    init(_ runner: ForkRunner, kind: ForkedRun.Kind) {
+        (self.runner, self.kind) = (runner, kind)
+        let journal = runner.journal
         points = [Point(step: journal.last, at: journal.steps[journal.last].at, isFact: true)]
     }
 
@@ -89,18 +90,18 @@ struct JumpSearch {
     }
 
     /// Measures the failure rate with different random choices from the start.
-    mutating func measureBeginning() throws(ScenarioError) { try measure([0], futures: Self.futures.reported) }
+    mutating func measureBeginning() throws(ScenarioError) { try measure([0], forks: Self.forks.reported) }
 
     /// - Parameter percent: the share of the budget that may be spent up to this point.
     mutating func narrow(percent: Int) throws(ScenarioError) {
-        guard points[0].percent < Self.certain, explorer.hasBudget(percent: percent) else { return }
-        try measure((1...Self.grid).map { explorer.journal.last * $0 / (Self.grid + 1) }, futures: Self.futures.glance)
-        while let (before, after) = unsettled, explorer.hasBudget(percent: percent) {
-            let wanted = Self.futures(between: before, and: after)
-            if [before, after].contains(where: { !$0.isFact && $0.futures < wanted }) {
-                try measure([before.step, after.step], futures: wanted)
+        guard points[0].percent < Self.certain, runner.hasBudget(percent: percent) else { return }
+        try measure((1...Self.grid).map { runner.journal.last * $0 / (Self.grid + 1) }, forks: Self.forks.glance)
+        while let (before, after) = unsettled, runner.hasBudget(percent: percent) {
+            let wanted = Self.forks(between: before, and: after)
+            if [before, after].contains(where: { !$0.isFact && $0.forks < wanted }) {
+                try measure([before.step, after.step], forks: wanted)
             } else {
-                try measure([middle(before.step, after.step)], futures: Self.futures.glance)
+                try measure([middle(before.step, after.step)], forks: Self.forks.glance)
             }
         }
     }
@@ -108,8 +109,8 @@ struct JumpSearch {
     /// The highest jump that needs more samples. After a jump from nearly 0 to nearly 100 percent, the others do not matter.
     private var unsettled: (before: Point, after: Point)? {
         for (before, after) in jumps.prefix(Self.jumpsMaximum) {
-            let wanted = Self.futures(between: before, and: after)
-            guard after.step == before.step + 1, [before, after].allSatisfy({ $0.isFact || $0.futures >= wanted }) else {
+            let wanted = Self.forks(between: before, and: after)
+            guard after.step == before.step + 1, [before, after].allSatisfy({ $0.isFact || $0.forks >= wanted }) else {
                 return (before, after)
             }
             if after.percent >= Self.certain, before.percent < Self.jump { return nil }
@@ -117,33 +118,33 @@ struct JumpSearch {
         return nil
     }
 
-    private static func futures(between before: Point, and after: Point) -> Int {
+    private static func forks(between before: Point, and after: Point) -> Int {
         let rise = after.percent - before.percent
-        if rise < 50 { return futures.small }
-        if after.step == before.step + 1 { return futures.reported }
-        return rise < 75 ? futures.close : futures.glance
+        if rise < 50 { return forks.small }
+        if after.step == before.step + 1 { return forks.reported }
+        return rise < 75 ? forks.close : forks.glance
     }
 
     /// Most jumps are at a commit or a fault, so bisect on those steps first.
     private func middle(_ low: Int, _ high: Int) -> Int {
-        let landmarks = explorer.journal.landmarks.filter { $0 > low && $0 <= high }
+        let landmarks = runner.journal.landmarks.filter { $0 > low && $0 <= high }
         guard !landmarks.isEmpty else { return (low + high) / 2 }
         return min(landmarks[(landmarks.count - 1) / 2], high - 1)
     }
 
     /// Adds forked runs at these steps until each has `count` of them.
-    private mutating func measure(_ steps: [Int], futures count: Int) throws(ScenarioError) {
-        var asked: [(kind: Future.Kind, steps: Int, number: Int)] = []
+    private mutating func measure(_ steps: [Int], forks count: Int) throws(ScenarioError) {
+        var asked: [(kind: ForkedRun.Kind, steps: Int, number: Int)] = []
         for step in steps where !asked.contains(where: { $0.steps == step }) {
             if !points.contains(where: { $0.step == step }) {
-                points.insert(Point(step: step, at: explorer.journal.steps[step].at), at: points.count { $0.step < step })
+                points.insert(Point(step: step, at: runner.journal.steps[step].at), at: points.count { $0.step < step })
             }
-            guard let point = points.first(where: { $0.step == step }), !point.isFact, point.futures < count else { continue }
-            asked += (point.futures..<count).map { (kind, step, $0) }
+            guard let point = points.first(where: { $0.step == step }), !point.isFact, point.forks < count else { continue }
+            asked += (point.forks..<count).map { (kind, step, $0) }
         }
-        for (future, hasFailed) in zip(asked, try explorer.failures(asked)) {
-            guard let place = points.firstIndex(where: { $0.step == future.steps }) else { continue }
-            points[place].futures += 1
+        for (forked, hasFailed) in zip(asked, try runner.failures(asked)) {
+            guard let place = points.firstIndex(where: { $0.step == forked.steps }) else { continue }
+            points[place].forks += 1
             if hasFailed { points[place].failed += 1 }
         }
     }

@@ -35,7 +35,7 @@ package struct WhyCommand {
     private static let calmShare = 60
 
     package struct Progress {
-        package let futures: Int
+        package let forks: Int
         /// Of the budget.
         package let percent: Int
     }
@@ -56,10 +56,10 @@ package struct WhyCommand {
     }
 
     private func answer(progress: @escaping (Progress) -> Void) throws(ScenarioError) -> Answer {
-        if executable != nil { try Places.requireRereadable(file) }
+        if executable != nil { try PathValidation.requireRereadable(file) }
         let run = try load()
         if let directory { try SimulationCommand.prepare(directory) }
-        let pool = FuturePool(run: run, file: file, worker: executable.map { ($0, workerArguments(run.seed)) }, jobs: jobs)
+        let pool = ForkPool(run: run, file: file, worker: executable.map { ($0, workerArguments(run.seed)) }, jobs: jobs)
         let most = budget / Self.runsMinimum
         let work = try rehearse(in: pool, workMaximum: most)
         let journal = RunJournal(run, check: check, workMaximum: most)
@@ -71,17 +71,12 @@ package struct WhyCommand {
         }
         guard let failure = journal.failure else { return .holds(advice(run, others: journal.others)) }
         let rule = run.scenario.rules.first { $0.name == failure.name }
-        let witness = rule.flatMap { rule in
-            if case .always = rule.timing {
-                Witness(objection: failure.detail, isWhole: true)
-            } else {
-                Witness(objection: failure.detail, isWhole: false)
-            }
-        }
-        let explorer = Explorer(
+        let isWhole = if case .always? = rule?.timing { true } else { false }
+        let witness = Witness(rows: failure.facts?.rows ?? [], isWhole: isWhole)
+        let runner = ForkRunner(
             journal: journal, check: failure.name, witness: witness, pool: pool,
             workOfRun: work, budget: budget, progress: progress)
-        let explanation = try explain(failure, rule: rule, of: run, explorer)
+        let explanation = try explain(failure, rule: rule, of: run, runner)
         if let directory {
             try SimulationCommand.write(explanation.json, to: "\(directory)/why.json")
             try SimulationCommand.write(explanation.html, to: "\(directory)/why.html")
@@ -93,19 +88,19 @@ package struct WhyCommand {
     ///
     /// - Parameter answer: is called in a child process, and must have written the line when it returns.
     package func serve(answer: (String) -> Void) throws(ScenarioError) {
-        var trunk = Trunk(try load())
+        var trunk = ForkServer(try load())
         while let line = readLine() {
-            guard let future = try? Future(line: line) else { return answer("cannot parse the request \(line)") }
+            guard let forked = try? ForkedRun(line: line) else { return answer("cannot parse the request \(line)") }
             // The pool detects a crashed fork by the exit of this worker.
-            guard trunk.branch(future, answer: { answer($0.line) }) else { return }
+            guard trunk.branch(forked, answer: { answer($0.line) }) else { return }
         }
     }
 
     /// The first violated liveness obligation, whether or not a check fails. `scripts/measure/why.py` uses it to count false alarms.
-    package func lapse() throws(ScenarioError) -> String? {
+    package func violation() throws(ScenarioError) -> String? {
         let run = try load()
-        do throws(Lapse.Divergence) {
-            return try Lapse.find(in: run, RunJournal(run, check: check)).map { "step \($0.step): \($0.words)" }
+        do throws(LivenessViolation.Divergence) {
+            return try LivenessViolation.find(in: run, RunJournal(run, check: check)).map { "step \($0.step): \($0.words)" }
         } catch {
             return "step \(error.step): the inspection changed the run"
         }
@@ -126,8 +121,8 @@ package struct WhyCommand {
 
     /// Executes the run in a worker, where a crash is harmless, and returns its cost. A run that exceeds the maximum may still fail
     /// earlier.
-    private func rehearse(in pool: FuturePool, workMaximum: Int) throws(ScenarioError) -> Int {
-        let outcome = try pool.outcomes(of: [Future(kind: .same, workMaximum: workMaximum)])[0]
+    private func rehearse(in pool: ForkPool, workMaximum: Int) throws(ScenarioError) -> Int {
+        let outcome = try pool.outcomes(of: [ForkedRun(kind: .same, workMaximum: workMaximum)])[0]
         guard !outcome.hasDied else {
             throw ScenarioError(
                 file: file, line: nil,
@@ -146,10 +141,10 @@ package struct WhyCommand {
     }
 
     private func explain(
-        _ failure: SimulationReport.CheckResult, rule: SQLCheck?, of run: FailingRun, _ explorer: Explorer
+        _ failure: SimulationReport.CheckResult, rule: SQLCheck?, of run: FailingRun, _ runner: ForkRunner
     ) throws(ScenarioError) -> Explanation {
-        let journal = explorer.journal
-        var (open, calm) = (JumpSearch(explorer, kind: .open), JumpSearch(explorer, kind: .calm))
+        let journal = runner.journal
+        var (open, calm) = (JumpSearch(runner, kind: .open), JumpSearch(runner, kind: .calm))
         try open.measureBeginning()
         try calm.measureBeginning()
         try calm.narrow(percent: open.points[0].percent < JumpSearch.certain ? Self.calmShare : 100)
@@ -157,21 +152,21 @@ package struct WhyCommand {
         var counterpart: (step: Int, finding: Explanation.Finding)?
         if rule != nil, let decisive, decisive.after.step == decisive.before.step + 1, let commit = journal.commit(at: decisive.after.step)
         {
-            counterpart = try Counterpart.find(of: commit, in: run, explorer)
+            counterpart = try Counterpart.find(of: commit, in: run, runner)
         }
         try open.narrow(percent: 100)
 
         let start = (decisive ?? open.jumps.first)?.after.step ?? 1
         let flaw =
             if let rule {
-                FirstFlaw.find(of: rule, witness: explorer.witness, from: start, in: run, journal)
+                FirstSymptom.find(of: rule, witness: runner.witness, from: start, in: run, journal)
             } else {
-                FirstFlaw.find(from: start, in: run, journal)
+                FirstSymptom.find(from: start, in: run, journal)
             }
         var findings: [(step: Int, finding: Explanation.Finding)] = []
         findings += open.jumps.prefix(1).map { ($0.after.step, .likely(before: $0.before, after: $0.after)) }
         findings += calm.jumps.prefix(1).map { ($0.after.step, .decided(before: $0.before, after: $0.after)) }
-        if let lapse = try? Lapse.find(in: run, journal) { findings.append((lapse.step, .neglected(lapse.words))) }
+        if let violation = try? LivenessViolation.find(in: run, journal) { findings.append((violation.step, .neglected(violation.words))) }
         if let counterpart { findings.append(counterpart) }
         if let flaw { findings.append((flaw.step, .shows(flaw.words))) }
         if rule == nil, let flaw, let origin = journal.origin(of: flaw.step) { findings.append((origin, .setsOff)) }
@@ -182,15 +177,15 @@ package struct WhyCommand {
         for jump in open.jumps.dropFirst() where jump.after.step == jump.before.step + 1 {
             findings.append((jump.after.step, .likely(before: jump.before, after: jump.after)))
         }
-        return explanation(failure, findings, open: open.points, calm: calm.points, of: run, explorer)
+        return explanation(failure, findings, open: open.points, calm: calm.points, of: run, runner)
     }
 
     /// - Parameter findings: the most important first.
     private func explanation(
         _ failure: SimulationReport.CheckResult, _ findings: [(step: Int, finding: Explanation.Finding)], open: [Explanation.Point],
-        calm: [Explanation.Point], of run: FailingRun, _ explorer: Explorer
+        calm: [Explanation.Point], of run: FailingRun, _ runner: ForkRunner
     ) -> Explanation {
-        let journal = explorer.journal
+        let journal = runner.journal
         var candidates: [Explanation.Candidate] = []
         for (step, finding) in findings {
             if let known = candidates.firstIndex(where: { $0.step == step }) {
@@ -199,13 +194,13 @@ package struct WhyCommand {
                 candidates.append(Explanation.Candidate(step: step, at: journal.steps[step].at, node: journal.steps[step].node, finding))
             }
         }
-        var words = StepWords(run, journal)
+        var words = StepDescriber(run, journal)
         for index in candidates.indices.sorted(by: { candidates[$0].step < candidates[$1].step }) {
             candidates[index].event = words.words(at: candidates[index].step)
             candidates[index].findings = candidates[index].findings.map { finding in
                 switch finding {
                 case .shows(let flaw): .shows(words.readable(flaw))
-                case .neglected(let duty): .neglected(words.readable(duty))
+                case .neglected(let obligation): .neglected(words.readable(obligation))
                 case .likely, .decided, .needed, .unheard, .setsOff: finding
                 }
             }
@@ -214,9 +209,9 @@ package struct WhyCommand {
         let end = journal.steps[journal.last].at
         return Explanation(
             scenario: run.scenario.name, seed: run.seed, check: failure.name, objection: words.readable(failure.detail),
-            witness: explorer.witness?.words, candidates: candidates, open: open, calm: calm,
+            witness: runner.witness?.words, candidates: candidates, open: open, calm: calm,
             faults: journal.strikes.filter { $0.start <= end }.map {
                 Explanation.TimedAction(id: run.scenario.faults[$0.fault].id, from: $0.start, to: min($0.end ?? end, end))
-            }, cost: explorer.cost, reproduction: again + (mutant.map { " --mutant \($0.rawValue)" } ?? ""))
+            }, cost: runner.cost, reproduction: again + (mutant.map { " --mutant \($0.rawValue)" } ?? ""))
     }
 }

@@ -1,24 +1,21 @@
-/// The first row that a rule objects to: what tells this failure from others of the same check.
+/// The first row that violates an SQL check. It distinguishes this failure from other failures of the same check.
 struct Witness {
-    /// `seat = 1, guests = 2`
-    let words: String
-    /// `seat = 1`
-    let firstColumn: String
-    /// As an objection has it, with the signs around it.
-    private let pattern: String
+    /// The cells that must match, each as `column = value`.
+    private let cells: [String]
 
-    /// Nil for an objection that shows no row.
+    /// Nil if there is no row.
     ///
-    /// - Parameter isWhole: false: its first column alone counts, because the others may be sums of all that was written until the end.
-    init?(objection: String, isWhole: Bool) {
-        guard let opening = objection.firstRange(of: " row: (") ?? objection.firstRange(of: " rows: (") else { return nil }
-        let rows = objection[opening.upperBound...]
-        guard let equals = rows.firstRange(of: " = "), let first = rows[equals.upperBound...].firstIndex(where: { $0 == "," || $0 == ")" }),
-            let last = rows.firstRange(of: "), (")?.lowerBound ?? rows.lastIndex(of: ")")
-        else { return nil }
-        let end = isWhole ? last : first
-        (words, firstColumn, pattern) = (String(rows[..<end]), String(rows[..<first]), "(" + rows[...end])
+    /// - Parameter isWhole: if false, only the first column counts, because the others may be sums of everything written until the end.
+    init?(rows: [[String]], isWhole: Bool) {
+        guard let row = rows.first, !row.isEmpty else { return nil }
+        cells = isWhole ? row : [row[0]]
     }
 
-    func isShown(in objection: String) -> Bool { objection.contains(pattern) }
+    /// For example `seat = 1, guests = 2`.
+    var words: String { cells.joined(separator: ", ") }
+
+    /// For example `seat = 1`.
+    var firstColumn: String { cells[0] }
+
+    func isAmong(_ rows: [[String]]) -> Bool { rows.contains { $0.starts(with: cells) } }
 }

@@ -25,7 +25,7 @@ package enum Agreement {
         guard let first = nodes.first, let other = nodes.first(where: { $0.digest != first.digest }) else { return nil }
         let groups = Set(nodes.map(\.digest)).count
         let minority = nodes.count(where: { $0.digest != first.digest })
-        return "\(what) differ: \(groups) groups; node:\(first.node) has \(first.digest), node:\(other.node) has \(other.digest), "
-            + "\(minority) of \(nodes.count) nodes differ from node:\(first.node)"
+        return "\(what) differ: \(groups) groups; \(minority) of \(nodes.count) nodes, including node:\(other.node), "
+            + "differ from node:\(first.node)"
     }
 }

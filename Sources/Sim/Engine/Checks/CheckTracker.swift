@@ -27,14 +27,15 @@ package struct CheckTracker {
     package struct Verdict {
         package let valid: Bool
         package let detail: String
+        var facts: FailureFacts?
     }
 
     private var entries: [Entry] = []
     /// The number of occurrences of each occasion, and a description of the first.
     private var counts = [UInt64](repeating: 0, count: Check.Occasion.allCases.count)
-    private var firsts = [String?](repeating: nil, count: Check.Occasion.allCases.count)
+    private var firsts = [FailureFacts?](repeating: nil, count: Check.Occasion.allCases.count)
     /// Occurrences by check, for checks that have their own grace period or condition.
-    private var declarations: [Int: (count: UInt64, first: String)] = [:]
+    private var declarations: [Int: (count: UInt64, first: FailureFacts)] = [:]
     /// The occasions that some check forbids.
     private let forbidden: [Check.Occasion]
     /// The checks that have a condition, with the occasion they apply to.
@@ -90,7 +91,7 @@ package struct CheckTracker {
     package mutating func occurred(inCheck check: Int, at now: Instant, _ detail: String) {
         if case .never = entries[check].check { violation(at: now) }
         let known = declarations[check]
-        declarations[check] = ((known?.count ?? 0) + 1, known?.first ?? "\(now) \(detail)")
+        declarations[check] = ((known?.count ?? 0) + 1, known?.first ?? FailureFacts(detail, at: now))
     }
 
     /// The metric checks that measure only the versions matching a condition.
@@ -104,7 +105,7 @@ package struct CheckTracker {
         let index = occasion.ordinal
         counts[index] += 1
         if firsts[index] == nil {
-            firsts[index] = "\(now) \(detail())"
+            firsts[index] = FailureFacts(detail(), at: now)
             if forbidden.contains(occasion) { violation(at: now) }
         }
     }
@@ -122,7 +123,7 @@ package struct CheckTracker {
     package mutating func declaredDown(check: Int, at now: Instant, _ detail: @autoclosure () -> String) {
         violation(at: now)
         let known = declarations[check]
-        declarations[check] = ((known?.count ?? 0) + 1, known?.first ?? "\(now) \(detail())")
+        declarations[check] = ((known?.count ?? 0) + 1, known?.first ?? FailureFacts(detail(), at: now))
     }
 
     private mutating func violation(at now: Instant) { firstViolation = firstViolation ?? now }
@@ -136,7 +137,7 @@ package struct CheckTracker {
     package mutating func violated(_ invariant: Check.Invariant, at now: Instant, _ detail: String) {
         for index in entries.indices where entries[index].verdict == nil {
             if case .always(invariant) = entries[index].check {
-                entries[index].verdict = Verdict(valid: false, detail: "at \(now) \(detail)")
+                entries[index].verdict = Verdict(valid: false, detail: "at \(now) \(detail)", facts: FailureFacts(detail, at: now))
                 violation(at: now)
             }
         }
@@ -195,7 +196,8 @@ package struct CheckTracker {
                 violation(at: now)
                 entries[index].verdict = Verdict(
                     valid: false,
-                    detail: "not within \(Quantity.print(window.upperBound - window.lowerBound)) after \(window.lowerBound): \(obstacle)")
+                    detail: "not within \(Quantity.print(window.upperBound - window.lowerBound)) after \(window.lowerBound): \(obstacle)",
+                    facts: FailureFacts(obstacle, at: now))
             }
         } else {
             entries[index].verdict = Verdict(valid: true, detail: "\(Instant.zero + (now - window.lowerBound)) after \(window.lowerBound)")
@@ -214,28 +216,31 @@ package struct CheckTracker {
         entries.enumerated().map { index, entry in
             var result = SimulationReport.CheckResult(name: entry.name, valid: true, detail: "", occurrences: nil)
             if case .sometimes = entry.check { result.mustOccur = true }
+            result.facts = entry.verdict?.facts
             switch entry.check {
             case .always:
                 result.valid = entry.verdict?.valid ?? true
                 result.isJudged = entry.verdict != nil || entry.inconclusiveReason == nil
-                result.detail = entry.verdict?.detail ?? entry.inconclusiveReason.map { "not judged: \($0)" } ?? "passed at every check"
+                result.detail = entry.verdict?.detail ?? entry.inconclusiveReason.map { "not evaluated: \($0)" } ?? "passed at every check"
             case .eventually(_, let after, _):
                 result.valid = entry.verdict?.valid ?? (entry.window == nil)
                 result.isJudged = entry.inconclusiveReason == nil
                 result.detail =
-                    entry.verdict?.detail ?? entry.inconclusiveReason.map { "not judged: \(after.text): \($0)" }
+                    entry.verdict?.detail ?? entry.inconclusiveReason.map { "not evaluated: \(after.text): \($0)" }
                     ?? (entry.window == nil ? "\(after.text) is not reached in this run" : entry.reason)
             case .never(.declaredDown, let grace):
                 let found = declarations[index]
                 result.valid = found == nil
+                result.facts = found?.first
                 result.occurrences = found?.count ?? 0
                 result.detail =
-                    found.map { "\($0.count) times; first at \($0.first)" }
+                    found.map { Self.detail(count: $0.count, first: $0.first) }
                     ?? "no live node was declared down after being reachable for \(Quantity.print(grace))"
             case .never where entry.condition != nil:
                 result.valid = declarations[index] == nil
+                result.facts = declarations[index]?.first
                 result.occurrences = declarations[index]?.count ?? 0
-                result.detail = declarations[index].map { "\($0.count) times; first at \($0.first)" } ?? "never occurred"
+                result.detail = declarations[index].map { Self.detail(count: $0.count, first: $0.first) } ?? "never occurred"
             case .sometimes where entry.condition != nil:
                 let count = declarations[index]?.count ?? 0
                 result.occurrences = count
@@ -245,7 +250,8 @@ package struct CheckTracker {
                 let count = counts[occasion.ordinal]
                 result.valid = count == 0
                 result.occurrences = count
-                result.detail = count == 0 ? "never occurred" : "\(count) times; first at \(firsts[occasion.ordinal] ?? "")"
+                result.facts = firsts[occasion.ordinal]
+                result.detail = result.facts.map { Self.detail(count: count, first: $0) } ?? "never occurred"
             case .sometimes(let occasion):
                 let count = counts[occasion.ordinal]
                 result.occurrences = count
@@ -253,15 +259,20 @@ package struct CheckTracker {
                     count == 0 ? "did not occur in this run; it must occur with at least one of the scenario's seeds" : "\(count) times"
             case .metric(let name, let atMost, let atLeast):
                 let value = entry.condition == nil ? metrics.first { $0.name == name }?.value ?? 0 : Self.value(of: name, entry.latencies)
-                (result.valid, result.detail) = MetricBound.judge(value, atMost: atMost, atLeast: atLeast)
+                (result.valid, result.detail, result.facts) = MetricBound.judge(value, atMost: atMost, atLeast: atLeast)
                 if value == 0, Self.hasNoSample(name, entry.condition == nil ? metrics : [], entry.latencies) {
                     result.isJudged = !result.valid
-                    result.detail = result.valid ? "not judged: nothing was measured" : "nothing was measured: \(result.detail)"
+                    result.detail = result.valid ? "not evaluated: nothing was measured" : "nothing was measured: \(result.detail)"
+                    result.facts = result.valid ? nil : FailureFacts(result.detail)
                 }
             case .only: preconditionFailure("conditions are unwrapped in the initializer")
             }
             return result
         }
+    }
+
+    private static func detail(count: UInt64, first: FailureFacts) -> String {
+        "\(count) times; first at \(first.moment ?? .zero) \(first.observation)"
     }
 
     /// The results that are already final in the middle of a run.
@@ -292,15 +303,18 @@ package struct CheckTracker {
 
 /// Compares a metric with the `at_most` and `at_least` bounds of a check.
 package enum MetricBound {
-    /// The words that mark a value as too large in a check's detail.
-    package static let excess = " is more than "
-
     /// The bounds are in thousandths.
-    static func judge(_ value: Double, atMost: Int?, atLeast: Int?) -> (valid: Bool, detail: String) {
+    static func judge(_ value: Double, atMost: Int?, atLeast: Int?) -> (valid: Bool, detail: String, facts: FailureFacts?) {
         let scaled = (value * 1_000).rounded()
-        if let atMost, scaled > Double(atMost) { return (false, "\(value)\(excess)\(Double(atMost) / 1_000)") }
-        if let atLeast, scaled < Double(atLeast) { return (false, "\(value) is less than \(Double(atLeast) / 1_000)") }
-        return (true, "\(value)")
+        let facts: FailureFacts
+        if let atMost, scaled > Double(atMost) {
+            facts = FailureFacts("\(value) is more than \(Double(atMost) / 1_000)", exceedsUpperBound: true)
+        } else if let atLeast, scaled < Double(atLeast) {
+            facts = FailureFacts("\(value) is less than \(Double(atLeast) / 1_000)")
+        } else {
+            return (true, "\(value)", nil)
+        }
+        return (false, facts.observation, facts)
     }
 }
 

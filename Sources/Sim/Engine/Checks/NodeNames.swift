@@ -17,6 +17,7 @@ package struct NodeNames {
     package func rename(in report: inout SimulationReport) {
         for index in report.checks.indices where report.checks[index].answers == nil {
             report.checks[index].detail = named(report.checks[index].detail)
+            if let facts = report.checks[index].facts { report.checks[index].facts?.observation = named(facts.observation) }
         }
     }
 

@@ -93,7 +93,7 @@ extension Referee {
                 if node.isStarting { return "node:\(node.index) has not started yet" }
                 continue
             }
-            if let lacking = goal.missing(at: node.index, ledger, name: name) { return "node:\(node.index) lacks \(lacking)" }
+            if let lacking = goal.missing(at: node.index, ledger, name: name) { return "node:\(node.index) lacks versions \(lacking)" }
         }
         return nil
     }

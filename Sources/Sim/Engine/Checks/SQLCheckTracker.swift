@@ -31,6 +31,7 @@ package struct SQLCheckTracker: Sendable {
         /// True if the query itself failed, which fails the check in any cluster state.
         var isFaulty = false
         var answers: RuleAnswers?
+        var facts: FailureFacts?
     }
 
     /// The number of rows that a failure shows, and the number of bytes of each value.
@@ -95,13 +96,20 @@ package struct SQLCheckTracker: Sendable {
             entries[rule].verdict = (true, "\(Instant.zero + (now - window.lowerBound)) after \(window.lowerBound)")
         case (.eventually, .offence), (.eventually, .nobody):
             guard now >= window.upperBound else { return }
-            let reason = if case .offence(let what) = finding { what } else { "no node is live" }
+            let facts = if case .offence(let facts) = finding { facts } else { FailureFacts("no node is live") }
+            entries[rule].facts = facts
             let length = Quantity.print(window.upperBound - window.lowerBound)
-            entries[rule].verdict = (false, "not within \(length) after \(window.lowerBound): \(reason)")
-        case (_, .offence(let what)), (_, .failure(let what)): entries[rule].verdict = (false, "at \(now) \(what)")
+            entries[rule].verdict = (false, "not within \(length) after \(window.lowerBound): \(facts.observation)")
+        case (_, .offence(let facts)):
+            entries[rule].facts = facts
+            entries[rule].verdict = (false, "at \(now) \(facts.observation)")
+        case (_, .failure(let reason)):
+            entries[rule].facts = FailureFacts(reason)
+            entries[rule].verdict = (false, "at \(now) \(reason)")
         case (_, .nothing), (_, .nobody): break
         }
         guard entries[rule].verdict?.valid == false else { return }
+        entries[rule].facts?.moment = now
         entries[rule].answers = RuleAnswers(to: entry.rule, of: entry.nodes, replies: entry.replies, at: now, shown: Self.shown) {
             try? entry.rule.rows(over: $0, limit: limit)
         }
@@ -110,7 +118,7 @@ package struct SQLCheckTracker: Sendable {
 
     private enum Finding: Equatable {
         case nothing, nobody
-        case offence(String)
+        case offence(FailureFacts)
         case failure(String)
     }
 
@@ -126,25 +134,25 @@ package struct SQLCheckTracker: Sendable {
         guard !answers.isEmpty else { return .nobody }
         guard entry.rule.isClusterWide else {
             let offending = answers.first { !$0.answer.rows.isEmpty }
-            return offending.map { .offence("the invariant is violated on node:\($0.node), \(Self.shown($0.answer))") } ?? .nothing
+            return offending.map { Self.offence("the invariant is violated on node:\($0.node)", $0.answer) } ?? .nothing
         }
         if let long = answers.first(where: \.answer.isCut) {
             return .failure("node:\(long.node) returned more than \(QueryAnswer.rowsMaximum) rows; aggregate them in the \"each\" query")
         }
         do throws(StoreError) {
             let result = try entry.rule.rows(over: answers, limit: limit)
-            return result.rows.isEmpty ? .nothing : .offence("the nodes together violate the invariant, \(Self.shown(result))")
+            return result.rows.isEmpty ? .nothing : Self.offence("the nodes together violate the invariant", result)
         } catch {
             return .failure("the query failed on the nodes' results: \(limit.reason(error))")
         }
     }
 
-    private static func shown(_ answer: QueryAnswer) -> String {
-        let rows = answer.rows.prefix(rowsShown).map { row in
-            "(" + zip(answer.columns, row).map { "\($0) = \(shown($1))" }.joined(separator: ", ") + ")"
-        }
+    private static func offence(_ opening: String, _ answer: QueryAnswer) -> Finding {
+        let rows = answer.rows.prefix(rowsShown).map { row in zip(answer.columns, row).map { "\($0) = \(shown($1))" } }
         let count = "\(answer.isCut ? "more than " : "")\(answer.rows.count) \(answer.rows.count == 1 ? "row" : "rows")"
-        return "\(count): \(rows.joined(separator: ", "))\(answer.rows.count > rowsShown ? ", …" : "")"
+        let list = rows.map { "(\($0.joined(separator: ", ")))" }.joined(separator: ", ")
+        let rest = answer.rows.count > rowsShown ? " and more" : ""
+        return .offence(FailureFacts("\(opening), \(count): \(list)\(rest)", rows: rows))
     }
 
     private static func shown(_ value: Value) -> String {
@@ -164,7 +172,7 @@ package struct SQLCheckTracker: Sendable {
         let isAtRest = Set(cluster.observed.compactMap { $0.ledger?.fingerprint }).count <= 1
         return entries.map { entry in
             func unjudged(_ reason: String) -> SimulationReport.CheckResult {
-                SimulationReport.CheckResult(name: entry.rule.name, valid: true, detail: "not judged: \(reason)", isJudged: false)
+                SimulationReport.CheckResult(name: entry.rule.name, valid: true, detail: "not evaluated: \(reason)", isJudged: false)
             }
             if entry.rule.timing == .atRest, !isAtRest, !entry.isFaulty {
                 return unjudged(
@@ -172,7 +180,7 @@ package struct SQLCheckTracker: Sendable {
             }
             if let verdict = entry.verdict, !verdict.valid {
                 var result = SimulationReport.CheckResult(name: entry.rule.name, valid: false, detail: verdict.detail)
-                result.answers = entry.answers
+                (result.answers, result.facts) = (entry.answers, entry.facts)
                 return result
             }
             guard entry.window != nil else { return unjudged("\(entry.rule.timing.after?.text ?? "") is not reached in this run") }

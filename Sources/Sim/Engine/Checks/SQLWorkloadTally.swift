@@ -56,7 +56,7 @@ package struct SQLWorkloadTally: Sendable {
         if failure == nil, let idle = counts.firstIndex(where: { $0.map { $0.changed + $0.unchanged } == 0 }) {
             let reason =
                 counts[idle]?.firstConstraint ?? "none was started, or its node was down or had a different schema, or the run ended first"
-            let detail = "not judged: no transaction of workload.\(idle) completed: \(reason); \(tally)"
+            let detail = "not evaluated: no transaction of workload.\(idle) completed: \(reason); \(tally)"
             return [SimulationReport.CheckResult(name: name, valid: true, detail: detail, isJudged: false)]
         }
         return [SimulationReport.CheckResult(name: name, valid: failure == nil, detail: failure ?? tally)]

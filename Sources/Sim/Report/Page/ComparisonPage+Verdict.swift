@@ -41,9 +41,9 @@ extension ComparisonPage {
         // A check that fails on only one side is more informative than one that fails on both.
         if let check = failing.first(where: { failures($0, in: left) == 0 || failures($0, in: right) == 0 }) ?? failing.first {
             let others = failing.count > 1 ? ", and \(Wording.count(failing.count - 1, "other check")) failed somewhere" : ""
-            let isMended = right.reported > 0 && failing.allSatisfy { (right.tally(like: $0)?.held ?? 0) == right.side.runs.count }
+            let isFixed = right.reported > 0 && failing.allSatisfy { (right.tally(like: $0)?.held ?? 0) == right.side.runs.count }
             let text = "“\(check.name)” \(outcome(check, "a", left)) and \(outcome(check, "b", right))\(others)"
-            return (text, isMended ? "valid" : "invalid")
+            return (text, isFixed ? "valid" : "invalid")
         }
         if sides.contains(where: { $0.folder.reported < $0.folder.side.runs.count }) { return ("Not all checks are known", "open") }
         if sides.contains(where: { !$0.folder.tallies.contains { $0.held > 0 } }) {

@@ -29,7 +29,7 @@ enum Glossary {
             "ledger", "A node’s version vector: the versions that it has. If ledgers differ, some node is missing transactions.",
             signs: ["ledger"]),
         Term(
-            "groups", "Sets of nodes that agree with each other. The long hexadecimal numbers are digests: equal ones mean equal contents.",
+            "groups", "Sets of nodes that agree with each other.",
             signs: [" groups;"]),
         Term("chunk", "A part of a version that fits into one message.", signs: ["chunk"]),
         Term("propagation", "The time from the commit of a write at one node until another node shows it.", signs: ["propagation"]),

@@ -13,25 +13,11 @@ extension ReportPage {
     var failed: [Int] {
         let places = report.checks.indices.filter { !report.checks[$0].valid }
         guard let moment = recorder.violation.moment.map(Instant.init(nanoseconds:)) else { return places }
-        let plan = FaultPlan(scenario: scenario, random: Random(seed: report.seed).fork("faults"))
-        let first = places.first { place in
-            let check = report.checks[place]
-            if let answers = check.answers { return answers.moment == moment }
-            return check.detail.contains("at \(moment)") || deadline(of: place, in: plan) == moment
-        }
+        let first = places.first { report.checks[$0].facts?.moment == moment }
         return first.map { first in [first] + places.filter { $0 != first } } ?? places
     }
 
-    /// When the time for a goal is up; nil for other checks.
-    private func deadline(of place: Int, in plan: FaultPlan) -> Instant? {
-        guard place < scenario.checks.count else { return nil }
-        var check = scenario.checks[place]
-        if case .only(let inner, _) = check { check = inner }
-        guard case .eventually(_, let after, let within) = check else { return nil }
-        return plan.time(of: after).map { min(.zero + scenario.duration, max(.zero, $0) + within) }
-    }
-
-    func words(of place: Int) -> CheckWords? { CheckWords(report.checks[place], at: place, in: scenario) }
+    func words(of place: Int) -> CheckDescription? { CheckDescription(report.checks[place], at: place, in: scenario) }
 
     private func section(of place: Int) -> RuleSection? {
         // Rules follow the other checks, in the order of the scenario.
@@ -43,7 +29,7 @@ extension ReportPage {
     private func sentence(about place: Int) -> String {
         let check = report.checks[place]
         let failure = words(of: place)?.failure ?? "the check “\(check.name)” failed"
-        let seen = section(of: place)?.finding ?? (check.answers == nil ? Wording.gist(check.detail) : Wording.seen(check.detail))
+        let seen = section(of: place)?.finding ?? Wording.seen(check.facts?.observation ?? check.detail)
         let short = seen.count > Self.headlineLength ? "\(seen.prefix(Self.headlineLength)) …" : "\(seen)."
         return "\(failure.prefix(1).uppercased())\(failure.dropFirst()): \(short)"
     }
@@ -59,11 +45,11 @@ extension ReportPage {
         }
         let held = report.checks.count - unjudged
         guard held > 0 else { return "\(void)\(Fragment.headline(id: "verdict", style: "open", ["– No check could be evaluated."]))" }
-        let struck = report.faults.filter { $0.strikes > 0 }.map { "“\($0.id)”" }
+        let fired = report.faults.filter { $0.strikes > 0 }.map { "“\($0.id)”" }
         let sentences = [
             "✓ Every \(unjudged == 0 ? "" : "evaluated ")check passed: \(held) of \(report.checks.count), on "
                 + "\(Wording.count(scenario.topology.nodes, "node")), "
-                + (struck.isEmpty ? "without a fault." : "under the fault\(struck.count == 1 ? "" : "s") \(Wording.list(struck))."),
+                + (fired.isEmpty ? "without a fault." : "under the fault\(fired.count == 1 ? "" : "s") \(Wording.list(fired))."),
             "This is one run, with seed \(report.seed). Other seeds have different timings and may fail.",
         ]
         return "\(void)\(Fragment.headline(id: "verdict", style: shortcomings.isEmpty ? "valid" : "open", sentences + left))"

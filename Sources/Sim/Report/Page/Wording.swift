@@ -32,26 +32,14 @@ enum Wording {
             + (words.count > 12 ? " … (\(numbers.count) in all)" : "")
     }
 
-    /// What a checker saw, with the times at its beginning as people write them: `15 s` for `15.000000s`.
+    /// Shortens the times at the start of a check's detail, for example `15.000000s` to `15 s`.
     static func seen(_ detail: String) -> String {
         var words = detail.split(separator: " ", omittingEmptySubsequences: false).map(String.init)
-        // Of a goal that was reached a checker gives two times and no more.
-        let isReached = words.count == 3 && words[1] == "after" && time(words[0]) != nil
-        // Behind the first node there may be rows of a user.
+        // After the first node name, the text may quote user data.
         for place in words.indices.prefix(while: { !words[$0].hasPrefix("node:") && !words[$0].hasPrefix("(") }) {
             if let short = time(words[place]) { words[place] = short }
         }
-        return isReached ? "true after a wait of \(words[0]), which began at \(words[2])" : words.joined(separator: " ")
-    }
-
-    /// The same for a headline, without what only a reader of the protocol needs: when a wait began, and digests.
-    static func gist(_ detail: String) -> String {
-        var text = seen(detail)
-        if text.hasPrefix("not within "), let colon = text.firstRange(of: ": ") { text = String(text[colon.upperBound...]) }
-        for (opening, what) in [("the ledgers differ: ", "which transactions they have"), ("the rows differ: ", "their rows")] {
-            if text.hasPrefix(opening), let last = text.split(separator: ", ").last { return "\(last) in \(what)" }
-        }
-        return text.split(separator: " lacks {").joined(separator: " lacks the transactions {")
+        return words.joined(separator: " ")
     }
 
     private static func time(_ word: String) -> String? {

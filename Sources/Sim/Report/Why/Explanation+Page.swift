@@ -52,7 +52,7 @@ extension Explanation {
 
     private var measurements: String {
         func cell(_ points: [Point], _ step: Int) -> String {
-            let text = points.first { $0.step == step }.map { $0.isFact ? "already failed" : "\($0.failed) of \($0.futures)" } ?? ""
+            let text = points.first { $0.step == step }.map { $0.isFact ? "already failed" : "\($0.failed) of \($0.forks)" } ?? ""
             return "<td class=\"number\">\(text)</td>"
         }
         var text = "<figure><figcaption><h3>Sampled points</h3></figcaption><table><tr>"

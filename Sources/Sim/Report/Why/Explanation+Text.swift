@@ -14,9 +14,9 @@ extension Explanation {
 
     /// How likely the failure was before anything had happened.
     var outlook: String {
-        let runs = "\(open[0].failed) of \(open[0].futures) runs"
+        let runs = "\(open[0].failed) of \(open[0].forks) runs"
         if calm[0].percent >= Self.certain {
-            return "No write or fault is to blame: the check fails in \(calm[0].failed) of \(calm[0].futures) runs without any."
+            return "No write or fault is to blame: the check fails in \(calm[0].failed) of \(calm[0].forks) runs without any."
         }
         if open[0].percent >= Self.certain {
             return "It was not bad luck: with different random choices from the start, the check fails in \(runs). This is how it "
@@ -40,16 +40,16 @@ extension Explanation {
             return (after.percent >= Self.certain ? "the point of no return. Even if" : "if")
                 + " no further writes or faults occur, the check fails\(witness.map { " for (\($0))" } ?? "") in "
                 + "\(after.percent) % of forked runs, up from \(before.percent) %"
-        case .needed(let without): return "also required: without this write, \(without.failed) of \(without.futures) forked runs fail"
+        case .needed(let without): return "also required: without this write, \(without.failed) of \(without.forks) forked runs fail"
         case .unheard(let node): return "this write concerns the same value, and node:\(node) had not received it when it wrote"
-        case .neglected(let duty): return "here Patina first violates a liveness obligation: \(duty)"
+        case .neglected(let obligation): return "here Patina first violates a liveness obligation: \(obligation)"
         case .shows(let flaw): return "the problem first appears here: \(flaw)"
         case .setsOff: return "this led to the event at which the problem first appears"
         }
     }
 
     var costs: String {
-        var parts = ["\(cost.futures) forked runs used \(cost.work / max(1, cost.budget / 100)) % of the budget"]
+        var parts = ["\(cost.forks) forked runs used \(cost.work / max(1, cost.budget / 100)) % of the budget"]
         if cost.isExhausted { parts.append("a larger --budget narrows it down further") }
         if cost.died > 0 { parts.append("\(cost.died) of them crashed and count as passing") }
         if cost.givenUp > 0 { parts.append("\(cost.givenUp) of them were abandoned as too expensive and count as passing") }

@@ -11,11 +11,11 @@ package struct Explanation: Hashable, Sendable {
         /// True if the run has already failed at this point, so no forks were needed.
         package let isFact: Bool
         package var failed = 0
-        package var futures = 0
+        package var forks = 0
 
         package init(step: Int, at: Instant, isFact: Bool = false) { (self.step, self.at, self.isFact) = (step, at, isFact) }
 
-        package var percent: Int { isFact ? 100 : futures == 0 ? 0 : (200 * failed + futures) / (2 * futures) }
+        package var percent: Int { isFact ? 100 : forks == 0 ? 0 : (200 * failed + forks) / (2 * forks) }
     }
 
     /// Evidence that an event contributed to the failure.
@@ -72,7 +72,7 @@ package struct Explanation: Hashable, Sendable {
     package struct Cost: Hashable, Sendable {
         package let budget: Int
         package var work = 0
-        package var futures = 0
+        package var forks = 0
         /// Forked runs that crashed. They count as passing.
         package var died = 0
         /// Forked runs that were abandoned as too expensive. They also count as passing.
@@ -150,11 +150,11 @@ package struct Explanation: Hashable, Sendable {
                         writer.field("seconds", IndentedJSONWriter.seconds(point.at - Instant.zero))
                         writer.field("percent", number: "\(point.percent)")
                         writer.field("failed", number: "\(point.failed)")
-                        writer.field("futures", number: "\(point.futures)")
+                        writer.field("futures", number: "\(point.forks)")
                     }
                 }
             }
-            writer.field("futures", number: "\(cost.futures)")
+            writer.field("futures", number: "\(cost.forks)")
             writer.field("futures_died", number: "\(cost.died)")
             writer.field("futures_given_up", number: "\(cost.givenUp)")
             writer.field("work", number: "\(cost.work)")

@@ -3,10 +3,10 @@ import PatinaSimEngine
 import PatinaStore
 
 /// Checks that a node's state survives restarts, and that a node resolves clones of itself.
-struct LifeDuties {
+struct LifecycleObligations {
     /// The last observed state of a process.
     private struct Seen {
-        let life: Life
+        let life: ProcessRun
         let identity: ActorID
         /// The generation at start, as far as the store recorded it. A generation raised for a region change is not persisted immediately.
         let generation: UInt64
@@ -24,55 +24,55 @@ struct LifeDuties {
 
     /// Called after a step. A violation may only become visible at the next start, and is then attributed to the step that ended the
     /// process.
-    mutating func lapse(after pending: SimulatorEvent, at step: Int, in simulation: Simulation) -> Lapse? {
+    mutating func violation(after pending: SimulatorEvent, at step: Int, in simulation: Simulation) -> LivenessViolation? {
         if case .resolvesClone(let node, let life, let parting) = pending, parting.step == .giveUpIdentity, seen[node]?.life.number == life
         {
             let host = simulation.hosts[node]
             if host.identity != seen[node]?.identity {
                 seen[node]?.parted = (parting.floor, host.identity)
-            } else if host.isUp, !host.isStalled, !simulation.awaitsParting(of: host, from: parting.copy) {
-                return Lapse(step: step, words: "node:\(node) should have given up its identity to its clone, but kept it")
+            } else if host.isUp, !host.isStalled, !simulation.awaitsCloneResolution(of: host, from: parting.copy) {
+                return LivenessViolation(step: step, words: "node:\(node) should have given up its identity to its clone, but kept it")
             }
         }
         let hosts = simulation.node(at: pending).map { [simulation.hosts[$0]] } ?? simulation.hosts
         for host in hosts {
-            if let lapse = follow(host, at: step) { return lapse }
-            if let words = unheededCopy(at: host, in: simulation) { return Lapse(step: step, words: words) }
+            if let violation = follow(host, at: step) { return violation }
+            if let words = unresolvedClone(at: host, in: simulation) { return LivenessViolation(step: step, words: words) }
         }
         return nil
     }
 
-    private mutating func follow(_ host: Host, at step: Int) -> Lapse? {
-        if var last = seen[host.index], last.end == nil, !host.isUp || last.life != Life(host) {
+    private mutating func follow(_ host: Host, at step: Int) -> LivenessViolation? {
+        if var last = seen[host.index], last.end == nil, !host.isUp || last.life != ProcessRun(host) {
             last.end = step
             seen[host.index] = last
         }
         guard let ledger = host.ledger, let generation = host.process?.node.configuration.generation else { return nil }
         let last = seen[host.index]
-        if last?.life != Life(host) {
-            seen[host.index] = Seen(life: Life(host), identity: host.identity, generation: min(generation, host.generation ?? .max))
+        if last?.life != ProcessRun(host) {
+            seen[host.index] = Seen(life: ProcessRun(host), identity: host.identity, generation: min(generation, host.generation ?? .max))
         }
         seen[host.index]?.head = ledger.head(of: host.identity)
         guard let last, let end = last.end else { return nil }
         // If another fault has replaced the disk meanwhile, the node has a different identity than planned.
         if let (floor, heir) = last.parted, host.identity == heir, !host.hasFailingDisk, ledger.head(of: last.identity) > floor {
-            return Lapse(
+            return LivenessViolation(
                 step: end, words: "node:\(host.index) gave up its identity, but left its writes since the clone under the old identity")
         }
         guard !host.hasLostData, host.identity == last.identity else { return nil }
         if ledger.head(of: host.identity) < last.head {
             let lost = "its committed version \(last.head) was missing at the next start"
-            return Lapse(step: end, words: "the process of node:\(host.index) ended, and \(lost)")
+            return LivenessViolation(step: end, words: "the process of node:\(host.index) ended, and \(lost)")
         }
         guard generation <= last.generation else { return nil }
-        return Lapse(step: step, words: "node:\(host.index) started with generation \(generation), which its previous process had used")
+        return LivenessViolation(step: step, words: "node:\(host.index) started with generation \(generation), which its previous process had used")
     }
 
-    private mutating func unheededCopy(at host: Host, in simulation: Simulation) -> String? {
+    private mutating func unresolvedClone(at host: Host, in simulation: Simulation) -> String? {
         guard host.isUp, let parted = seen[host.index]?.copies else { return nil }
         let known = (host.process?.node.copies ?? []).map(\.startedAt) + [host.process?.node.twin?.life.startedAt].compactMap(\.self)
         for copy in known where !parted.contains(copy) {
-            guard simulation.awaitsParting(of: host, from: copy) else {
+            guard simulation.awaitsCloneResolution(of: host, from: copy) else {
                 return "node:\(host.index) learned that its database was cloned, but did not start clone resolution"
             }
             seen[host.index]?.copies.append(copy)
@@ -82,7 +82,7 @@ struct LifeDuties {
 }
 
 extension Simulation {
-    fileprivate func awaitsParting(of host: Host, from copy: UInt64) -> Bool {
+    fileprivate func awaitsCloneResolution(of host: Host, from copy: UInt64) -> Bool {
         awaits { if case .resolvesClone(host.index, host.processID, let parting) = $0 { parting.copy == copy } else { false } }
     }
 }

@@ -3,26 +3,26 @@ import PatinaSimEngine
 import PatinaStore
 
 /// Checks that a store's responses to sync and audit requests are consistent with its rows.
-struct AnswerDuties {
+struct ResponseObligations {
     private struct Question: Hashable {
-        let life: Life
+        let life: ProcessRun
         let token: StoreToken
     }
 
     private var asked: [Question: StoreTask] = [:]
 
-    mutating func lapse(in ioLog: NodeIOLog) -> String? {
+    mutating func violation(in ioLog: NodeIOLog) -> String? {
         for case (let host, .store(let operation, let token)) in ioLog.effects {
             let task = StoreTask(operation)
-            if task.kind == .read || task.kind == .audit { asked[Question(life: Life(host), token: token)] = task }
+            if task.kind == .read || task.kind == .audit { asked[Question(life: ProcessRun(host), token: token)] = task }
         }
         for case (let host, .stored(let token, let result)) in ioLog.events {
-            guard let task = asked.removeValue(forKey: Question(life: Life(host), token: token)) else { continue }
+            guard let task = asked.removeValue(forKey: Question(life: ProcessRun(host), token: token)) else { continue }
             let words: String?
             switch (task, StoreReply(result, answering: task.kind)) {
-            case (.audit(let step), .audit(let outcome)): words = host.look { StoredRows(reader: $0).lapse(in: outcome, to: step) }
+            case (.audit(let step), .audit(let outcome)): words = host.look { StoredRows(reader: $0).violation(in: outcome, to: step) }
             case (_, .read(_, let empties, _)) where !empties.isEmpty:
-                words = host.look { StoredRows(reader: $0).lapse(inEmpties: empties) }
+                words = host.look { StoredRows(reader: $0).violation(inEmpties: empties) }
             default: continue
             }
             if let words { return "the store of node:\(host.index) \(words)" }
@@ -38,7 +38,7 @@ private struct StoredRows {
     /// The maximum number of row slices read in one check.
     private static let slicesMaximum = 16
 
-    func lapse(inEmpties empties: [EmptyVersions]) -> String? {
+    func violation(inEmpties empties: [EmptyVersions]) -> String? {
         var place = AuditPlace()
         for _ in 0..<Self.slicesMaximum {
             guard let slice = slice(after: place) else { break }
@@ -52,14 +52,14 @@ private struct StoredRows {
         return nil
     }
 
-    func lapse(in result: AuditResult, to task: AuditTask) -> String? {
+    func violation(in result: AuditResult, to task: AuditTask) -> String? {
         switch (task, result) {
         case (.survey(let place), .survey(let next)):
             guard place.key != nil, next?.table != place.table || next?.ranges.first?.after != place.key, shape(of: place.table) != nil
             else { return nil }
             return "did not resume the audit of \(place.table) where it had stopped"
         case (.examine(let question), .answer(let answer)):
-            return shape(of: question.table) == question.shape ? lapse(in: answer, to: question) : nil
+            return shape(of: question.table) == question.shape ? violation(in: answer, to: question) : nil
         case (.repair(let table, _, let wanted), .repaired(nil)):
             guard let shape = shape(of: table) else { return nil }
             var question = AuditQuestion(table: table, shape: shape)
@@ -71,7 +71,7 @@ private struct StoredRows {
     }
 
     /// Only empty responses are checked, because others may have been truncated.
-    private func lapse(in answer: AuditAnswer, to question: AuditQuestion) -> String? {
+    private func violation(in answer: AuditAnswer, to question: AuditQuestion) -> String? {
         guard answer.ranges.isEmpty, answer.rows.isEmpty, answer.doubts.isEmpty else { return nil }
         // A response omits rows that are too large and keys that are invalid for the table.
         if !question.keys.isEmpty, examine(question)?.rows.isEmpty == false {

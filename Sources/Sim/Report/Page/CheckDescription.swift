@@ -3,7 +3,7 @@ import PatinaSimScenario
 
 /// Describes what a check expects and what its failure means, for readers who do not know the protocol. `patina sim checks` prints the
 /// exact definitions.
-struct CheckWords {
+struct CheckDescription {
     /// Both are lower-case sentences without a final full stop.
     let demand: String
     let failure: String
@@ -24,17 +24,17 @@ struct CheckWords {
     }
 
     /// The implicit checks, which a scenario does not have to request.
-    private static let unasked: [(name: String, words: CheckWords)] = [
-        ("own SQL runs", CheckWords("the scenario’s own statements run without an error", "a statement of the scenario failed")),
+    private static let unasked: [(name: String, words: CheckDescription)] = [
+        ("own SQL runs", CheckDescription("the scenario’s own statements run without an error", "a statement of the scenario failed")),
         (
             SimulationReport.idleFaultsCheck,
-            CheckWords("each fault has an effect", "a fault had no effect, so the run does not test what it should")
+            CheckDescription("each fault has an effect", "a fault had no effect, so the run does not test what it should")
         ),
-        ("stores work", CheckWords("no database fails without a fault", "a node’s database failed without a fault")),
-        ("agents run", CheckWords("no agent exits unless a fault stops it", "an agent exited unexpectedly")),
+        ("stores work", CheckDescription("no database fails without a fault", "a node’s database failed without a fault")),
+        ("agents run", CheckDescription("no agent exits unless a fault stops it", "an agent exited unexpectedly")),
         (
             "recordings replay",
-            CheckWords("each agent behaved as a simulated node does with the same input", "an agent behaved differently from its replay")
+            CheckDescription("each agent behaved as a simulated node does with the same input", "an agent behaved differently from its replay")
         ),
     ]
 
@@ -64,43 +64,43 @@ struct CheckWords {
             }
             self.init("\(name) is \(bounds.joined(separator: " and "))", "the metric \(name) is out of bounds")
         case .only(let inner, let condition):
-            let words = CheckWords(inner)
+            let words = CheckDescription(inner)
             self.init("\(words.demand), counting only “\(condition.text)”", words.failure)
         }
     }
 
-    private static func words(_ invariant: Check.Invariant) -> CheckWords {
+    private static func words(_ invariant: Check.Invariant) -> CheckDescription {
         switch invariant {
         case .noAcknowledgedWriteLost:
-            CheckWords("every committed write reaches every live node", "an acknowledged write is missing")
+            CheckDescription("every committed write reaches every live node", "an acknowledged write is missing")
         case .bookkeepingMatchesRows:
-            CheckWords("each node’s replication metadata matches its rows", "a node’s replication metadata does not match its rows")
+            CheckDescription("each node’s replication metadata matches its rows", "a node’s replication metadata does not match its rows")
         case .matchesOracle:
-            CheckWords(
+            CheckDescription(
                 "the final rows match the reference model of the merge", "the final rows could not be shown to match the reference model")
         case .ledgerMatchesStore:
-            CheckWords("each node’s list of writes matches its database", "a node’s list of writes does not match its database")
+            CheckDescription("each node’s list of writes matches its database", "a node’s list of writes does not match its database")
         case .gapsWellFormed:
-            CheckWords("each node’s list of writes is well-formed", "a node’s list of writes contradicts itself")
-        case .noVersionFromNowhere: CheckWords("no node has a write that was never made", "a node has a write that was never made")
-        case .noDuplicateApply: CheckWords("no node applies a write twice", "a node applied a write twice")
+            CheckDescription("each node’s list of writes is well-formed", "a node’s list of writes contradicts itself")
+        case .noVersionFromNowhere: CheckDescription("no node has a write that was never made", "a node has a write that was never made")
+        case .noDuplicateApply: CheckDescription("no node applies a write twice", "a node applied a write twice")
         case .incarnationAscends:
-            CheckWords("each refutation uses a higher incarnation", "a node refuted a suspicion with an old incarnation")
+            CheckDescription("each refutation uses a higher incarnation", "a node refuted a suspicion with an old incarnation")
         case .noResurrection:
-            CheckWords("a departed process is never considered alive again", "a departed process was considered alive")
-        case .queuesBounded: CheckWords("no queue has more entries than its limit", "a queue had more entries than its limit")
-        case .bytesBounded: CheckWords("no queue has more bytes than its limit", "a queue had more bytes than its limit")
+            CheckDescription("a departed process is never considered alive again", "a departed process was considered alive")
+        case .queuesBounded: CheckDescription("no queue has more entries than its limit", "a queue had more entries than its limit")
+        case .bytesBounded: CheckDescription("no queue has more bytes than its limit", "a queue had more bytes than its limit")
         case .eventsMatchQuery:
-            CheckWords("subscribers receive the correct result of their query", "a subscriber received a wrong query result")
-        case .confirmedIsHeld: CheckWords("a node that confirms a write has it", "a node confirmed a write that it does not have")
+            CheckDescription("subscribers receive the correct result of their query", "a subscriber received a wrong query result")
+        case .confirmedIsHeld: CheckDescription("a node that confirms a write has it", "a node confirmed a write that it does not have")
         }
     }
 
-    private static func words(_ goal: Check.Goal) -> CheckWords {
+    private static func words(_ goal: Check.Goal) -> CheckDescription {
         switch goal {
-        case .converged: CheckWords("the live nodes have the same rows", "the nodes did not converge in time")
-        case .caughtUp: CheckWords("the live nodes receive all earlier writes", "a node did not receive earlier writes in time")
-        case .membersAgree: CheckWords("the live nodes agree on the membership", "the nodes did not agree on the membership in time")
+        case .converged: CheckDescription("the live nodes have the same rows", "the nodes did not converge in time")
+        case .caughtUp: CheckDescription("the live nodes receive all earlier writes", "a node did not receive earlier writes in time")
+        case .membersAgree: CheckDescription("the live nodes agree on the membership", "the nodes did not agree on the membership in time")
         }
     }
 

@@ -4,7 +4,7 @@ import PatinaSimReport
 import PatinaSimScenario
 
 /// Describes a step of a run for readers who know the scenario but not the simulator.
-struct StepWords {
+struct StepDescriber {
     private let simulation: Simulation
     private let journal: RunJournal
     private var done = 0
@@ -160,7 +160,7 @@ struct StepWords {
     }
 
     private static func words(_ timer: Timer) -> String {
-        String(EventWords.of(.deadlinePassed(timer)).dropFirst("deadline ".count).prefix { $0 != "(" && $0 != " " })
+        String(EventDescription.of(timer).prefix { $0 != "(" })
     }
 
     private static func kind(of bytes: [UInt8]) -> String {

@@ -25,7 +25,7 @@ package struct LiveVerdict {
     }
 }
 
-extension LiveJudge {
+extension LiveEvaluator {
     func finish() -> LiveVerdict {
         countNetwork()
         referee.finish(self)
@@ -35,17 +35,17 @@ extension LiveJudge {
             ReportMetrics.all.filter { !ReportMetrics.onlySimulated.contains($0.name) }
             .compactMap { SimulationReport.Metric($0, of: metrics) }
             + LiveTimings.metrics.compactMap { SimulationReport.Metric($0, of: timings) } + evidence.measurements
-        let twinned = referee.checks.results(metrics: numbers)
-        var results = Array(twinned.prefix(scenario.checks.count))
+        let extended = referee.checks.results(metrics: numbers)
+        var results = Array(extended.prefix(scenario.checks.count))
         for index in results.indices {
             guard let reason = unjudged(scenario.checks[index]) else { continue }
             results[index].isJudged = false
             results[index].valid = true
-            results[index].detail = "not judged: \(reason)"
+            results[index].detail = "not evaluated: \(reason)"
         }
         results += evidence.rules?.results(in: self, hasWrites: !evidence.acknowledged.isEmpty) ?? []
-        let doubtful = doubts.doubtful(results, twins: Array(twinned.dropFirst(scenario.checks.count)), corrected: timings.corrected)
-        for index in doubtful { results[index].detail += "; the relay's delay error may have decided this result" }
+        let uncertain = errorAnalysis.uncertain(results, relaxedChecks: Array(extended.dropFirst(scenario.checks.count)), corrected: timings.corrected)
+        for index in uncertain { results[index].detail += "; the relay's delay error may have decided this result" }
         results += evidence.tally?.results ?? []
         if let first = evidence.rules?.firstViolation { referee.checks.violatedElsewhere(at: first) }
         results += ownChecks() + referee.idleFaults
@@ -61,10 +61,10 @@ extension LiveJudge {
             .init(name: DistributionName.corrected(DistributionName.undisturbed), buckets: timings.corrected.buckets),
             .init(name: DistributionName.corrected(DistributionName.settled), buckets: recorder.settled(correctedByInterval)),
         ]
-        let starvation = doubts.starvation(measured: metrics.undisturbed, timings, areProcessorsScarce: evidence.areProcessorsScarce)
+        let starvation = errorAnalysis.starvation(measured: metrics.undisturbed, timings, areProcessorsScarce: evidence.areProcessorsScarce)
         return LiveVerdict(
             report: report, scenario: scenario, metrics: document, recorder: recorder,
-            shortcomings: starvation + doubts.reasons(results, doubtful: doubtful))
+            shortcomings: starvation + errorAnalysis.reasons(results, uncertain: uncertain))
     }
 
     private func countNetwork() {

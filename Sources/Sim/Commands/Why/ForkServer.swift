@@ -10,7 +10,7 @@ import PatinaSimEngine
 
 /// Keeps the original run at its latest fork point. Many forked runs start at the same step, and each runs in a child created by fork(2),
 /// so the common prefix is simulated only once. Use it only in a dedicated process, because a child inherits no other threads.
-struct Trunk {
+struct ForkServer {
     private let run: FailingRun
     private var simulation: Simulation?
     private var steps = 0
@@ -22,14 +22,14 @@ struct Trunk {
     }
 
     /// Returns false if the forked run crashed before it responded.
-    mutating func branch(_ future: Future, answer: (Future.Outcome) -> Void) -> Bool {
-        if future.steps < steps { (simulation, steps) = (nil, 0) }
+    mutating func branch(_ forked: ForkedRun, answer: (ForkedRun.Outcome) -> Void) -> Bool {
+        if forked.steps < steps { (simulation, steps) = (nil, 0) }
         let trunk = simulation ?? run.begin()
-        trunk.advance(steps: future.steps - steps)
-        (simulation, steps) = (trunk, future.steps)
+        trunk.advance(steps: forked.steps - steps)
+        (simulation, steps) = (trunk, forked.steps)
         let copy = fork()
         guard copy > 0 else {
-            answer(future.outcome(from: trunk))
+            answer(forked.outcome(from: trunk))
             if copy == 0 { _exit(0) }
             // fork(2) failed, so the run was executed in this process and cannot be reused.
             (simulation, steps) = (nil, 0)

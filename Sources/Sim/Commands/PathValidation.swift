@@ -10,7 +10,7 @@ import PatinaSimScenario
 #endif
 
 /// Validates the paths of a long-running command before it starts, so that its results are not lost at the end.
-package enum Places {
+package enum PathValidation {
     /// Creates the parent directory of an output file.
     package static func prepare(file: String) throws(ScenarioError) {
         guard !FileAccess.isDirectory(file) else {

@@ -57,7 +57,7 @@ extension Simulation {
 }
 
 /// A run that repeats the failing run up to a step and then continues differently.
-struct Future: Hashable {
+struct ForkedRun: Hashable {
     enum Kind: String {
         /// Continues exactly like the original run.
         case same
@@ -71,9 +71,15 @@ struct Future: Hashable {
         case shaken
     }
 
+    /// The parts of `FailureFacts` that show whether a forked run failed in the same way as the original.
+    struct Failure: Hashable {
+        var exceedsUpperBound = false
+        var rows: [[String]] = []
+    }
+
     struct Outcome: Hashable {
-        /// What the check objects to; nil when it holds.
-        var objection: String?
+        /// Nil if the check passes.
+        var failure: Failure?
         var work = 0
         /// True if a failed precondition killed the process.
         var hasDied = false
@@ -113,7 +119,7 @@ struct Future: Hashable {
             simulation.referee.checks.watchOnly(check)
         }
         if kind == .calm { for host in simulation.hosts { host.uncommitted = [] } }
-        var calm = kind == .same || kind == .open ? nil : Calm(simulation)
+        var calm = kind == .same || kind == .open ? nil : QuietFilter(simulation)
         while let pending = simulation.nextEvent() {
             if calm?.admits(pending, in: simulation) != false { simulation.process(pending) }
             done += 1
@@ -122,10 +128,10 @@ struct Future: Hashable {
             // The original run is rejected by this measure, so the trial run must use the same one.
             if (kind == .same ? simulation.work(steps: done) : work) > workMaximum { return Outcome(work: work, isGivenUp: true) }
             if let verdict = simulation.settledChecks.first(where: { $0.name == check && !$0.valid }) ?? held(in: simulation) {
-                return Outcome(objection: verdict.valid ? nil : verdict.detail, work: work)
+                return Outcome(failure: verdict.valid ? nil : Failure(verdict), work: work)
             }
         }
-        return Outcome(objection: simulation.failuresAtEnd().first { $0.name == check }?.detail, work: spent())
+        return Outcome(failure: simulation.failuresAtEnd().first { $0.name == check }.map { Failure($0) }, work: spent())
     }
 
     /// The check's result, if it is final. Nil if another check has the same name.
@@ -150,7 +156,7 @@ struct Future: Hashable {
 }
 
 /// Filters new transactions and new faults out of a forked run.
-private struct Calm {
+private struct QuietFilter {
     /// A schema rollout that has begun is completed, because half a rollout would fail by itself.
     private let finishesRollout: Bool
     private var skipped: Set<Int> = []
@@ -173,7 +179,7 @@ private struct Calm {
 }
 
 /// The line protocol between `ForkPool` and its workers.
-extension Future {
+extension ForkedRun {
     var line: String {
         "[\"\(kind.rawValue)\",\(steps),\(number),\(until.nanoseconds),\(IndentedJSONWriter.quote(check)),\(workMaximum)]"
     }
@@ -190,15 +196,36 @@ extension Future {
     }
 }
 
-extension Future.Outcome {
+extension ForkedRun.Failure {
+    init(_ result: SimulationReport.CheckResult) {
+        self.init(exceedsUpperBound: result.facts?.exceedsUpperBound ?? false, rows: result.facts?.rows ?? [])
+    }
+
+    fileprivate var json: String {
+        let lists = rows.map { "[\($0.map(IndentedJSONWriter.quote).joined(separator: ","))]" }
+        return "{\"excess\":\(exceedsUpperBound),\"rows\":[\(lists.joined(separator: ","))]}"
+    }
+
+    fileprivate init(json: JSONDocument) throws(JSONFailure) {
+        self.init(exceedsUpperBound: try json.required("excess").boolean())
+        for row in try json.required("rows").elements() {
+            var cells: [String] = []
+            for cell in try row.elements() { cells.append(try cell.string()) }
+            rows.append(cells)
+        }
+    }
+}
+
+extension ForkedRun.Outcome {
     var line: String {
-        let said = objection.map { ",\"objection\":\(IndentedJSONWriter.quote($0))" } ?? ""
-        return "{\"work\":\(work)\(said)\(isGivenUp ? ",\"given_up\":true" : "")}"
+        let failed = failure.map { ",\"failure\":\($0.json)" } ?? ""
+        return "{\"work\":\(work)\(failed)\(isGivenUp ? ",\"given_up\":true" : "")}"
     }
 
     init(line: String) throws(JSONFailure) {
         let document = try JSONDocument.parse(line)
-        self.init(objection: try document["objection"]?.string(), work: Int(clamping: try document.required("work").whole()))
+        self.init(work: Int(clamping: try document.required("work").whole()))
+        if let failed = document["failure"] { failure = try ForkedRun.Failure(json: failed) }
         isGivenUp = document["given_up"] != nil
     }
 }

@@ -6,7 +6,7 @@ import PatinaStore
 ///
 /// Forked runs cannot find such a step, because a repair that never happens is missing in all of them. Instead, each step is checked
 /// against the protocol's guarantees, using only a node's inputs, effects, state and stored data.
-struct Lapse: Equatable {
+struct LivenessViolation: Equatable {
     let step: Int
     /// A sentence without its full stop.
     let words: String
@@ -17,27 +17,27 @@ struct Lapse: Equatable {
     }
 
     /// The first violation up to the end of the journal. Nil for a correct cluster.
-    static func find(in run: FailingRun, _ journal: RunJournal) throws(Divergence) -> Lapse? {
+    static func find(in run: FailingRun, _ journal: RunJournal) throws(Divergence) -> LivenessViolation? {
         let simulation = run.begin()
         let ioLog = NodeIOLog()
         simulation.ioLog = ioLog
-        var (peers, answers, chores, lives) = (PeerDuties(), AnswerDuties(), ChoreDuties(), LifeDuties())
+        var (peers, answers, chores, lives) = (PeerObligations(), ResponseObligations(), MaintenanceObligations(), LifecycleObligations())
         for step in 1..<(journal.last + 1) {
             guard let pending = simulation.nextEvent() else { throw Divergence(step: step) }
             (ioLog.events, ioLog.effects) = ([], [])
             chores.expect(pending, in: simulation)
             simulation.process(pending)
             guard simulation.timeline.trace.digest.low == journal.steps[step].trace else { throw Divergence(step: step) }
-            let words = peers.lapse(in: ioLog) ?? answers.lapse(in: ioLog) ?? chores.lapse(in: simulation)
-            if let words { return Lapse(step: step, words: words) }
-            if let lapse = lives.lapse(after: pending, at: step, in: simulation) { return lapse }
+            let words = peers.violation(in: ioLog) ?? answers.violation(in: ioLog) ?? chores.violation(in: simulation)
+            if let words { return LivenessViolation(step: step, words: words) }
+            if let violation = lives.violation(after: pending, at: step, in: simulation) { return violation }
         }
         return nil
     }
 }
 
 /// Identifies one process run of a simulated machine.
-struct Life: Hashable {
+struct ProcessRun: Hashable {
     let host: Int
     let number: Int
 

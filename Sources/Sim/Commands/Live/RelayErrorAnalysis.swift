@@ -6,7 +6,7 @@ import PatinaSimScenario
 ///
 /// A late relay can only add time. Each check with a time bound therefore gets a relaxed variant, whose bound is extended by the delay that
 /// the relay may have added. If the two variants disagree, the result is uncertain.
-struct LiveDoubts {
+struct RelayErrorAnalysis {
     enum Bounds {
         /// The number of consecutive datagrams whose errors add up: the hops of a write in the largest live cluster.
         static let chain = 3
@@ -23,19 +23,19 @@ struct LiveDoubts {
     private let faults: FaultPlan
     private let error: Histogram
     /// The relaxed checks, each with the index of its original.
-    let twins: [(of: Int, check: Check)]
+    let relaxedChecks: [(of: Int, check: Check)]
 
     /// - Parameter error: the relay's delay error.
     init(scenario: Scenario, faults: FaultPlan, error: Histogram) {
         self.scenario = scenario
         self.faults = faults
         self.error = error
-        twins =
+        relaxedChecks =
             error.count == 0
-            ? [] : scenario.checks.enumerated().compactMap { index, check in Self.twin(of: check, error).map { (index, $0) } }
+            ? [] : scenario.checks.enumerated().compactMap { index, check in Self.relaxed(of: check, error).map { (index, $0) } }
     }
 
-    private static func twin(of check: Check, _ error: Histogram) -> Check? {
+    private static func relaxed(of check: Check, _ error: Histogram) -> Check? {
         switch check {
         case .eventually(let goal, let after, let within):
             return .eventually(goal, after: after, within: within + error.maximum * Bounds.chain)
@@ -43,7 +43,7 @@ struct LiveDoubts {
             guard let figure = [Histogram.Statistic.p50, .p99, .max].first(where: { name.hasSuffix($0.rawValue) }) else { return nil }
             let thousandths = Int((error.value(of: figure) * 1_000).rounded()) * Bounds.chain
             return .metric(name, atMost: atMost.map { $0 + thousandths }, atLeast: atLeast.map { $0 + thousandths })
-        case .only(let check, let condition): return twin(of: check, error).map { .only($0, condition) }
+        case .only(let check, let condition): return relaxed(of: check, error).map { .only($0, condition) }
         case .always, .never, .sometimes: return nil
         }
     }
@@ -54,18 +54,18 @@ struct LiveDoubts {
     ///   - results: the results of the scenario's checks, followed by those of its SQL checks.
     ///   - others: the results of the relaxed checks.
     ///   - corrected: `propagation.undisturbed` without the relay's delay error.
-    func doubtful(_ results: [SimulationReport.CheckResult], twins others: [SimulationReport.CheckResult], corrected: Histogram) -> [Int] {
-        var parted = zip(twins, others).filter { $1.valid != results[$0.of].valid }.map(\.0.of)
-        for (place, check) in scenario.checks.enumerated() where !parted.contains(place) {
-            if let holds = Self.verdict(of: check, on: corrected), holds != results[place].valid { parted.append(place) }
+    func uncertain(_ results: [SimulationReport.CheckResult], relaxedChecks others: [SimulationReport.CheckResult], corrected: Histogram) -> [Int] {
+        var disagreeing = zip(relaxedChecks, others).filter { $1.valid != results[$0.of].valid }.map(\.0.of)
+        for (place, check) in scenario.checks.enumerated() where !disagreeing.contains(place) {
+            if let holds = Self.verdict(of: check, on: corrected), holds != results[place].valid { disagreeing.append(place) }
         }
         let provoked = scenario.checks.indices.filter { !results[$0].valid && mayHaveProvoked(scenario.checks[$0]) }
         let overdue = zip(scenario.rules, results.indices.dropFirst(scenario.checks.count)).filter { rule, place in
             guard case .eventually(let after, let within) = rule.timing, !results[place].valid else { return false }
             return rest(after: after).map { mayHaveUsedUp(min(within, $0)) } ?? false
         }
-        let cutShort = scenario.checks.indices.filter { !results[$0].valid && !parted.contains($0) && isCutShort(scenario.checks[$0]) }
-        return (parted + provoked + cutShort + overdue.map(\.1)).filter { results[$0].isJudged }.sorted()
+        let cutShort = scenario.checks.indices.filter { !results[$0].valid && !disagreeing.contains($0) && isCutShort(scenario.checks[$0]) }
+        return (disagreeing + provoked + cutShort + overdue.map(\.1)).filter { results[$0].isJudged }.sorted()
     }
 
     /// The time from an anchor to the end of the run. Nil if the anchor is never reached.
@@ -106,9 +106,9 @@ struct LiveDoubts {
     }
 
     /// Why the check results are unusable. If any check fails for certain, the run is usable even though others are uncertain.
-    func reasons(_ results: [SimulationReport.CheckResult], doubtful: [Int]) -> [String] {
-        guard results.indices.allSatisfy({ results[$0].valid || doubtful.contains($0) }) else { return [] }
-        return doubtful.map {
+    func reasons(_ results: [SimulationReport.CheckResult], uncertain: [Int]) -> [String] {
+        guard results.indices.allSatisfy({ results[$0].valid || uncertain.contains($0) }) else { return [] }
+        return uncertain.map {
             "the relay was up to \(error.maximumMilliseconds) ms late, which may have decided the check \(results[$0].name)"
         }
     }

@@ -85,7 +85,7 @@ public final class World {
     /// Advances virtual time.
     public func run(for duration: Duration) { simulation.advance(to: simulation.clock.now + duration) }
 
-    // MARK: Trouble
+    // MARK: Faults
 
     private func begin(_ action: any SimulatedFault) -> Trouble {
         strikes += 1
@@ -224,7 +224,7 @@ public final class World {
         return try reader.prepare(statement).next()?.first
     }
 
-    // MARK: What must hold
+    // MARK: Expectations
 
     /// The nodes that a node considers alive, including itself, in ascending order.
     public func members(seenBy node: Int) -> [Int] {

@@ -28,7 +28,7 @@ import Testing
 
     /// As if the relay had passed every message on so late, and so long before its node was handed it.
     private static func late(_ evidence: LiveEvidence, by error: Duration, waiting: Duration = .zero) -> LiveEvidence {
-        let judge = LiveJudge(evidence)
+        let judge = LiveEvaluator(evidence)
         _ = judge.judge()
         var evidence = evidence
         let arrivals = judge.timings.messages.compactMap { each in each.arrival.map { ($0, each.from, each.to) } }
@@ -47,12 +47,12 @@ import Testing
         evidence.scenario = try scenario(checks)
         for _ in 0..<1_000 { evidence.delayError.record(usual) }
         evidence.delayError.record(once)
-        return LiveJudge(evidence).judge()
+        return LiveEvaluator(evidence).judge()
     }
 
     @Test("live error: what the relay added at each hop is taken out, and the figures as measured stay")
     func corrected() throws {
-        let verdict = LiveJudge(Self.late(try Self.recorded(nodes: 8), by: .milliseconds(9))).judge()
+        let verdict = LiveEvaluator(Self.late(try Self.recorded(nodes: 8), by: .milliseconds(9))).judge()
         let measured = try #require(verdict.report.metric("propagation.undisturbed.p99_ms"))
         let corrected = try #require(verdict.report.metric("live.corrected.undisturbed.p99_ms"))
         // Two hops at least, of which a millisecond each is left, and the disk.
@@ -65,7 +65,7 @@ import Testing
 
     @Test("live error: a relay that is more than a millisecond late and changes no answer leaves the run usable")
     func harmless() throws {
-        let verdict = LiveJudge(Self.late(try Self.recorded(), by: .microseconds(1_500))).judge()
+        let verdict = LiveEvaluator(Self.late(try Self.recorded(), by: .microseconds(1_500))).judge()
         #expect(verdict.shortcomings == [] && verdict.report.valid)
         let measured = try #require(verdict.report.metric("propagation.undisturbed.p50_ms"))
         #expect(abs(measured - (verdict.report.metric("live.corrected.undisturbed.p50_ms") ?? 0) - 1.5) < 0.2)
@@ -77,12 +77,12 @@ import Testing
         let verdict = try Self.verdict("", of: evidence, usual: .milliseconds(30))
         #expect(verdict.report.valid && verdict.shortcomings.count == 1)
         evidence = Self.late(evidence, by: .zero, waiting: .milliseconds(4))
-        let judge = LiveJudge(evidence)
+        let judge = LiveEvaluator(evidence)
         #expect(abs((judge.judge().report.metric("live.pickup.p50_ms") ?? 0) - 4) < 0.1)
-        #expect(judge.doubts.starvation(measured: Histogram(), judge.timings, areProcessorsScarce: true) == [])
+        #expect(judge.errorAnalysis.starvation(measured: Histogram(), judge.timings, areProcessorsScarce: true) == [])
         for _ in 0..<100 { judge.timings.pickups.record(.milliseconds(30)) }
-        #expect(judge.doubts.starvation(measured: Histogram(), judge.timings, areProcessorsScarce: true).count == 1)
-        #expect(judge.doubts.starvation(measured: Histogram(), judge.timings, areProcessorsScarce: false) == [])
+        #expect(judge.errorAnalysis.starvation(measured: Histogram(), judge.timings, areProcessorsScarce: true).count == 1)
+        #expect(judge.errorAnalysis.starvation(measured: Histogram(), judge.timings, areProcessorsScarce: false) == [])
     }
 
     @Test(
@@ -129,11 +129,11 @@ import Testing
         let faults = Simulation(scenario: scenario, seed: 1).faults
         let missed = SimulationReport.CheckResult(name: "it", valid: false, detail: "")
         let held = SimulationReport.CheckResult(name: "other", valid: true, detail: "")
-        for (late, doubtful) in [(1, [Int]()), (40, [1])] {
+        for (late, uncertain) in [(1, [Int]()), (40, [1])] {
             var error = Histogram()
             error.record(.milliseconds(late))
-            let doubts = LiveDoubts(scenario: scenario, faults: faults, error: error)
-            #expect(doubts.doubtful([held, missed], twins: [missed], corrected: Histogram()) == doubtful)
+            let errorAnalysis = RelayErrorAnalysis(scenario: scenario, faults: faults, error: error)
+            #expect(errorAnalysis.uncertain([held, missed], relaxedChecks: [missed], corrected: Histogram()) == uncertain)
         }
     }
 

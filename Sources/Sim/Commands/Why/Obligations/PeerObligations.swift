@@ -3,23 +3,23 @@ import PatinaSimEngine
 import PatinaSimScenario
 
 /// Checks what a node must do for its peers in the same step in which it receives or sends a message.
-struct PeerDuties {
+struct PeerObligations {
     /// Sync sessions that each process has opened.
-    private var opened: [Life: UInt64] = [:]
+    private var opened: [ProcessRun: UInt64] = [:]
 
-    mutating func lapse(in ioLog: NodeIOLog) -> String? {
-        for case (let host, .openSession) in ioLog.effects { opened[Life(host), default: 0] += 1 }
+    mutating func violation(in ioLog: NodeIOLog) -> String? {
+        for case (let host, .openSession) in ioLog.effects { opened[ProcessRun(host), default: 0] += 1 }
         // A node with a different major wire version correctly ignores all messages.
         for (host, event) in ioLog.events where host.isUp && host.wire != .otherMajor {
-            if let words = lapse(of: host, given: event, effects: ioLog.effects.filter { $0.host === host }.map(\.effect)) {
+            if let words = violation(of: host, given: event, effects: ioLog.effects.filter { $0.host === host }.map(\.effect)) {
                 return "node:\(host.index) \(words)"
             }
         }
         return nil
     }
 
-    private func lapse(of host: Host, given event: Event, effects: [Effect]) -> String? {
-        if host.process?.node.nextSession ?? 0 > opened[Life(host)] ?? 0 { return "is waiting in a sync session that it never opened" }
+    private func violation(of host: Host, given event: Event, effects: [Effect]) -> String? {
+        if host.process?.node.nextSession ?? 0 > opened[ProcessRun(host)] ?? 0 { return "is waiting in a sync session that it never opened" }
         let sent = effects.compactMap(\.sentBytes).map(Overheard.init)
         let confirmed = sent.flatMap(\.confirmed).filter { $0.holder == host.identity }.map(\.version)
         if let lacking = confirmed.first(where: { host.ledger?.isComplete($0.actor, $0.version) == false }) {

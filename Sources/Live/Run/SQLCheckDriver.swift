@@ -4,7 +4,7 @@ import PatinaSim
 import Synchronization
 
 /// Runs the queries of the scenario's SQL checks on the agents over HTTP.
-final class RuleDriver: Sendable {
+final class SQLCheckDriver: Sendable {
     enum Bounds {
         /// The interval between two rounds of queries.
         static let pause: Duration = .milliseconds(100)
@@ -65,7 +65,7 @@ final class RuleDriver: Sendable {
         do throws(AgentClientError) {
             return .rows(try await QueryAnswer(to: question, from: client))
         } catch {
-            guard let reason = error.objection, !tally.isOfOtherSchema(reason) else { return .silence }
+            guard let reason = error.rejection, !tally.isOfOtherSchema(reason) else { return .silence }
             return .failure(reason)
         }
     }
@@ -83,7 +83,7 @@ extension QueryAnswer {
 
 extension AgentClientError {
     /// The agent's reason for rejecting a statement. Nil if the agent or the connection failed instead.
-    var objection: String? {
+    var rejection: String? {
         if case .refused(_, _, let reason) = self, !isTemporary { reason } else { nil }
     }
 }

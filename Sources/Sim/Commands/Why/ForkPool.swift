@@ -10,7 +10,7 @@ import PatinaSimScenario
 #endif
 
 /// Executes forked runs in parallel in worker processes, or sequentially in this process, with the same results.
-final class FuturePool {
+final class ForkPool {
     private let run: FailingRun
     private let file: String
     /// If nil, everything runs in this process, and a failed precondition kills it.
@@ -28,18 +28,18 @@ final class FuturePool {
     deinit { for process in idle { _ = process.finish(kill: false) } }
 
     /// Returns the outcomes in the order of the requests.
-    func outcomes(of futures: [Future]) throws(ScenarioError) -> [Future.Outcome] {
-        guard let worker else { return futures.map { $0.outcome(of: run) } }
-        var outcomes = [Future.Outcome](repeating: Future.Outcome(hasDied: true), count: futures.count)
-        var busy: [(process: WorkerProcess, future: Int)] = []
+    func outcomes(of forks: [ForkedRun]) throws(ScenarioError) -> [ForkedRun.Outcome] {
+        guard let worker else { return forks.map { $0.outcome(of: run) } }
+        var outcomes = [ForkedRun.Outcome](repeating: ForkedRun.Outcome(hasDied: true), count: forks.count)
+        var busy: [(process: WorkerProcess, forked: Int)] = []
         defer { for each in busy { _ = each.process.finish(kill: true) } }
         var next = 0
-        while next < futures.count || !busy.isEmpty {
-            while next < futures.count, busy.count < jobs {
+        while next < forks.count || !busy.isEmpty {
+            while next < forks.count, busy.count < jobs {
                 guard let process = idle.popLast() ?? WorkerProcess(executable: worker.executable, arguments: worker.arguments) else {
                     throw failure("cannot start \(worker.executable): \(String(cString: strerror(errno)))")
                 }
-                _ = process.send(futures[next].line)
+                _ = process.send(forks[next].line)
                 busy.append((process, next))
                 next += 1
             }
@@ -52,10 +52,10 @@ final class FuturePool {
                 case .nothingYet: continue
                 case .ended: _ = busy.remove(at: index).process.finish(kill: true)
                 case .line(let line):
-                    guard let outcome = try? Future.Outcome(line: line) else {
+                    guard let outcome = try? ForkedRun.Outcome(line: line) else {
                         throw failure("invalid response from a worker: \(line.prefix(200))")
                     }
-                    outcomes[busy[index].future] = outcome
+                    outcomes[busy[index].forked] = outcome
                     idle.append(busy.remove(at: index).process)
                 }
             }

@@ -2,7 +2,7 @@ import PatinaProtocol
 
 /// Formats events and effects as single lines. Payloads appear as a length and a short digest, so that different payloads are
 /// distinguishable.
-enum EventWords {
+enum EventDescription {
     private static func of(_ command: NodeCommand) -> String {
         switch command {
         case .audit: "audit requested"
@@ -49,7 +49,7 @@ enum EventWords {
         }
     }
 
-    private static func of(_ timer: Timer) -> String {
+    static func of(_ timer: Timer) -> String {
         switch timer {
         case .membership(let timer): "membership.\(timer)"
         case .broadcast(let timer): "broadcast.\(timer)"

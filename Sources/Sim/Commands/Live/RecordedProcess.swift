@@ -4,7 +4,7 @@ import PatinaProtocol
 ///
 /// The replayed node handles a step as soon as it is read, before that step is due among the steps of other agents. `ledger` and `members`
 /// therefore keep their values from before the step; all other properties are one event ahead.
-final class RecordedLife {
+final class RecordedProcess {
     let node: Int
     let number: Int
     let actor: ActorID

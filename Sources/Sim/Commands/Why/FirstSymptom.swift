@@ -1,47 +1,48 @@
 import PatinaProtocol
 import PatinaSimEngine
+import PatinaSimMeasures
 import PatinaSimScenario
 
 /// The step that introduced a problem which still exists when the check fails. Checks run periodically or at the end, whereas this search
 /// inspects the nodes after every step.
-struct FirstFlaw {
+struct FirstSymptom {
     let step: Int
     let words: String
 
     /// The maximum number of inspections that read all rows of a node or run an SQL check.
-    private static let looksMaximum = 300
+    private static let inspectionsMaximum = 300
 
     /// Finds the step at which the row that violates an SQL check appeared.
     ///
     /// - Parameter start: the point of no return.
-    static func find(of rule: SQLCheck, witness: Witness?, from start: Int, in run: FailingRun, _ journal: RunJournal) -> FirstFlaw? {
+    static func find(of rule: SQLCheck, witness: Witness?, from start: Int, in run: FailingRun, _ journal: RunJournal) -> FirstSymptom? {
         let simulation = run.begin()
         simulation.advance(steps: start - 1)
-        var looks = 0
+        var inspections = 0
         for step in start...journal.last {
-            guard looks < looksMaximum, let pending = simulation.nextEvent(), simulation.now == journal.steps[step].at else { break }
+            guard inspections < inspectionsMaximum, let pending = simulation.nextEvent(), simulation.now == journal.steps[step].at else { break }
             let host = journal.steps[step].node.map { simulation.hosts[$0] }
             let before = host?.ledger?.fingerprint
             simulation.process(pending)
             guard host?.ledger?.fingerprint != before else { continue }
-            looks += 1
-            guard let objection = simulation.objection(of: rule), witness?.isShown(in: objection) != false else { continue }
-            return FirstFlaw(step: step, words: objection.replacing("at \(simulation.now) ", with: ""))
+            inspections += 1
+            guard let facts = simulation.violation(of: rule), witness?.isAmong(facts.rows) != false else { continue }
+            return FirstSymptom(step: step, words: facts.observation)
         }
         return nil
     }
 
     /// Finds the step at which a node became inconsistent with its store, or its rows with its versions. It returns the first such step
     /// from `start` on, or else the last one before it.
-    static func find(from start: Int, in run: FailingRun, _ journal: RunJournal) -> FirstFlaw? {
+    static func find(from start: Int, in run: FailingRun, _ journal: RunJournal) -> FirstSymptom? {
         let simulation = run.begin(watching: [.matchesOracle, .incarnationAscends, .noDuplicateApply])
-        var ofNodes = [FirstFlaw?](repeating: nil, count: simulation.hosts.count)
+        var ofNodes = [FirstSymptom?](repeating: nil, count: simulation.hosts.count)
         var ofRows = ofNodes
-        var objection: FirstFlaw?
-        var looks = 0
-        func note(_ words: String?, at host: Host, step: Int, in flaws: inout [FirstFlaw?]) {
+        var objection: FirstSymptom?
+        var inspections = 0
+        func note(_ words: String?, at host: Host, step: Int, in flaws: inout [FirstSymptom?]) {
             guard host.isUp else { return }
-            flaws[host.index] = words.map { flaws[host.index] ?? FirstFlaw(step: step, words: "at node:\(host.index), \($0)") }
+            flaws[host.index] = words.map { flaws[host.index] ?? FirstSymptom(step: step, words: "at node:\(host.index), \($0)") }
         }
         for step in 1..<(journal.last + 1) {
             // If the rows are already wrong, the step that caused it is unknown.
@@ -57,13 +58,13 @@ struct FirstFlaw {
             simulation.process(pending)
             for host in hosts {
                 note(simulation.problemInNode(at: host), at: host, step: step, in: &ofNodes)
-                guard mayWrite, step >= start, looks < looksMaximum else { continue }
-                looks += 1
+                guard mayWrite, step >= start, inspections < inspectionsMaximum else { continue }
+                inspections += 1
                 note(simulation.problemInRows(at: host), at: host, step: step, in: &ofRows)
             }
             let isViolated = simulation.referee.checks.firstViolation == simulation.now || !simulation.exceededCounts.isEmpty
             if objection == nil, !hosts.isEmpty, isViolated {
-                objection = simulation.settledChecks.first { !$0.valid }.map { FirstFlaw(step: step, words: "\($0.name): \($0.detail)") }
+                objection = simulation.settledChecks.first { !$0.valid }.map { FirstSymptom(step: step, words: "\($0.name): \($0.detail)") }
             }
         }
         for host in simulation.hosts where ofRows[host.index] != nil && simulation.problemInRows(at: host) == nil {

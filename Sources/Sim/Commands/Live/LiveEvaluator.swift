@@ -8,7 +8,7 @@ import PatinaSimScenario
 /// and measurements to the same metrics and checks that a simulated run uses.
 ///
 /// Times are relative to the start of the scenario.
-package final class LiveJudge: ClusterView {
+package final class LiveEvaluator: ClusterView {
     enum Item {
         case step(life: Int)
         case lifeEnds(life: Int)
@@ -27,7 +27,7 @@ package final class LiveJudge: ClusterView {
     var scenario: Scenario { evidence.scenario }
     package var now = Instant.zero
     var heap = EventHeap<Item>()
-    var lives: [RecordedLife] = []
+    var lives: [RecordedProcess] = []
     var agents: [RecordedAgent]
     var agentOf: [ActorID: Int] = [:]
     private(set) var nodeOf: [Address: Int] = [:]
@@ -40,7 +40,7 @@ package final class LiveJudge: ClusterView {
     /// A digest of each agent's final rows, or nil if they are unavailable.
     let contentDigests: [Fingerprint?]
     var timings: LiveTimings
-    let doubts: LiveDoubts
+    let errorAnalysis: RelayErrorAnalysis
     /// The recorder's latencies without the relay's error.
     var correctedByInterval: [Histogram]
     private var activeFaults = 0
@@ -52,10 +52,10 @@ package final class LiveJudge: ClusterView {
         let end = Instant.zero + scenario.duration
         agents = (0..<scenario.topology.nodes).map(RecordedAgent.init)
         timings = LiveTimings(passes: evidence.passes)
-        doubts = LiveDoubts(scenario: scenario, faults: evidence.faults, error: evidence.delayError)
-        var twinned = scenario
-        twinned.checks += doubts.twins.map(\.check)
-        referee = Referee(scenario: twinned, faults: evidence.faults)
+        errorAnalysis = RelayErrorAnalysis(scenario: scenario, faults: evidence.faults, error: evidence.delayError)
+        var extended = scenario
+        extended.checks += errorAnalysis.relaxedChecks.map(\.check)
+        referee = Referee(scenario: extended, faults: evidence.faults)
         timeline = NetworkTimeline(evidence.faults)
         network = Network(scenario: scenario, random: Random(seed: evidence.seed).fork("link"))
         recorder = RunRecorder(nodes: scenario.topology.nodes, duration: scenario.duration)
@@ -72,7 +72,7 @@ package final class LiveJudge: ClusterView {
     private func openLogs() {
         for life in evidence.lives.sorted(by: { ($0.node, $0.number) < ($1.node, $1.number) }) {
             do throws(NodeReplayError) {
-                lives.append(try RecordedLife(life))
+                lives.append(try RecordedProcess(life))
             } catch {
                 // A process that was killed while it started may have written nothing.
                 if case .noHeader = error, life.ended != nil { continue }
@@ -158,7 +158,7 @@ package final class LiveJudge: ClusterView {
     }
 
     /// Processes one recorded event.
-    private func step(_ life: RecordedLife, _ index: Int) {
+    private func step(_ life: RecordedProcess, _ index: Int) {
         guard let step = life.next else { return }
         let agent = agents[life.node]
         if agent.process !== life { lifeBegins(life, agent) }
@@ -197,14 +197,14 @@ package final class LiveJudge: ClusterView {
         if referee.metrics.undisturbed.count > undisturbed { timings.corrected.record(latency) }
     }
 
-    private func lifeBegins(_ life: RecordedLife, _ agent: RecordedAgent) {
+    private func lifeBegins(_ life: RecordedProcess, _ agent: RecordedAgent) {
         agent.process = life
         agent.isStarting = false
         agent.upSince = now
         referee.started(agent, in: self)
     }
 
-    private func lifeEnds(_ life: RecordedLife) {
+    private func lifeEnds(_ life: RecordedProcess) {
         let agent = agents[life.node]
         guard agent.process === life else { return }
         referee.ends(agent, isPaused: agent.pausedBy > 0, at: now)

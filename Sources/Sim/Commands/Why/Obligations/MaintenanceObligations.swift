@@ -4,7 +4,7 @@ import PatinaSimScenario
 import PatinaStore
 
 /// Checks a store's background work: it must continue pending schema work, and must not collect a tombstone before its retention ends.
-struct ChoreDuties {
+struct MaintenanceObligations {
     private enum Turn {
         case upkeep(Host)
         case maintenance(Host, forgotten: Int64)
@@ -23,7 +23,7 @@ struct ChoreDuties {
         }
     }
 
-    func lapse(in simulation: Simulation) -> String? {
+    func violation(in simulation: Simulation) -> String? {
         switch turn {
         case .upkeep(let host):
             guard host.process?.store?.needsUpkeep == true, !host.hasFailingDisk,

@@ -4,7 +4,7 @@ import PatinaSimScenario
 
 /// Tells whether a mutant changed the behaviour at a given step. This is the ground truth for measuring `patina sim why`, which must not
 /// use it.
-package struct MutantMisdeeds {
+package struct MutantGroundTruth {
     private let scenario: Scenario
     private let seed: UInt64
     private let mutant: Mutant

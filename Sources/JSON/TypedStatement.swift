@@ -44,7 +44,8 @@ struct TypedStatement {
         try reader.readArray { (reader) throws(JSONError) in
             left -= sql.utf8.count
             guard left >= 0 else {
-                throw reader.shape("\"many\" expands to more than \(Self.repeatedBytes >> 20) MiB of SQL: split it into several transactions")
+                throw reader.shape(
+                    "\"many\" expands to more than \(Self.repeatedBytes >> 20) MiB of SQL: split it into several transactions")
             }
             take(Statement(sql, try Self.parameters(&reader)))
         }
@@ -61,7 +62,9 @@ struct TypedStatement {
     }
 
     static func value(_ reader: inout JSONReader) throws(JSONError) -> Value {
-        guard try reader.peek() != .array else { throw reader.shape("with \"sql\", write a blob as {\"base64\": \"…\"} and JSON as a string") }
+        guard try reader.peek() != .array else {
+            throw reader.shape("with \"sql\", write a blob as {\"base64\": \"…\"} and JSON as a string")
+        }
         return try StatementDecoder.cell(&reader)
     }
 }
@@ -70,7 +73,8 @@ extension StatementDecoder {
     /// A value of a row, whose blobs may be of either `BlobForm`.
     package static func cell(_ reader: inout JSONReader) throws(JSONError) -> Value {
         guard try reader.peek() == .object else { return try parameter(&reader) }
-        let expected = "an object must be a blob here, such as {\"base64\": \"AQID\"}, with padding and without line breaks; write JSON as a string"
+        let expected =
+            "an object must be a blob here, such as {\"base64\": \"AQID\"}, with padding and without line breaks; write JSON as a string"
         var blob: [UInt8]?
         try reader.readObject { (reader, key) throws(JSONError) in
             guard key == "base64", blob == nil, let bytes = Base64.decoded(try reader.readText()) else { throw reader.shape(expected) }

@@ -61,7 +61,8 @@ public enum SavedText {
             return mistake("the byte 0x\(digits) is not valid UTF-8; save the file as UTF-8", at: place, in: bytes)
         }
         return mistake(
-            "the byte 0x\(digits) is not valid UTF-8; the file looks like Windows-1252, where it is '\(letter)': save it as UTF-8", at: place,
+            "the byte 0x\(digits) is not valid UTF-8; the file looks like Windows-1252, where it is '\(letter)': save it as UTF-8",
+            at: place,
             in: bytes)
     }
 

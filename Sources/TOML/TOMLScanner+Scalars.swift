@@ -69,7 +69,9 @@ extension TOMLScanner {
         }
         if rest.first == UInt8(ascii: ".") {
             let fraction = rest.dropFirst().prefix { isDigit($0) || $0 == UInt8(ascii: "_") }
-            guard areSeparatedDigits(fraction, where: isDigit) else { throw error("\"\(word)\" is not a valid number", at: start, showing: word) }
+            guard areSeparatedDigits(fraction, where: isDigit) else {
+                throw error("\"\(word)\" is not a valid number", at: start, showing: word)
+            }
             rest = rest[fraction.endIndex...]
         }
         if let mark = rest.first {

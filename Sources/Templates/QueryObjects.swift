@@ -165,7 +165,9 @@ final class SQLiteValue: ScriptObject {
         case .object: return "cells cannot be compared with each other: call to_json() on both, or compare in SQL"
         default: return nil
         }
-        guard !isMissing else { return "a cell cannot be used as a \(kind), and this one is NULL: test row.column.is_null() first, or compare in SQL" }
+        guard !isMissing else {
+            return "a cell cannot be used as a \(kind), and this one is NULL: test row.column.is_null() first, or compare in SQL"
+        }
         return "a cell cannot be used as a \(kind): write \(wanted), or compare in SQL"
     }
 

@@ -51,7 +51,8 @@ final class WatchingDatabase: TemplateDatabase {
         if used.insert(statement).inserted { statementCharges.append(MemoryCharge(budget, bytes: statement.allocatedBytes)) }
         if watches[statement]?.hasEnded ?? true {
             guard watches.count < Self.limit else {
-                throw TemplateError("the template runs more than \(Self.limit) different queries; join them, or fetch all rows with one query")
+                throw TemplateError(
+                    "the template runs more than \(Self.limit) different queries; join them, or fetch all rows with one query")
             }
             let watch = QueryWatch(client, statement, wakeup)
             watches[statement] = watch
@@ -62,7 +63,8 @@ final class WatchingDatabase: TemplateDatabase {
                 guard !error.isTemporary else { throw error }
                 // Some valid queries cannot be subscribed to. For an invalid one, running it gives the better error message.
                 let rows = try plain.rows(of: statement, within: budget)
-                subscriptionWarnings.append("cannot subscribe to this query, so its changes do not trigger a rendering: \(error.description) (\(statement.sql))")
+                subscriptionWarnings.append(
+                    "cannot subscribe to this query, so its changes do not trigger a rendering: \(error.description) (\(statement.sql))")
                 return rows
             }
         }

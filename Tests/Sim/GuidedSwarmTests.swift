@@ -22,7 +22,8 @@ private func fired(_ name: String, _ count: UInt64) -> WorkerResult.Occurrence {
         let scenario = try Sample.scenario(adding: swarm)
         let choices = SwarmSpace(scenario).choices()
         #expect(choices.count == 3 + DrawnFaultKind.all.count + ChaosPoint.allCases.count)
-        #expect(scenario.drawn(seed: 1, borrowedChoices: choices.map { BorrowedChoice(choice: $0.key, seed: 2) }) == scenario.drawn(seed: 2))
+        #expect(
+            scenario.drawn(seed: 1, borrowedChoices: choices.map { BorrowedChoice(choice: $0.key, seed: 2) }) == scenario.drawn(seed: 2))
         var mixed = scenario.drawn(seed: 1, borrowedChoices: [BorrowedChoice(choice: SwarmChoice.value(path: ".link.0.loss").key, seed: 2)])
         #expect(mixed.links == scenario.drawn(seed: 2).links && mixed.links != scenario.drawn(seed: 1).links)
         mixed.links = scenario.drawn(seed: 1).links

@@ -19,7 +19,8 @@ extension ScriptValue {
     /// Nil for values without storage of their own, for literals, and for values that were just made.
     var memoryCharge: MemoryCharge? {
         switch self {
-        case .string(_, let memoryCharge), .array(_, let memoryCharge), .map(_, let memoryCharge), .blob(_, let memoryCharge), .sequence(_, let memoryCharge),
+        case .string(_, let memoryCharge), .array(_, let memoryCharge), .map(_, let memoryCharge), .blob(_, let memoryCharge),
+            .sequence(_, let memoryCharge),
             .object(_, let memoryCharge):
             memoryCharge
         case .function(let pointer): pointer.memoryCharge

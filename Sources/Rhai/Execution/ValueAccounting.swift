@@ -57,7 +57,9 @@ extension ScriptBudget {
         admit(&value)
     }
 
-    private func memoryCharge(_ bytes: Int, depth: Int = 0) -> MemoryCharge { MemoryCharge(self, bytes: Self.overhead + bytes, depth: depth) }
+    private func memoryCharge(_ bytes: Int, depth: Int = 0) -> MemoryCharge {
+        MemoryCharge(self, bytes: Self.overhead + bytes, depth: depth)
+    }
 
     private func admitContainer(_ value: inout ScriptValue) {
         var inner = 0
@@ -89,7 +91,9 @@ extension ScriptBudget {
         if case .shared(let shared) = value {
             return seen.insert(ObjectIdentifier(shared)).inserted ? measure(shared.value, level: level, &seen) : 0
         }
-        guard let memoryCharge = value.memoryCharge, memoryCharge.depth > 1, !seen.contains(ObjectIdentifier(memoryCharge)) else { return value.depth }
+        guard let memoryCharge = value.memoryCharge, memoryCharge.depth > 1, !seen.contains(ObjectIdentifier(memoryCharge)) else {
+            return value.depth
+        }
         if level >= ScriptLimits.nesting { exceed(.nesting) }
         guard exceeded == nil else { return memoryCharge.depth }
         var inner = 0

@@ -121,7 +121,9 @@ extension ScriptLexer {
         }
     }
 
-    private func malformed(_ sequence: String) -> ScriptSyntaxError { ScriptSyntaxError(.badInput, "Invalid escape sequence: '\(sequence)'", position) }
+    private func malformed(_ sequence: String) -> ScriptSyntaxError {
+        ScriptSyntaxError(.badInput, "Invalid escape sequence: '\(sequence)'", position)
+    }
 
     /// A raw string, `#"..."#`, with any number of hash signs and no escapes.
     mutating func rawText(from start: ScriptPosition) -> (ScriptToken, ScriptPosition) {

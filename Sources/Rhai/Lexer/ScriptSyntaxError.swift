@@ -59,5 +59,7 @@ struct ScriptSyntaxError: Error {
         ScriptSyntaxError(.reserved, "'\(word)' is a reserved \(ReservedWords.isIdentifier(word) ? "keyword" : "symbol")", position)
     }
 
-    static func endOfScript(_ position: ScriptPosition) -> ScriptSyntaxError { ScriptSyntaxError(.unexpectedEnd, "Script is incomplete", position) }
+    static func endOfScript(_ position: ScriptPosition) -> ScriptSyntaxError {
+        ScriptSyntaxError(.unexpectedEnd, "Script is incomplete", position)
+    }
 }

@@ -42,7 +42,8 @@ extension ScriptParser {
         return found.token.symbol?.precedence ?? 0
     }
 
-    private mutating func binary(_ outer: Context, after first: any ScriptNode, binding minimum: Int) throws(ScriptSyntaxError) -> any ScriptNode
+    private mutating func binary(_ outer: Context, after first: any ScriptNode, binding minimum: Int) throws(ScriptSyntaxError)
+        -> any ScriptNode
     {
         var context = outer
         context.position = first.position
@@ -156,7 +157,8 @@ extension ScriptParser {
     }
 
     /// A variable, a call, or something in a module.
-    private mutating func named(_ name: String, _ position: ScriptPosition, _ context: Context) throws(ScriptSyntaxError) -> any ScriptNode {
+    private mutating func named(_ name: String, _ position: ScriptPosition, _ context: Context) throws(ScriptSyntaxError) -> any ScriptNode
+    {
         var (name, position) = (name, position)
         let start = position
         var path: [String] = []
@@ -186,7 +188,9 @@ extension ScriptParser {
         return place
     }
 
-    private mutating func reserved(_ word: String, _ position: ScriptPosition, _ context: Context) throws(ScriptSyntaxError) -> any ScriptNode {
+    private mutating func reserved(_ word: String, _ position: ScriptPosition, _ context: Context) throws(ScriptSyntaxError)
+        -> any ScriptNode
+    {
         next()
         if ReservedWords.functions.contains(word), symbol() == .leftParenthesis || symbol() == .unit {
             let arguments = try arguments(of: word, context)

@@ -79,7 +79,9 @@ extension ScriptParser {
             guard second.name != name.name else {
                 throw ScriptSyntaxError(.duplicatedVariable, "Duplicated variable name: \(second.name)", second.position)
             }
-            guard take(.rightParenthesis) != nil else { throw ScriptSyntaxError.missing(")", "to close the iteration variable", peek().position) }
+            guard take(.rightParenthesis) != nil else {
+                throw ScriptSyntaxError.missing(")", "to close the iteration variable", peek().position)
+            }
             counter = second.name
         } else {
             name = try variableName()
@@ -136,11 +138,15 @@ extension ScriptParser {
             } catch {
                 throw ScriptSyntaxError(.expressionExpected, "Expecting literal expression", error.position)
             }
-            guard let value = literal(node) else { throw ScriptSyntaxError(.expressionExpected, "Expecting a literal expression", node.start) }
+            guard let value = literal(node) else {
+                throw ScriptSyntaxError(.expressionExpected, "Expecting a literal expression", node.start)
+            }
             switch value {
             case .range: sawRange = true
             case .int, .float:
-                if sawRange { throw ScriptSyntaxError(.switchIntegerAfterRange, "Numeric switch case cannot follow a range case", node.start) }
+                if sawRange {
+                    throw ScriptSyntaxError(.switchIntegerAfterRange, "Numeric switch case cannot follow a range case", node.start)
+                }
             default: break
             }
             values.append(value)
@@ -187,7 +193,8 @@ extension ScriptParser {
         case .symbol(.rightBrace): break
         case .end: throw ScriptSyntaxError.missing(")", "to end this switch block", found.position)
         case .fault(let fault): throw fault
-        default: if !action.endsItself { throw ScriptSyntaxError.missing(",", "to separate the items in this switch block", found.position) }
+        default:
+            if !action.endsItself { throw ScriptSyntaxError.missing(",", "to separate the items in this switch block", found.position) }
         }
         return action.node
     }

@@ -5,7 +5,8 @@ extension ScriptParser {
         while true {
             let found = peek()
             if limits.arraySize > 0, items.count >= limits.arraySize {
-                throw ScriptSyntaxError(.literalTooLarge, "Size of array literal exceeds the maximum limit (\(limits.arraySize))", found.position)
+                throw ScriptSyntaxError(
+                    .literalTooLarge, "Size of array literal exceeds the maximum limit (\(limits.arraySize))", found.position)
             }
             if take(.rightBracket) != nil { break }
             if case .end = found.token { throw ScriptSyntaxError.missing("]", "to end this array literal", found.position) }

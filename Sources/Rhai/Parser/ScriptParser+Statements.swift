@@ -170,7 +170,9 @@ extension ScriptParser {
         var slot: Int?
         if take(.leftParenthesis) != nil {
             let name = try variableName().name
-            guard take(.rightParenthesis) != nil else { throw ScriptSyntaxError.missing(")", "to enclose the catch variable", peek().position) }
+            guard take(.rightParenthesis) != nil else {
+                throw ScriptSyntaxError.missing(")", "to enclose the catch variable", peek().position)
+            }
             slot = scope.declare(name)
         }
         return TryNode(body, catch: slot, try block(context), context.position)

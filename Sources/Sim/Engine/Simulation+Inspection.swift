@@ -20,7 +20,8 @@ extension Simulation {
                 return nil
             }
             guard let facts = MetricBound.judge(value, atMost: atMost, atLeast: nil).facts else { return nil }
-            var result = SimulationReport.CheckResult(name: check.name, valid: false, detail: "\(facts.observation) as early as \(clock.now)")
+            var result = SimulationReport.CheckResult(
+                name: check.name, valid: false, detail: "\(facts.observation) as early as \(clock.now)")
             result.facts = facts
             return result
         }

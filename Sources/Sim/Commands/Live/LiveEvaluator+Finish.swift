@@ -44,7 +44,8 @@ extension LiveEvaluator {
             results[index].detail = "not evaluated: \(reason)"
         }
         results += evidence.rules?.results(in: self, hasWrites: !evidence.acknowledged.isEmpty) ?? []
-        let uncertain = errorAnalysis.uncertain(results, relaxedChecks: Array(extended.dropFirst(scenario.checks.count)), corrected: timings.corrected)
+        let uncertain = errorAnalysis.uncertain(
+            results, relaxedChecks: Array(extended.dropFirst(scenario.checks.count)), corrected: timings.corrected)
         for index in uncertain { results[index].detail += "; the relay's delay error may have decided this result" }
         results += evidence.tally?.results ?? []
         if let first = evidence.rules?.firstViolation { referee.checks.violatedElsewhere(at: first) }

@@ -54,7 +54,9 @@ struct RelayErrorAnalysis {
     ///   - results: the results of the scenario's checks, followed by those of its SQL checks.
     ///   - others: the results of the relaxed checks.
     ///   - corrected: `propagation.undisturbed` without the relay's delay error.
-    func uncertain(_ results: [SimulationReport.CheckResult], relaxedChecks others: [SimulationReport.CheckResult], corrected: Histogram) -> [Int] {
+    func uncertain(_ results: [SimulationReport.CheckResult], relaxedChecks others: [SimulationReport.CheckResult], corrected: Histogram)
+        -> [Int]
+    {
         var disagreeing = zip(relaxedChecks, others).filter { $1.valid != results[$0.of].valid }.map(\.0.of)
         for (place, check) in scenario.checks.enumerated() where !disagreeing.contains(place) {
             if let holds = Self.verdict(of: check, on: corrected), holds != results[place].valid { disagreeing.append(place) }

@@ -36,7 +36,9 @@ struct GuidedSearch {
             let start = first.seed + finished
             let draws = (start..<(start + size)).map { guide.propose(seed: $0) }
             let requests = zip(start..<(start + size), draws).map { seed, sourceSeeds in
-                WorkerRequest(seed: seed, file: first.file, draws: true, mutant: first.mutant, borrowedChoices: guide.borrowedChoices(sourceSeeds, seed: seed))
+                WorkerRequest(
+                    seed: seed, file: first.file, draws: true, mutant: first.mutant,
+                    borrowedChoices: guide.borrowedChoices(sourceSeeds, seed: seed))
             }
             var waiting = requests[...]
             var results = [WorkerResult?](repeating: nil, count: requests.count)

@@ -20,7 +20,9 @@ struct FirstSymptom {
         simulation.advance(steps: start - 1)
         var inspections = 0
         for step in start...journal.last {
-            guard inspections < inspectionsMaximum, let pending = simulation.nextEvent(), simulation.now == journal.steps[step].at else { break }
+            guard inspections < inspectionsMaximum, let pending = simulation.nextEvent(), simulation.now == journal.steps[step].at else {
+                break
+            }
             let host = journal.steps[step].node.map { simulation.hosts[$0] }
             let before = host?.ledger?.fingerprint
             simulation.process(pending)

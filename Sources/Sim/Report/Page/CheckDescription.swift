@@ -34,7 +34,8 @@ struct CheckDescription {
         ("agents run", CheckDescription("no agent exits unless a fault stops it", "an agent exited unexpectedly")),
         (
             "recordings replay",
-            CheckDescription("each agent behaved as a simulated node does with the same input", "an agent behaved differently from its replay")
+            CheckDescription(
+                "each agent behaved as a simulated node does with the same input", "an agent behaved differently from its replay")
         ),
     ]
 

@@ -65,7 +65,8 @@ struct LifecycleObligations {
             return LivenessViolation(step: end, words: "the process of node:\(host.index) ended, and \(lost)")
         }
         guard generation <= last.generation else { return nil }
-        return LivenessViolation(step: step, words: "node:\(host.index) started with generation \(generation), which its previous process had used")
+        return LivenessViolation(
+            step: step, words: "node:\(host.index) started with generation \(generation), which its previous process had used")
     }
 
     private mutating func unresolvedClone(at host: Host, in simulation: Simulation) -> String? {

@@ -19,7 +19,9 @@ struct PeerObligations {
     }
 
     private func violation(of host: Host, given event: Event, effects: [Effect]) -> String? {
-        if host.process?.node.nextSession ?? 0 > opened[ProcessRun(host)] ?? 0 { return "is waiting in a sync session that it never opened" }
+        if host.process?.node.nextSession ?? 0 > opened[ProcessRun(host)] ?? 0 {
+            return "is waiting in a sync session that it never opened"
+        }
         let sent = effects.compactMap(\.sentBytes).map(Overheard.init)
         let confirmed = sent.flatMap(\.confirmed).filter { $0.holder == host.identity }.map(\.version)
         if let lacking = confirmed.first(where: { host.ledger?.isComplete($0.actor, $0.version) == false }) {

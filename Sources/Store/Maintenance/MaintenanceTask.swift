@@ -3,7 +3,7 @@ import PatinaCore
 /// What a store does when nobody waits for it.
 public enum MaintenanceTask: Hashable, Sendable, CaseIterable {
     /// Brings the clocks that local versions left in their logs into their tables
-    /// (`docs/reference/storage-format.md`, "Clocks that are not folded yet").
+    /// (`docs/reference/storage-format.md`, "Unflushed clocks").
     case clocks
     /// Removes tombstones that are older than `StoreOptions.tombstoneRetention`, or than their `TombstoneRule` says.
     case tombstones

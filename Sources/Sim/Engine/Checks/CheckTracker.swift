@@ -302,7 +302,7 @@ package struct CheckTracker {
 }
 
 /// Compares a metric with the `at_most` and `at_least` bounds of a check.
-package enum MetricBound {
+enum MetricBound {
     /// The bounds are in thousandths.
     static func judge(_ value: Double, atMost: Int?, atLeast: Int?) -> (valid: Bool, detail: String, facts: FailureFacts?) {
         let scaled = (value * 1_000).rounded()

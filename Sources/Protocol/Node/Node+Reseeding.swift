@@ -1,12 +1,12 @@
 extension Node {
-    /// From now on all machines and chaos points draw from other streams: for a simulator that tries another future. Between two events.
+    /// Replaces the random streams of all state machines and chaos points, so that the simulator can fork a run. Call it between events.
     package mutating func reseed(_ random: Random) {
         membership.prober.random = random.fork("probe")
         membership.gossipRandom = random.fork("gossip")
         membership.timingRandom = random.fork("timing")
         broadcast.random = random.fork("broadcast")
         sync.random = random.fork("sync")
-        conditions?.random = random.fork("conditions")
+        healthGossip?.random = random.fork("conditions")
         membership.chaos = Chaos(configuration.chaos, random: random.fork("membership"))
         broadcast.chaos = Chaos(configuration.chaos, random: broadcast.random)
         sync.chaos = Chaos(configuration.chaos, random: sync.random)

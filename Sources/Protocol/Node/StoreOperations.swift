@@ -1,23 +1,23 @@
-/// The store operations that are out, by token.
+/// The outstanding store operations by token, with the purpose of each, so that a result can be routed to its requester.
 struct StoreOperations: Sendable {
     enum Purpose: Hashable, Sendable {
         case apply
         case read(SessionID)
-        /// For the audit, which numbers its questions.
+        /// An audit task, with the audit's serial number for it.
         case audit(UInt64)
         /// For a peer's audit.
         case examine(SessionID)
-        indirect case copy(CopyPurpose)
+        indirect case snapshot(SnapshotPurpose)
         case saveMembers([MemberRecord])
     }
 
     private var next: UInt64 = 0
-    /// Apply operations, served sessions and one list of members: a handful.
+    /// Only a handful: the apply operations, one read per served session, and one member list.
     private var out: [(token: StoreToken, purpose: Purpose)] = []
 
     var count: Int { out.count }
 
-    /// A new token.
+    /// Registers an operation and returns its token.
     mutating func give(_ purpose: Purpose) -> StoreToken {
         let token = StoreToken(next)
         next += 1
@@ -33,14 +33,14 @@ struct StoreOperations: Sendable {
         case .apply: .apply
         case .read: .read
         case .audit, .examine: .audit
-        case .copy: .snapshot
+        case .snapshot: .snapshot
         case .saveMembers: .saveMembers
         }
     }
 
     private func index(of token: StoreToken) -> Int {
         guard let index = out.firstIndex(where: { $0.token == token }) else {
-            preconditionFailure("the store answers each operation once: token \(token.number) is not out")
+            preconditionFailure("the store must respond to each operation once: token \(token.number) is not outstanding")
         }
         return index
     }

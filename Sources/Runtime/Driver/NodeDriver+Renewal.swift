@@ -82,7 +82,7 @@ extension NodeDriver {
         // space.
         former.snapshots.stop()
         former.writer.perform(.snapshot(.dropTaken)) { _ in }
-        monitor?.observe(CopyTask.dropTaken, now: .now)
+        monitor?.observe(SnapshotTask.dropTaken, now: .now)
         let snapshots = SnapshotThread(former.readers.source)
         running = Running(
             node: node, transport: former.transport, writer: former.writer, readers: former.readers, recorder: nil, members: former.members,

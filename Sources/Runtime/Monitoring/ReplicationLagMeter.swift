@@ -12,16 +12,16 @@ struct ReplicationLagMeter {
 
     private struct Mark {
         var at: Instant
-        var lack: Lack
+        var lack: MissingVersionSummary
 
         /// Versions are assigned in ascending order, so a gap below the mark's highest version already existed at the mark's time.
-        func isOpen(beside now: Lack) -> Bool {
+        func isOpen(beside now: MissingVersionSummary) -> Bool {
             now.stored < lack.queued
                 || lack.spans.contains { actor, span in now.spans[actor].map { $0.lowerBound <= span.upperBound } ?? false }
         }
 
         /// Adds the current gaps to the mark, since they may include chunks that were queued for the store at its time.
-        mutating func adopt(_ now: Lack) {
+        mutating func adopt(_ now: MissingVersionSummary) {
             guard lack.stored < lack.queued else { return }
             for (actor, span) in now.spans where span.upperBound > lack.spans[actor]?.upperBound ?? 0 { lack.spans[actor] = span }
         }
@@ -34,7 +34,7 @@ struct ReplicationLagMeter {
     /// Records that the store failed to write or refused chunks. They have left its queue and are still missing.
     mutating func storeDropped() { hasStoreDropped = true }
 
-    mutating func update(with lack: Lack, now: Instant) {
+    mutating func update(with lack: MissingVersionSummary, now: Instant) {
         for index in marks.indices {
             if hasStoreDropped { marks[index].adopt(lack) }
             marks[index].lack.stored = lack.stored

@@ -103,7 +103,7 @@ package final class Referee {
 
     // MARK: Notices and measurements
 
-    func copied(_ news: CopyNews, at node: Int, now: Instant) {
+    func copied(_ news: SnapshotNotification, at node: Int, now: Instant) {
         let text: String
         switch news {
         case .begun(let giver, let offset, _):

@@ -22,18 +22,18 @@ struct PeerObligations {
         if host.process?.node.nextSession ?? 0 > opened[ProcessRun(host)] ?? 0 {
             return "is waiting in a sync session that it never opened"
         }
-        let sent = effects.compactMap(\.sentBytes).map(Overheard.init)
+        let sent = effects.compactMap(\.sentBytes).map(ObservedMessage.init)
         let confirmed = sent.flatMap(\.confirmed).filter { $0.holder == host.identity }.map(\.version)
         if let lacking = confirmed.first(where: { host.ledger?.isComplete($0.actor, $0.version) == false }) {
             return "confirmed version \(lacking.version) of \(lacking.actor), which its store does not have"
         }
-        guard let heard = event.receivedBytes.map(Overheard.init), !effects.contains(where: \.isChaos),
+        guard let heard = event.receivedBytes.map(ObservedMessage.init), !effects.contains(where: \.isChaos),
             let own = host.process?.node.member(host.identity), own.state == .alive
         else { return nil }
         return Self.neglect(of: heard, by: own, at: host, sent: sent)
     }
 
-    private static func neglect(of heard: Overheard, by own: Member, at host: Host, sent: [Overheard]) -> String? {
+    private static func neglect(of heard: ObservedMessage, by own: Member, at host: Host, sent: [ObservedMessage]) -> String? {
         if let probe = heard.probe, probe.target == own.record.actor, !sent.contains(where: { $0.acknowledged == probe.sequence }) {
             return "was probed, but sent no acknowledgement"
         }

@@ -114,7 +114,7 @@ public struct AbsentVersions: Sendable {
         if !both.isEmpty { share(both, of: actor, ledger) }
     }
 
-    // MARK: What the store did not take
+    // MARK: Failed writes
 
     /// Records that the store failed to write these chunks. Until it succeeds again, everything that only peers have counts as missing.
     package mutating func storeFailed(_ chunks: [ChunkID]) {
@@ -167,7 +167,7 @@ public struct AbsentVersions: Sendable {
         if stuck != wasStuck { revision += 1 }
     }
 
-    // MARK: What actors say
+    // MARK: Skipped versions
 
     /// Records the numbers that a newly started process advertises as skipped. Its next run will advertise different ones.
     package mutating func memberStarted(_ actor: ActorID, _ life: MemberLife?) {
@@ -195,7 +195,7 @@ public struct AbsentVersions: Sendable {
         return result
     }
 
-    // MARK: From one start to the next
+    // MARK: Persistence
 
     /// The encoding that `recall` reads.
     package var bytes: [UInt8] {

@@ -118,7 +118,7 @@ extension Broadcast {
         }
     }
 
-    // MARK: Where nobody says it
+    // MARK: Region detection
 
     private func isSearching(among members: MemberTable) -> Bool { home == 0 && !hasLeft && members.count > Self.searchingMembers }
 

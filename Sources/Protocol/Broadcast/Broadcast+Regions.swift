@@ -126,7 +126,7 @@ extension Broadcast {
         if let own { cover(own, with: parcel, route, now: now, context: context, into: &outputs) }
     }
 
-    // MARK: Handing over
+    // MARK: Relay assignment
 
     /// Gives an assignment to the best member that has not been tried yet.
     private mutating func hand(

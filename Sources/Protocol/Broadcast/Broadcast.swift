@@ -160,7 +160,7 @@ public struct Broadcast {
         precondition(missing.count + relays.count + batches.count == 0 || wakeAt != nil, "pending deadlines must have a timer")
     }
 
-    // MARK: What is new
+    // MARK: New chunks
 
     private mutating func commit(_ chunks: [Chunk], now: Instant, context: NodeContext, into outputs: inout [Output]) {
         let isRegional = isRegional(among: context.members.count)

@@ -120,7 +120,7 @@ struct HealthGossip: Sendable {
         }
     }
 
-    // MARK: What is known
+    // MARK: Stored reports
 
     private mutating func publish(_ report: EncodedHealthReport, now: Instant, context: HealthContext) {
         let (published, generation) = (entries[actor], context.own.record.generation)

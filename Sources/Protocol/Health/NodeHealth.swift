@@ -36,7 +36,7 @@ package struct NodeHealth: Hashable, Sendable {
     package init() {}
 }
 
-// MARK: What is worth telling
+// MARK: Change detection
 
 extension NodeHealth {
     enum Change: Comparable {

@@ -36,7 +36,7 @@ struct Discovery: Sendable {
     /// Stops looking for the persisted members once this run has lasted for `age`.
     mutating func forgetPersisted(after age: Duration, now: Instant) { if now - startedAt >= age { persisted.removeAll() } }
 
-    // MARK: When to announce
+    // MARK: Announcement timing
 
     /// The time until the next announcement. A node that has never seen a peer retries with exponential backoff.
     mutating func nextDelay(hasSeenPeers: Bool, _ configuration: MembershipConfiguration, random: inout Random) -> Duration {
@@ -58,7 +58,7 @@ struct Discovery: Sendable {
         return true
     }
 
-    // MARK: Where to announce
+    // MARK: Announcement targets
 
     /// The addresses for one announcement. A node without peers picks up to `fanout` bootstrap addresses and as many persisted members;
     /// any other node picks one of each. Both may add one member that is down.

@@ -134,7 +134,7 @@ extension Membership {
         return true
     }
 
-    // MARK: Out
+    // MARK: Sending
 
     /// Sends a reliable message without gossip updates, except for any claim against the receiver and a claim about the `named` member.
     mutating func sendAlone(

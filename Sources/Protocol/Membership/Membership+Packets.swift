@@ -142,7 +142,7 @@ extension Membership {
         emit(writer.bytes, to: sender.address, reliably: false, into: &outputs)
     }
 
-    // MARK: Out
+    // MARK: Sending
 
     /// Sends one packet with as many pending updates as fit in a datagram, or in `bulk` bytes. If `subject` is suspect or departed, that
     /// claim comes first even if it is not pending (Lifeguard's buddy system). The node includes its attributes when it is `introducing`

@@ -91,7 +91,7 @@ public struct NodeCounters: Hashable, Sendable {
     }
 }
 
-// MARK: What they are called
+// MARK: Metric names
 
 extension NodeCounters {
     /// The metrics of broadcast and its repairs.

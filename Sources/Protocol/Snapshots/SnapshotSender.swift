@@ -9,8 +9,8 @@ struct SnapshotProgress: Sendable {
 
 /// The sending side of a snapshot transfer (`docs/internals/snapshot-transfer.md`).
 ///
-/// A node keeps at most one snapshot, which up to `SnapshotLimits.takers` receivers share. Pieces are sent while the store is still producing
-/// the rest. The store works on one task of the sender at a time.
+/// A node keeps at most one snapshot, which up to `SnapshotLimits.receivers` receivers share. Pieces are sent while the store is still
+/// producing the rest. The store works on one task of the sender at a time.
 struct SnapshotSender: Sendable {
     struct Snapshot: Sendable {
         /// Random and never 0, so that a receiver cannot mistake a later snapshot, even of a later process, for this one.

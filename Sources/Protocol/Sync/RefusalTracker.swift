@@ -62,7 +62,7 @@ struct RefusalTracker: Sendable {
 
     var isEmpty: Bool { entries.isEmpty && withheld.isEmpty }
 
-    // MARK: What happens
+    // MARK: Recording
 
     /// Returns false when too many writers are tracked already.
     mutating func add(_ chunk: RefusedChunk, now: Instant) -> Bool {
@@ -153,7 +153,7 @@ struct RefusalTracker: Sendable {
         if set.ranges.count > rangeLimit, let first = set.min, let last = set.max { set = IntervalSet(first...last) }
     }
 
-    // MARK: What follows from it
+    // MARK: Queries
 
     /// The refused versions that a server has merged, and that would be lost with it.
     func blockers(at server: PeerState, _ context: NodeContext, now: Instant) -> VersionSets {

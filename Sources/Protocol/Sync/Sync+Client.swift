@@ -206,7 +206,7 @@ extension Sync {
         return SyncNeeds.Reserved(wants: own.flatMap(\.asked) + landing.flatMap(\.wants), held: held)
     }
 
-    // MARK: What is whole only together
+    // MARK: Versions written during the session
 
     /// Called when a session has fetched everything in the server's initial state. Versions that the server has gained since may have
     /// overwritten cells that it omitted, so the session waits briefly and then requests them, a limited number of times. Returns false if

@@ -48,7 +48,7 @@ import Testing
     }
 
     @Test(
-        "crowd: members that fall behind together, or catch up, are none (incarnations one after the other, a crowd)",
+        "join storm: members that fall behind together, or catch up, are none (incarnations one after the other, a join storm)",
         arguments: [([1], true), ([Pace.step, Pace.step + 1], false)] as [([UInt64], Bool)])
     func pace(incarnations: [UInt64], isJoinStorm: Bool) {
         let bench = bench(knowing: 1...40)
@@ -98,7 +98,7 @@ import Testing
         #expect(bench.state(of: 3) == .down)
     }
 
-    @Test("crowd: who is named a parent that does not answer asks the one who named it")
+    @Test("join storm: who is named a parent that does not answer asks the one who named it")
     func silentParent() {
         let bench = bench(9, knowing: [2])
         let asked = bench.receive(.offer(isJoinStorm: false), from: 2, claims: [alive(1)]).packets
@@ -107,7 +107,7 @@ import Testing
         #expect(later.filter(\.reliably).map(\.address) == [Bench.record(2).address])
     }
 
-    @Test("crowd: a member of an earlier build ends it, and gossip makes up for what it has not told")
+    @Test("join storm: a member of an earlier build ends it, and gossip makes up for what it has not told")
     func abandoned() {
         let bench = bench(knowing: 1...40)
         #expect(bench.machine.joinStorm.isOn)
@@ -119,7 +119,7 @@ import Testing
         #expect(bench.machine.updates.count == 42)
     }
 
-    @Test("crowd: a cluster forms for a few kilobytes a node, and a later one is gossiped of (60 nodes)")
+    @Test("join storm: a cluster forms for a few kilobytes a node, and a later one is gossiped of (60 nodes)")
     func forming() throws {
         let cluster = cluster(60, seed: 1)
         _ = try #require(cluster.run(limit: .seconds(3)) { $0.agree(on: 0..<60) })
@@ -131,7 +131,7 @@ import Testing
         #expect(cluster.peers.count(where: { $0.machine.joinStorm.isOn }) == 1)
     }
 
-    @Test("crowd: nodes that die in it cut nobody off for long (40 nodes, then 20 more)")
+    @Test("join storm: nodes that die in it cut nobody off for long (40 nodes, then 20 more)")
     func brokenLinks() throws {
         let cluster = cluster(40, seed: 2)
         _ = try #require(cluster.run(limit: .seconds(3)) { $0.agree(on: 0..<40) })

@@ -1,5 +1,5 @@
 // Goal: packed members and the packets that find differences are read as written, are small, and no bytes make a reader trap.
-// Method: round trips of drawn lists; every truncation and drawn changes of their bytes, given to a machine that is in a crowd.
+// Method: round trips of drawn lists; every truncation and drawn changes of their bytes, given to a machine that is in a join storm.
 
 import Testing
 
@@ -68,7 +68,7 @@ import Testing
         for list in lists { #expect(read(Self.bytes(list)) == nil) }
     }
 
-    @Test("long lists: packets are read as written, refused when cut off, and no changed one traps a machine in a crowd")
+    @Test("long lists: packets are read as written, refused when cut off, and no changed one traps a machine in a join storm")
     func packets() throws {
         var random = Random(seed: 2)
         let attributes = MemberAttributes(features: .packedLists)

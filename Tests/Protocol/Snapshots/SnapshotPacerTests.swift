@@ -1,4 +1,4 @@
-// Goal: a large copy with one fast taker needs no file, and nobody else is held up by that for long.
+// Goal: a large snapshot with one fast receiver needs no file, and nobody else is held up by that for long.
 // Method: two sync machines that talk to each other; the store that the test plays refuses what it was told to forget.
 
 import Testing
@@ -7,7 +7,7 @@ import Testing
 @testable import PatinaProtocol
 
 @Suite struct SnapshotPacerTests {
-    /// What is made whatever the taker does, with the threshold of the pair.
+    /// What is made whatever the receiver does, with the threshold of the pair.
     private static let shared = 32 * 4_096
     private let pair = SnapshotPair(copyBytes: 400_000)
     private let installed = SnapshotNotification.installed(sender: Sample.address(1), bytes: 400_000)
@@ -17,14 +17,14 @@ import Testing
         pair.talk()
     }
 
-    @Test("copy: behind its first bytes it is made a window ahead of its taker, and forgotten a window behind")
+    @Test("snapshot: behind its first bytes it is made a window ahead of its receiver, and forgotten a window behind")
     func inStep() {
         pair.talk()
         #expect(pair.notifications.last == installed)
         #expect((1...(2 * SnapshotLimits.window * 1_024 + 10_240 + 1_024)).contains(pair.mostHeld))
     }
 
-    @Test("copy: one that is made in step goes on after a break at any byte", arguments: (9..<29).map { $0 * 13_000 })
+    @Test("snapshot: one that is made in step goes on after a break at any byte", arguments: (9..<29).map { $0 * 13_000 })
     func resumed(at bytes: Int) {
         breakOff(at: bytes)
         #expect(pair.held.upperBound < bytes + 45_000)
@@ -33,25 +33,25 @@ import Testing
         #expect(pair.tasks.count { $0 == .make(isFirst: true) } == 1)
     }
 
-    @Test("copy: making waits for no taker that is slow")
+    @Test("snapshot: making waits for no receiver that is slow")
     func slow() {
         breakOff(at: 5_000)
-        pair.pass(.seconds(5), atTaker: false)
+        pair.pass(.seconds(5), atReceiver: false)
         #expect((Self.shared..<Self.shared + 10_240).contains(pair.held.upperBound))
-        pair.pass(.seconds(20), atTaker: false)
+        pair.pass(.seconds(20), atReceiver: false)
         #expect(pair.held == 0..<400_000)
         pair.talk()
         #expect(pair.notifications.last == installed && pair.held.lowerBound == 0)
     }
 
-    @Test("copy: making waits for no taker once the write-ahead log is long")
+    @Test("snapshot: making waits for no receiver once the write-ahead log is long")
     func urgent() {
         pair.isLogLong = true
         breakOff(at: 5_000)
         #expect(pair.held == 0..<400_000)
     }
 
-    @Test("copy: a taker that was turned away by its only giver asks again within seconds")
+    @Test("snapshot: a receiver that was turned away by its only sender asks again within seconds")
     func again() throws {
         for number in UInt64(0)..<2 { _ = try pair.askAsAnother(number) }
         for _ in 0..<3 { pair.talk() }
@@ -61,7 +61,7 @@ import Testing
                 && pair.receiver.sync.snapshotReceiver.tried.isEmpty)
     }
 
-    @Test("copy: a taker earns time by what it has taken, but none for taking nothing")
+    @Test("snapshot: a receiver earns time by what it has taken, but none for taking nothing")
     func earned() {
         var pace = SnapshotPacer(copyBytes: 8 << 20, pieceBytes: 256 << 10, now: .zero)
         pace.follow(SnapshotProgress(pieceBytes: 256 << 10, offset: 100 * SnapshotLimits.leastPace))
@@ -76,7 +76,7 @@ import Testing
         #expect(!isAwaited(at: 61, lastPiece: 50))
     }
 
-    @Test("copy: a second taker that comes early shares it, and nothing is forgotten")
+    @Test("snapshot: a second receiver that comes early shares it, and nothing is forgotten")
     func early() throws {
         breakOff(at: 50_000)
         let name = try #require(pair.sender.sync.snapshotSender.snapshot?.name)
@@ -85,7 +85,7 @@ import Testing
         #expect(pair.notifications.last == installed && pair.held == 0..<400_000)
     }
 
-    @Test("copy: who asks for what is forgotten is turned away, and is given a new one as soon as the first taker is through")
+    @Test("snapshot: who asks for what is forgotten is turned away, and is given a new one as soon as the first receiver is through")
     func late() throws {
         breakOff(at: 200_000)
         let name = try #require(pair.sender.sync.snapshotSender.snapshot?.name)
@@ -97,21 +97,21 @@ import Testing
         #expect(snapshot != name)
     }
 
-    @Test("copy: a taker that was restarted is given a new one at once, unless another node shares the old", arguments: [false, true])
+    @Test("snapshot: a restarted receiver gets a new one at once, unless another node shares the old one", arguments: [false, true])
     func restarted(isShared: Bool) throws {
         breakOff(at: isShared ? 50_000 : 200_000)
         if isShared {
-            pair.pass(SnapshotLimits.freshness / 2, atTaker: false)
+            pair.pass(SnapshotLimits.freshness / 2, atReceiver: false)
             _ = try pair.askAsAnother(0)
-            pair.pass(SnapshotLimits.freshness / 2, atTaker: false)
+            pair.pass(SnapshotLimits.freshness / 2, atReceiver: false)
         }
-        pair.restartTaker()
+        pair.restartReceiver()
         pair.talk()
         #expect((pair.notifications.last == installed) == !isShared)
         #expect(pair.tasks.count { $0 == .make(isFirst: true) } == (isShared ? 1 : 2))
     }
 
-    @Test("copy: a session that broke unnoticed does not end the copy when its last thanks arrive")
+    @Test("snapshot: a session that broke unnoticed does not end the copy when its last thanks arrive")
     func stale() throws {
         breakOff(at: 200_000)
         let name = try #require(pair.sender.sync.snapshotSender.snapshot?.name)

@@ -8,7 +8,7 @@ final class SnapshotPair {
     /// The copy, which is made ten pieces at a time.
     let content: [UInt8]
     var facts = SnapshotEstimate(shape: 5, room: 1 << 30)
-    var takerFacts = SnapshotEstimate(shape: 5, room: 1 << 30)
+    var receiverEstimate = SnapshotEstimate(shape: 5, room: 1 << 30)
     var chunkBytes = 3_000
     var isLogLong = false
     /// Answers in place of the store; nil: as a sound one.
@@ -17,7 +17,7 @@ final class SnapshotPair {
     var cutAt: Int?
 
     private(set) var written: [UInt8] = []
-    /// The bytes that the giver's store has, and the most that it has had at a time since it first forgot some.
+    /// The bytes that the sender's store has, and the most that it has had at a time since it first forgot some.
     private(set) var held = 0..<0
     private(set) var mostHeld = 0
     private(set) var tasks: [SnapshotTask] = []
@@ -27,7 +27,7 @@ final class SnapshotPair {
     /// Requests for versions since a copy was last spoken of.
     private(set) var laterRequests = 0
     private var work = Queue<(isForReceiver: Bool, output: Sync.Output)>()
-    private let newTaker: () -> SyncHarness
+    private let newReceiver: () -> SyncHarness
 
     init(members: Int = 2, features: MemberFeatures = .snapshots, senderBytes: Int = 4_096, copyBytes: Int = 41_000) {
         content = (0..<copyBytes).map { UInt8(truncatingIfNeeded: $0 &* 7 &+ $0 >> 8) }
@@ -41,8 +41,8 @@ final class SnapshotPair {
             harness.context.traits[0].features = features
             return harness
         }
-        newTaker = { machine(VersionLedger(), 4_096) }
-        (receiver, sender) = (newTaker(), machine(ledger, senderBytes))
+        newReceiver = { machine(VersionLedger(), 4_096) }
+        (receiver, sender) = (newReceiver(), machine(ledger, senderBytes))
         (facts.databaseBytes, facts.wantedCells, facts.allCells) = (50_000, 90, 100)
     }
 
@@ -59,25 +59,25 @@ final class SnapshotPair {
         return address
     }
 
-    /// Lets time pass, and a round at the giver, or at the taker without anybody to answer it.
-    func pass(_ duration: Duration, atTaker: Bool) {
+    /// Lets time pass, and a round at the sender, or at the receiver without anybody to answer it.
+    func pass(_ duration: Duration, atReceiver: Bool) {
         receiver.advance(duration)
         sender.now = receiver.now
-        let harness = atTaker ? receiver : sender
+        let harness = atReceiver ? receiver : sender
         harness.handle(.deadlinePassed(.period))
         harness.outputs.removeAll { if case .openSession = $0 { true } else if case .write = $0 { true } else { false } }
-        collect(isForReceiver: atTaker)
+        collect(isForReceiver: atReceiver)
         settle()
     }
 
-    /// The taker begins again at the same address, with nothing.
-    func restartTaker() {
+    /// The receiver begins again at the same address, with nothing.
+    func restartReceiver() {
         let now = receiver.now
-        receiver = newTaker()
+        receiver = newReceiver()
         receiver.now = now
     }
 
-    /// Another node asks the giver for a copy, and thanks for no piece. Returns the answer.
+    /// Another node asks the sender for a snapshot, and thanks for no piece. Returns the answer.
     func askAsAnother(_ number: UInt64, resuming part: (snapshot: UInt64, offset: UInt64) = (0, 0)) throws -> SnapshotFrame? {
         let id = SessionID(.peer, 1_000 + number)
         sender.handle(.sessionOpened(id, from: Sample.address(3)))
@@ -99,30 +99,30 @@ final class SnapshotPair {
         for output in harness.outputs { work.append((isForReceiver, output)) }
     }
 
-    private func tell(_ event: Sync.Event, toTaker: Bool) {
-        (toTaker ? receiver : sender).handle(event)
-        collect(isForReceiver: toTaker)
+    private func tell(_ event: Sync.Event, toReceiver: Bool) {
+        (toReceiver ? receiver : sender).handle(event)
+        collect(isForReceiver: toReceiver)
     }
 
     private func settle() {
         func other(_ id: SessionID) -> SessionID { SessionID(id.initiator == .node ? .peer : .node, id.number) }
         while let (isForReceiver, output) = work.popFirst() {
             switch output {
-            case .openSession(let id, _): tell(.sessionOpened(other(id), from: Sample.address(0)), toTaker: false)
-            case .write(let id, let bytes): tell(.sessionReceived(other(id), bytes: bytes), toTaker: !isForReceiver)
-            case .finish(let id): tell(.sessionFinished(other(id)), toTaker: !isForReceiver)
-            case .reset(let id): tell(.sessionLost(other(id)), toTaker: !isForReceiver)
+            case .openSession(let id, _): tell(.sessionOpened(other(id), from: Sample.address(0)), toReceiver: false)
+            case .write(let id, let bytes): tell(.sessionReceived(other(id), bytes: bytes), toReceiver: !isForReceiver)
+            case .finish(let id): tell(.sessionFinished(other(id)), toReceiver: !isForReceiver)
+            case .reset(let id): tell(.sessionLost(other(id)), toReceiver: !isForReceiver)
             case .read(let request, let id):
                 laterRequests += 1
                 let chunk = Sample.chunk(1, request.wants[0].versions.upperBound, body: Array(repeating: 1, count: chunkBytes))
-                tell(.read(.read(chunks: [chunk], empties: [], remaining: []), for: id), toTaker: false)
+                tell(.read(.read(chunks: [chunk], empties: [], remaining: []), for: id), toReceiver: false)
             case .snapshot(let task, let purpose):
                 tasks.append(task)
-                tell(.snapshotAnswered(interfere(task) ?? answer(task), purpose), toTaker: isForReceiver)
+                tell(.snapshotAnswered(interfere(task) ?? answer(task), purpose), toReceiver: isForReceiver)
                 guard let cutAt, written.count >= cutAt, case .write(let id, _) = purpose else { continue }
                 self.cutAt = nil
-                tell(.sessionLost(id), toTaker: true)
-                tell(.sessionLost(other(id)), toTaker: false)
+                tell(.sessionLost(id), toReceiver: true)
+                tell(.sessionLost(other(id)), toReceiver: false)
             case .snapshotNotification(let item):
                 notifications.append(item)
                 laterRequests = 0
@@ -135,7 +135,7 @@ final class SnapshotPair {
 
     private func answer(_ task: SnapshotTask) -> SnapshotResult {
         switch task {
-        case .assess: return .facts(takerFacts)
+        case .assess: return .facts(receiverEstimate)
         case .write(let offset, let bytes):
             if offset == 0 { written = [] }
             guard Int(offset) == written.count else { return .refused("a hole") }

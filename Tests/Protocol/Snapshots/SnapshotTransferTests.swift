@@ -10,7 +10,7 @@ import Testing
     private let sender = Sample.address(1)
     private var installed: SnapshotNotification { .installed(sender: sender, bytes: 41_000) }
 
-    @Test("copy: a session that has brought the threshold turns to a copy, which comes whole and is installed")
+    @Test("snapshot: a session that has brought the threshold turns to a copy, which comes whole and is installed")
     func whole() {
         let pair = SnapshotPair()
         pair.talk()
@@ -22,13 +22,13 @@ import Testing
         #expect(pair.receiver.sync.own.isEmpty && pair.sender.sync.served.isEmpty)
         // Pieces went out before all was made.
         #expect(pair.tasks.firstIndex(of: .read(offset: 0, count: 1_024)) ?? .max < pair.tasks.firstIndex(of: .make(isFirst: false)) ?? 0)
-        pair.pass(.seconds(30), atTaker: false)
+        pair.pass(.seconds(30), atReceiver: false)
         #expect(pair.tasks.last == .install)
-        pair.pass(SnapshotLimits.keeping, atTaker: false)
+        pair.pass(SnapshotLimits.keeping, atReceiver: false)
         #expect(pair.tasks.last == .dropMade)
     }
 
-    @Test("copy: a node that has nothing asks the first member at once, one that has something waits", arguments: [true, false])
+    @Test("snapshot: a node that has nothing asks the first member at once, one that has something waits", arguments: [true, false])
     func firstSession(isEmpty: Bool) {
         let pair = SnapshotPair()
         let harness = isEmpty ? pair.receiver : pair.sender
@@ -36,7 +36,7 @@ import Testing
         #expect((harness.openSession(within: .zero) != nil) == isEmpty)
     }
 
-    @Test("copy: few bytes of versions, or a peer without the feature, and no word of it is said", arguments: [true, false])
+    @Test("snapshot: few bytes of versions, or a peer without the feature, and no word of it is said", arguments: [true, false])
     func silence(isSmall: Bool) {
         let pair = SnapshotPair(features: isSmall ? .snapshots : [])
         if isSmall { pair.chunkBytes = 10 }
@@ -45,7 +45,7 @@ import Testing
         #expect(pair.chunks > 100)
     }
 
-    @Test("copy: a peer of which the features were not known at first is asked once they are")
+    @Test("snapshot: a peer of which the features were not known at first is asked once they are")
     func featuresLate() {
         let pair = SnapshotPair(features: [])
         pair.talk()
@@ -54,13 +54,13 @@ import Testing
         #expect(pair.notifications.last == installed)
     }
 
-    @Test("copy: a giver that says no is asked for versions in the same session", arguments: 0..<6)
+    @Test("snapshot: a sender that says no is asked for versions in the same session", arguments: 0..<6)
     func declined(reason: Int) {
         let pair = SnapshotPair(senderBytes: reason == 0 ? 0 : 4_096)
         switch reason {
         case 1: pair.facts.wantedCells = 49
         case 2: pair.facts.shape = 6
-        case 3: pair.takerFacts.room = 149_999
+        case 3: pair.receiverEstimate.room = 149_999
         case 4: pair.facts.room = 99_999
         case 5: pair.interfere = { $0 == .assess ? .refused("a table is paused") : nil }
         default: break
@@ -73,7 +73,7 @@ import Testing
         #expect(pair.laterRequests > 100)
     }
 
-    @Test("copy: a transfer that breaks goes on where it was, with the same copy")
+    @Test("snapshot: a transfer that breaks goes on where it was, with the same copy")
     func resumed() {
         let pair = SnapshotPair()
         pair.cutAt = 5_000
@@ -85,31 +85,31 @@ import Testing
         #expect(pair.tasks.count { $0 == .make(isFirst: true) } == 1)
     }
 
-    @Test("copy: a giver that does not come back is given up, and what has come is dropped")
+    @Test("snapshot: a sender that does not come back is given up, and what has come is dropped")
     func stalled() {
         let pair = SnapshotPair()
         pair.cutAt = 5_000
         pair.talk()
-        pair.pass(SnapshotLimits.stall, atTaker: true)
+        pair.pass(SnapshotLimits.stall, atReceiver: true)
         #expect(pair.notifications.last == .abandoned(reason: "no data from \(sender) for 60 s"))
         #expect(pair.tasks.last == .dropTaken)
         #expect(pair.receiver.sync.snapshotReceiver.sought == nil)
     }
 
-    @Test("copy: what has come is dropped once others have brought all versions, and not before", arguments: [1, 2] as [UInt64])
+    @Test("snapshot: what has come is dropped once others have brought all versions, and not before", arguments: [1, 2] as [UInt64])
     func overtaken(first: UInt64) {
         let pair = SnapshotPair()
         pair.cutAt = 5_000
         pair.talk()
         pair.receiver.context.ledger.apply(.completed(Sample.actor(1), versions: first...1_000_000))
-        pair.pass(.seconds(20), atTaker: true)
+        pair.pass(.seconds(20), atReceiver: true)
         #expect(
             (pair.notifications.last == .abandoned(reason: "the missing versions have arrived through sync in the meantime"))
                 == (first == 1))
         #expect((pair.receiver.sync.snapshotReceiver.sought == nil) == (first == 1))
     }
 
-    @Test("copy: a pause overtakes it and a resumption does not; one that is refused for that bars no other for long")
+    @Test("snapshot: a pause overtakes it and a resumption does not; one that is refused for that bars no other for long")
     func paused() {
         func change(_ version: UInt64, table: String = PauseSwitches.table, causalLength: UInt64) -> Chunk {
             let sentinel = RowChange.Sentinel(columnVersion: causalLength, sequence: 0)
@@ -132,7 +132,7 @@ import Testing
         #expect(pair.receiver.sync.snapshotReceiver.notBefore == pair.receiver.now + SnapshotLimits.pause)
     }
 
-    @Test("copy: a store that fails at any step leaves it to versions", arguments: 0..<4)
+    @Test("snapshot: a store that fails at any step leaves it to versions", arguments: 0..<4)
     func failing(step: Int) {
         let pair = SnapshotPair()
         pair.interfere = { task in
@@ -149,7 +149,7 @@ import Testing
         #expect(pair.notices == [])
     }
 
-    @Test("copy: a nearer member is asked in place of the server")
+    @Test("snapshot: a nearer member is asked in place of the server")
     func nearer() throws {
         let pair = SnapshotPair(members: 4)
         for (member, distance) in [(1, 4), (2, 3), (3, 0)] {
@@ -162,7 +162,7 @@ import Testing
         #expect(pair.notifications.last == .installed(sender: Sample.address(3), bytes: 41_000))
     }
 
-    @Test("copy: of many takers two share one copy, and the others are told to go elsewhere")
+    @Test("snapshot: of many receivers two share one snapshot, and the others are told to go elsewhere")
     func joinStorm() throws {
         let pair = SnapshotPair()
         let harness = pair.sender
@@ -181,7 +181,7 @@ import Testing
         #expect(answers == [offer, offer, .decline(.busy)])
     }
 
-    @Test("copy: a frame of a copy that nobody asked for ends the session", arguments: [SnapshotFrame.more, .piece([1], isLast: true)])
+    @Test("snapshot: a frame of a copy that nobody asked for ends the session", arguments: [SnapshotFrame.more, .piece([1], isLast: true)])
     func outOfPlace(frame: SnapshotFrame) throws {
         let pair = SnapshotPair()
         let own = try #require(pair.receiver.openSession(with: 1, digest: Fingerprint(high: 1, low: 1)))
@@ -193,7 +193,7 @@ import Testing
         #expect(pair.sender.resets == [served])
     }
 
-    @Test("copy: tasks and results pass through an event log as they are")
+    @Test("snapshot: tasks and results pass through an event log as they are")
     func codec() throws {
         let tasks: [SnapshotTask] = [
             .assess, .write(offset: 7, [1, 2]), .install, .dropTaken, .estimate([.versions(Sample.actor(1), 1...9)]), .make(isFirst: true),

@@ -4,6 +4,7 @@
 import Testing
 
 @testable import PatinaCore
+@testable import PatinaProtocol
 
 @Suite struct VersionLedgerTests {
     let actor = ActorID(high: 0xA, low: 1)

@@ -95,7 +95,7 @@ public indirect enum JSONValue: Hashable, Sendable {
 
     public var isNull: Bool { self == .null }
 
-    /// UTF-8, without white space; with `indented`, one member or element a line, for people.
+    /// Compact UTF-8 JSON, or with `indented`, one member or element per line.
     public func json(indented: Bool = false) -> [UInt8] {
         var writer = JSONWriter()
         write(to: &writer, indentation: indented ? 0 : nil)

@@ -22,7 +22,7 @@ public struct TemplateRule: Hashable, Sendable {
     /// The memory that templates share when they render at the same time: the largest of their limits.
     public static func memoryPool(for rules: [TemplateRule]) -> ScriptMemoryPool { ScriptMemoryPool(for: rules.map(\.limits)) }
 
-    /// Replaces the limits with the defaults for a process that may use so many bytes.
+    /// Replaces the limits with the defaults for a process that may use this many bytes.
     package mutating func resetLimits(memory: Int) { limits = .templates(memory: memory) }
 
     /// A template that is only validated: `SOURCE`, or any form that `init(argument:)` accepts.

@@ -1,11 +1,11 @@
-/// A script that has been read and can run, as often as wanted.
+/// A parsed script, which can be run any number of times.
 public struct ScriptProgram {
     let body: any ScriptNode
     let functions: [FunctionKey: ScriptFunction]
     let slotCount: Int
     /// Variables at the top of the script, by where they are.
     private let variables: [any PlaceNode]
-    /// Tags of a template that are never closed. They reach to its end, which is hardly ever meant.
+    /// Template tags that are never closed. They extend to the end of the template, which is rarely intended.
     public let unclosedTags: [ScriptPosition]
     private let limits: ScriptLimits
 
@@ -17,7 +17,7 @@ public struct ScriptProgram {
         case template
     }
 
-    /// Reads a script; throws what is wrong with it, and where.
+    /// Parses a script, and throws its first syntax error.
     public init(_ source: String, _ form: Form = .script, limits: ScriptLimits = ScriptLimits()) throws(ScriptError) {
         do {
             let lexer = ScriptLexer(source, limits: limits, isTemplate: form == .template)
@@ -29,7 +29,7 @@ public struct ScriptProgram {
 
     private init(
         _ lexer: ScriptLexer, _ kind: FunctionScope.Kind, form: Form, functions: [FunctionKey: ScriptFunction] = [:]
-    ) throws(SyntaxFault) {
+    ) throws(ScriptSyntaxError) {
         let scope = FunctionScope(kind)
         var parser = ScriptParser(lexer, scope: scope, functions: functions)
         body = form == .expression ? try parser.expressionAlone() : try parser.script()
@@ -45,7 +45,7 @@ public struct ScriptProgram {
     public func run(_ environment: ScriptEnvironment = ScriptEnvironment(), scope: ScriptScope = ScriptScope()) throws(ScriptError)
         -> ScriptValue
     {
-        let run = Run(limits: limits, environment: environment)
+        let run = Run(limits: limits, environment: environment, loader: Self.self)
         let module = ScriptModule(name: "", functions: functions)
         let frame = Frame(run: run, module: module, slotCount: slotCount, named: scope)
         frame.isOutermost = true
@@ -69,18 +69,17 @@ public struct ScriptProgram {
             return frame.run.carried
         }
     }
+}
 
-    // MARK: Texts that a running script reads
-
-    /// A text for `eval`, which must not define functions.
-    static func parse(evaluated text: String, _ frame: Frame) throws(Stop) -> ScriptProgram {
+extension ScriptProgram: ScriptLoader {
+    static func evaluate(_ text: String, in frame: Frame, named: ScriptScope) throws(Stop) -> ScriptValue {
         let program = try parse(ScriptLexer(text.trimmed(), limits: frame.run.limits), frame)
         guard program.functions.count == frame.module.functions.count else {
             let text = "Function definitions must be at global level and cannot be inside a block or another function"
-            frame.run.failure = ScriptError(SyntaxFault(.functionPlace, text, .none))
+            frame.run.failure = ScriptError(ScriptSyntaxError(.functionPlace, text, .none))
             throw .failure
         }
-        return program
+        return try program.value(Frame(run: frame.run, module: frame.module, slotCount: program.slotCount, this: frame.this, named: named))
     }
 
     private static func parse(_ lexer: ScriptLexer, _ frame: Frame) throws(Stop) -> ScriptProgram {
@@ -92,13 +91,6 @@ public struct ScriptProgram {
         }
     }
 
-    /// Runs as a part of another script.
-    func evaluate(in frame: Frame, named: ScriptScope) throws(Stop) -> ScriptValue {
-        let inner = Frame(run: frame.run, module: frame.module, slotCount: slotCount, this: frame.this, named: named)
-        return try value(inner)
-    }
-
-    /// Runs a script that another one imports, and collects what that one may see.
     static func load(_ source: String, named name: String, _ run: Run) throws(Stop) -> ScriptModule {
         let program: ScriptProgram
         do {

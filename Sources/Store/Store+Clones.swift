@@ -16,7 +16,7 @@ extension Store {
     }
 
     /// Performs the step that the node has decided on. After an error, the caller retries it after `partingPause`.
-    package func part(_ parting: Parting) throws(StoreError) -> CloneResolutionOutcome {
+    package func part(_ parting: CloneResolution) throws(StoreError) -> CloneResolutionOutcome {
         switch parting.step {
         case .giveUpIdentity:
             try giveUpIdentity(above: parting.floor)

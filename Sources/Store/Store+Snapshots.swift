@@ -15,12 +15,12 @@ struct SnapshotTransfers {
 /// transactions. The local schema and identity therefore stay, and no SQL from the sender is executed.
 extension Store {
     /// Performs a task of a snapshot transfer. It throws only fatal storage errors.
-    func carryOut(_ task: CopyTask) throws(StoreError) -> CopyResult {
+    func carryOut(_ task: SnapshotTask) throws(StoreError) -> SnapshotResult {
         do throws(StoreError) {
             switch task {
             case .assess:
                 try SnapshotTransaction(backlog, self).checkInstallable()
-                return .facts(CopyFacts(shape: catalog.snapshotShape, room: SpoolBytes.freeSpace(beside: location)))
+                return .facts(SnapshotEstimate(shape: catalog.snapshotShape, room: SpoolBytes.freeSpace(beside: location)))
             case .write(let offset, let bytes):
                 do throws(StoreError) { try take(bytes, at: offset) } catch {
                     dropIncomingSnapshot(because: error)

@@ -1,19 +1,19 @@
 import PatinaIO
 import PatinaRhai
 
-/// What to render, where to, and what to run when that has changed.
+/// The configuration of one template: its source, its destination, and the command to run when the output changes.
 public struct TemplateRule: Hashable, Sendable {
     public var source: String
     public var destination: String
     /// A program and its arguments; empty: nothing is run.
     public var command: [String] = []
     public var limits = ScriptLimits.templates
-    /// Of a template that an agent keeps: the named token whose rights it has; nil: it may read everything.
+    /// For a template that an agent renders, the named token whose rights it has. If nil, it may read everything.
     package var tokenName: String?
     public static let limitNames = ScriptLimits.names
 
-    public init(source: String, destination: String, command: String? = nil) throws(TemplateFault) {
-        guard !source.isEmpty, !destination.isEmpty else { throw TemplateFault("a template needs a source and a destination") }
+    public init(source: String, destination: String, command: String? = nil) throws(TemplateError) {
+        guard !source.isEmpty, !destination.isEmpty else { throw TemplateError("a template needs a source and a destination") }
         self.source = source
         self.destination = destination
         if let command { self.command = try ShellWords.split(command) }
@@ -22,11 +22,11 @@ public struct TemplateRule: Hashable, Sendable {
     /// The memory that templates share when they render at the same time: the largest of their limits.
     public static func memoryPool(for rules: [TemplateRule]) -> ScriptMemoryPool { ScriptMemoryPool(for: rules.map(\.limits)) }
 
-    /// Replaces the limits with the defaults for a process that may use so many bytes.
+    /// Replaces the limits with the defaults for a process that may use this many bytes.
     package mutating func resetLimits(memory: Int) { limits = .templates(memory: memory) }
 
-    /// A template that is only read: `SOURCE`, or what `init(argument:)` takes.
-    public init(checked argument: String) throws(TemplateFault) {
+    /// A template that is only validated: `SOURCE`, or any form that `init(argument:)` accepts.
+    public init(checked argument: String) throws(TemplateError) {
         guard !argument.contains(":") else {
             try self.init(argument: argument)
             return
@@ -35,19 +35,19 @@ public struct TemplateRule: Hashable, Sendable {
     }
 
     /// Reads `SOURCE:DESTINATION` or `SOURCE:DESTINATION:COMMAND`; the command may have colons of its own.
-    public init(argument: String) throws(TemplateFault) {
+    public init(argument: String) throws(TemplateError) {
         let parts = argument.split(separator: ":", maxSplits: 2, omittingEmptySubsequences: false).map(String.init)
         guard parts.count >= 2, !parts[0].isEmpty, !parts[1].isEmpty else {
-            throw TemplateFault("'\(argument)' is no template: write SOURCE:DESTINATION or SOURCE:DESTINATION:COMMAND")
+            throw TemplateError("'\(argument)' is not a valid template argument: write SOURCE:DESTINATION or SOURCE:DESTINATION:COMMAND")
         }
         try self.init(source: parts[0], destination: parts[1], command: parts.count > 2 && !parts[2].isEmpty ? parts[2] : nil)
     }
 }
 
-/// Why a template could not be rendered, as sentences for whoever wrote it.
-public struct TemplateFault: Error, Hashable, Sendable, CustomStringConvertible {
+/// Why a template could not be rendered, as a message for its author.
+public struct TemplateError: Error, Hashable, Sendable, CustomStringConvertible {
     public let description: String
-    /// Whether it may help to try again: the agent did not answer.
+    /// True if a retry may help, because the agent did not respond.
     public var isTemporary = false
     /// The limit that the rendering reached, with its value: `seconds = 60`.
     public var limit: String?
@@ -77,17 +77,17 @@ extension ScriptLimits {
     }
 }
 
-/// A command line as a shell would cut it: white space separates, quotes and backslashes keep it. Nothing is expanded.
+/// Splits a command line into words as a shell does, honouring quotes and backslashes. Nothing is expanded.
 package enum ShellWords {
-    package static func split(_ text: String) throws(TemplateFault) -> [String] {
+    package static func split(_ text: String) throws(TemplateError) -> [String] {
         var words: [String] = []
         var word: String?
         var quote: Character?
         var characters = text.makeIterator()
         while let character = characters.next() {
             if character == "\\", quote != "'" {
-                guard let next = characters.next() else { throw TemplateFault("the command ends with a backslash: \(text)") }
-                // Between double quotes a backslash stands for itself, unless it protects something.
+                guard let next = characters.next() else { throw TemplateError("the command ends with a backslash: \(text)") }
+                // Inside double quotes a backslash is literal, unless it escapes a special character.
                 word = (word ?? "") + (quote != nil && !"\"\\$`".contains(next) ? "\\" : "") + String(next)
             } else if let open = quote {
                 if character == open { quote = nil } else { word = (word ?? "") + String(character) }
@@ -101,7 +101,7 @@ package enum ShellWords {
                 word = (word ?? "") + String(character)
             }
         }
-        guard quote == nil else { throw TemplateFault("the command has a quote that is never closed: \(text)") }
+        guard quote == nil else { throw TemplateError("the command has a quote that is never closed: \(text)") }
         if let word { words.append(word) }
         return words
     }

@@ -22,7 +22,7 @@ class Sign(NamedTuple):
 
 DISK, FILLING, FULL = Sign("disk", "MiB left"), Sign("disk", "is filling up"), Sign("disk", "cannot be written")
 COPY, BEHIND = Sign("other", "was cloned"), Sign("behind", "replication lag on this host")
-LACKING = Sign("differing_rows", "dropped here and made again")
+LACKING = Sign("differing_rows", "dropped and recreated on this node")
 # An agent that has just started has not met the others yet. That is among its problems, and is no trouble.
 ALONE, SECONDS_TO_MEET = "no other member responds", 10
 # Seconds for which a trouble may outlast its cause: news spreads, and a trouble ends only when two looks have not found it.

@@ -9,7 +9,7 @@ package struct HostReport: Hashable, Sendable {
     package var lastHeard: Int64?
     /// Nil until the first report arrives, and for releases that send none. A remote member's report may have truncated texts and omit its
     /// last problems, and never includes `HealthProblem.Kind.cutOff`.
-    package var condition: MemberCondition?
+    package var condition: NodeHealth?
     /// When the report arrived, in milliseconds since 1970 on this node's clock. Members report only when something changes.
     package var toldAt: Int64?
     /// The member's replication lag over the last two minutes, by origin of the writes; empty if it has not been reported.
@@ -33,7 +33,7 @@ package struct LagTotal: Hashable, Sendable {
     package mutating func add(_ other: LagTotal) { (count, sum) = (count &+ other.count, sum + other.sum) }
 }
 
-extension MemberCondition {
+extension NodeHealth {
     /// The reported problems. A kind that only a newer release knows becomes `other`.
     package var healthProblems: [HealthProblem] {
         get {

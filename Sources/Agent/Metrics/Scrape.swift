@@ -23,7 +23,7 @@ struct Scrape: Sendable {
     var database: DatabaseStatistics { status.database ?? DatabaseStatistics() }
     var ownHost: HostReport? { status.hosts.first(where: \.isSelf) }
     /// The health report that this node sends to other members.
-    var condition: MemberCondition? { ownHost?.condition }
+    var condition: NodeHealth? { ownHost?.condition }
 
     /// The same value as in `patina status`. Gaps alone would be 0 while sync is fetching versions beyond the local heads, as on a new
     /// node.

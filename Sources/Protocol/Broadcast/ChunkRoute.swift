@@ -1,26 +1,26 @@
-/// What the receiver of chunks is to do with them, besides storing them.
+/// Tells the receiver of some chunks which part of the cluster it must forward them to.
 ///
-/// A route names a part of the cluster, not members. Whoever takes it on divides it by what it knows itself, so nodes whose lists of
-/// members differ double nobody, and leave out only those that the last of them has not heard of.
+/// A route names a part of the cluster instead of individual members. Each receiver subdivides it according to its own member list. Nodes
+/// with different lists therefore never deliver to a member twice, and miss only the members that the last forwarder does not know.
 struct ChunkRoute: Hashable, Sendable {
-    enum Duty: Hashable, Sendable {
+    enum Assignment: Hashable, Sendable {
         case none
-        /// The members of the receiver's own region whose actors lie within.
+        /// The members of the receiver's own region whose actor IDs lie in the span.
         case span(Span)
-        /// All members of the region that has this hash.
+        /// All members of the region with this hash.
         case region(UInt64)
-        /// Everybody.
+        /// The whole cluster.
         case world
     }
 
-    /// Actors from one on, up to another one that is not among them.
+    /// A half-open range of actor IDs.
     struct Span: Hashable, Sendable {
         var start = ActorID(high: 0, low: 0)
-        /// Nil: there is no end.
+        /// Nil if there is no upper bound.
         var end: ActorID?
     }
 
-    /// Which members pass chunks on: no member does it in both trees as long as there are others.
+    /// One of the two regional trees. A member forwards in only one of them, as long as there are other candidates.
     enum Tree: UInt8, Hashable, Sendable {
         case first, second
 
@@ -29,14 +29,14 @@ struct ChunkRoute: Hashable, Sendable {
     }
 
     var tree: Tree
-    var duty: Duty
-    /// Somebody before did not answer, and this is the way around it.
+    var assignment: Assignment
+    /// An earlier member did not acknowledge the assignment, and this route bypasses it.
     var isRepair = false
 
-    /// Tells this duty from others; never 0. Nil when there is nothing to do.
+    /// A non-zero hash of the assignment; nil if there is nothing to forward.
     var mark: UInt32? {
         var hasher = Fingerprint.Hasher()
-        switch duty {
+        switch assignment {
         case .none: return nil
         case .world: hasher.combine(1 as UInt64)
         case .region(let name): for word in [2, name] { hasher.combine(word) }
@@ -47,28 +47,28 @@ struct ChunkRoute: Hashable, Sendable {
         return UInt32(truncatingIfNeeded: hasher.finish().low) | 1
     }
 
-    func with(_ duty: Duty) -> ChunkRoute { ChunkRoute(tree: tree, duty: duty, isRepair: isRepair) }
+    func with(_ assignment: Assignment) -> ChunkRoute { ChunkRoute(tree: tree, assignment: assignment, isRepair: isRepair) }
 }
 
-/// Asks for a receipt.
+/// A request for an acknowledgement of a routed record.
 struct Ticket: Hashable, Sendable {
-    /// Where the receipt goes.
+    /// Where to send the acknowledgement.
     var address: Address
     var number: UInt64
 }
 
-/// A chunk on its way through this node.
+/// An encoded chunk that this node is forwarding, with its hop count.
 struct Payload: Sendable {
     var id: ChunkID
     var bytes: ArraySlice<UInt8>
-    /// Links travelled so far.
+    /// The number of links crossed so far.
     var hops: UInt64
 
-    /// One of several chunks of a version, or a single large value.
+    /// True for one of several chunks of a version, and for a single large value.
     var isBulky: Bool { !id.isComplete || bytes.count > 32 * 1_024 }
 }
 
-/// The beginning of a routed record; `count` times hops and a chunk follow.
+/// The header of a routed record. It is followed by `count` pairs of a hop count and a chunk.
 struct RoutedHead: Hashable, Sendable {
     var route: ChunkRoute
     var ticket: Ticket?
@@ -76,13 +76,13 @@ struct RoutedHead: Hashable, Sendable {
 
     private enum Flag {
         static let secondTree: UInt8 = 1
-        static let dutyShift: UInt8 = 1
+        static let assignmentShift: UInt8 = 1
         static let repair: UInt8 = 8
         static let ticket: UInt8 = 16
         static let spanEnds: UInt8 = 32
     }
 
-    /// More than any head takes.
+    /// An upper bound on the header's size.
     static let bytes = 80
 
     init(route: ChunkRoute, ticket: Ticket?, count: Int) {
@@ -93,15 +93,15 @@ struct RoutedHead: Hashable, Sendable {
 
     init(from reader: inout ByteReader) throws(MalformedInput) {
         let flags = try reader.readByte()
-        route = ChunkRoute(tree: flags & Flag.secondTree == 0 ? .first : .second, duty: .none, isRepair: flags & Flag.repair != 0)
-        switch flags >> Flag.dutyShift & 3 {
+        route = ChunkRoute(tree: flags & Flag.secondTree == 0 ? .first : .second, assignment: .none, isRepair: flags & Flag.repair != 0)
+        switch flags >> Flag.assignmentShift & 3 {
         case 0: break
         case 1:
             var span = ChunkRoute.Span(start: try reader.readActor())
             if flags & Flag.spanEnds != 0 { span.end = try reader.readActor() }
-            route.duty = .span(span)
-        case 2: route.duty = .region(try reader.readUInt64())
-        default: route.duty = .world
+            route.assignment = .span(span)
+        case 2: route.assignment = .region(try reader.readUInt64())
+        default: route.assignment = .world
         }
         if flags & Flag.ticket != 0 { ticket = Ticket(address: try reader.readAddress(), number: try reader.readVarint()) }
         count = try reader.readCount(limit: reader.remaining, of: "routed chunks")
@@ -109,16 +109,16 @@ struct RoutedHead: Hashable, Sendable {
 
     func write(to writer: inout ByteWriter) {
         let flags = route.tree.rawValue | (route.isRepair ? Flag.repair : 0) | (ticket == nil ? 0 : Flag.ticket)
-        switch route.duty {
+        switch route.assignment {
         case .none: writer.write(flags)
         case .span(let span):
-            writer.write(flags | 1 << Flag.dutyShift | (span.end == nil ? 0 : Flag.spanEnds))
+            writer.write(flags | 1 << Flag.assignmentShift | (span.end == nil ? 0 : Flag.spanEnds))
             writer.write(span.start)
             if let end = span.end { writer.write(end) }
         case .region(let name):
-            writer.write(flags | 2 << Flag.dutyShift)
+            writer.write(flags | 2 << Flag.assignmentShift)
             writer.write(name)
-        case .world: writer.write(flags | 3 << Flag.dutyShift)
+        case .world: writer.write(flags | 3 << Flag.assignmentShift)
         }
         if let ticket {
             writer.write(ticket.address)

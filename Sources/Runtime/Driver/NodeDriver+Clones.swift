@@ -6,7 +6,7 @@ import PatinaStore
 extension NodeDriver {
     /// Has the writer take the step that the node decided on. It retries, for example while the disk is full, because the node asks only
     /// once.
-    func carryOut(_ parting: Parting, _ writer: WriterThread, _ logger: Logger) {
+    func carryOut(_ parting: CloneResolution, _ writer: WriterThread, _ logger: Logger) {
         Task { [self] in
             var isAdvertisable = false
             while true {

@@ -119,7 +119,7 @@ struct NodeMonitor {
         }
     }
 
-    mutating func observe(_ task: CopyTask, now: Instant) { snapshots.observe(task, now: now, logger) }
+    mutating func observe(_ task: SnapshotTask, now: Instant) { snapshots.observe(task, now: now, logger) }
 
     /// Records the replication lag of merged versions.
     mutating func merged(_ lags: [(actor: ActorID, lag: Duration)], among members: @autoclosure () -> [Member], now: Instant) {

@@ -11,7 +11,7 @@ struct SnapshotMonitor {
     private(set) var progress: IncomingSnapshot?
     private var toldAt = Instant.zero
 
-    mutating func observe(_ news: CopyNews, now: Instant, _ logger: Logger) {
+    mutating func observe(_ news: SnapshotNotification, now: Instant, _ logger: Logger) {
         switch news {
         case .begun(let giver, let offset, let databaseBytes):
             if offset == 0, let progress, progress.bytes > 0 {
@@ -38,7 +38,7 @@ struct SnapshotMonitor {
     }
 
     /// Observes a task that is passed to the store.
-    mutating func observe(_ task: CopyTask, now: Instant, _ logger: Logger) {
+    mutating func observe(_ task: SnapshotTask, now: Instant, _ logger: Logger) {
         switch task {
         case .write(let offset, let piece):
             progress?.bytes = offset + UInt64(piece.count)

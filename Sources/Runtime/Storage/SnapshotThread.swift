@@ -6,8 +6,8 @@ import PatinaStore
 /// the writer nor queries wait for it. It runs only while there is a task or a snapshot.
 final class SnapshotThread: Sendable {
     private struct Job: Sendable {
-        let task: CopyTask
-        let answer: @Sendable (CopyResult) -> Void
+        let task: SnapshotTask
+        let answer: @Sendable (SnapshotResult) -> Void
     }
 
     private struct State: Sendable {
@@ -23,7 +23,7 @@ final class SnapshotThread: Sendable {
     init(_ readers: ReaderSource) { self.readers = readers }
 
     /// - Parameter answer: called on the thread, unless it is stopped first.
-    func perform(_ task: CopyTask, answer: @escaping @Sendable (CopyResult) -> Void) {
+    func perform(_ task: SnapshotTask, answer: @escaping @Sendable (SnapshotResult) -> Void) {
         let isRunning = state.withLockSignalling { state in
             state.jobs.append(Job(task: task, answer: answer))
             defer { state.isRunning = true }

@@ -26,12 +26,12 @@ extension Simulation {
     }
 
     /// Queues clone resolution for the writer.
-    func schedule(_ parting: Parting, at host: Host) {
+    func schedule(_ parting: CloneResolution, at host: Host) {
         guard mutant != .twinOverlooked, mutant != .twinUnheardOf || parting.address != nil else { return }
         timeline.heap.push(.resolvesClone(host: host.index, processID: host.processID, parting), at: write(at: host).nanoseconds)
     }
 
-    func carryOut(_ parting: Parting, at host: Host, processID: Int) {
+    func carryOut(_ parting: CloneResolution, at host: Host, processID: Int) {
         guard host.processID == processID, let store = host.process?.store else { return }
         timeline.trace.record(.schemaWork, host: host.index, at: clock.now)
         var parting = parting

@@ -16,7 +16,7 @@ extension Simulation {
     func reportHealth(at host: Host, processID: Int) {
         guard host.processID == processID, let process = host.process else { return }
         let time = min(clock.now - .zero, scenario.duration - scenario.drain) + .seconds(host.index)
-        var condition = MemberCondition()
+        var condition = NodeHealth()
         condition.build = "life \(processID)"
         condition.missingVersions = process.node.lack.versions
         condition.freeBytes = 1 << (30 + time.nanoseconds / Self.freeSpacePeriod.nanoseconds % 8)

@@ -79,10 +79,10 @@ extension Simulation {
         if let store, scenario.hasDisks { configuration.attributes = configuration.attributes.with(store.life, former: store.former) }
         // A light node has no database to snapshot, and the older release has no snapshot transfer.
         if store != nil, host.settings.machine.copies, host.nextWire != .earlier {
-            configuration.attributes = configuration.attributes.with(features: .copies)
+            configuration.attributes = configuration.attributes.with(features: .snapshots)
         }
         if host.settings.machine.reportsHealth, host.nextWire != .earlier {
-            configuration.attributes = configuration.attributes.with(features: .conditions)
+            configuration.attributes = configuration.attributes.with(features: .healthReports)
         }
         configuration.chaos = scenario.chaos.configuration
         store?.chaos = Chaos(configuration.chaos, random: host.nodeRandom.fork("store", UInt64(host.processID)))

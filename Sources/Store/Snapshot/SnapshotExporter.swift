@@ -27,11 +27,11 @@ package final class SnapshotExporter {
     package var isIdle: Bool { spool == nil }
 
     /// Never fails: whether the storage is broken is for the writer to find out.
-    package func perform(_ task: CopyTask) -> CopyResult { perform(task, writer: nil) }
+    package func perform(_ task: SnapshotTask) -> SnapshotResult { perform(task, writer: nil) }
 
     /// - Parameter writer: reads on the writer's connection instead. That cannot keep a transaction open, so the snapshot is produced in
     ///   one step.
-    func perform(_ task: CopyTask, writer: ClockTables?) -> CopyResult {
+    func perform(_ task: SnapshotTask, writer: ClockTables?) -> SnapshotResult {
         do throws(StoreError) {
             switch task {
             case .estimate(let wants):
@@ -55,10 +55,10 @@ package final class SnapshotExporter {
         }
     }
 
-    private func make(isFirst: Bool, _ writer: ClockTables?) throws(StoreError) -> CopyResult {
+    private func make(isFirst: Bool, _ writer: ClockTables?) throws(StoreError) -> SnapshotResult {
         if isFirst {
             drop()
-            let spool = SnapshotSpool(beside: location, memory: CopyTask.bytesInStep)
+            let spool = SnapshotSpool(beside: location, memory: SnapshotTask.bytesInStep)
             self.spool = spool
             if writer != nil {
                 try inSnapshot(writer) { (clocks) throws(StoreError) in
@@ -87,10 +87,10 @@ package final class SnapshotExporter {
         return index.bytes
     }
 
-    private func facts(about wants: [ReadRequest.Want], _ clocks: ClockTables) throws(StoreError) -> CopyFacts {
+    private func facts(about wants: [ReadRequest.Want], _ clocks: ClockTables) throws(StoreError) -> SnapshotEstimate {
         try clocks.checkSnapshotPreconditions()
         let connection = clocks.connection
-        var facts = CopyFacts(shape: clocks.catalog.snapshotShape, room: SpoolBytes.freeSpace(beside: location))
+        var facts = SnapshotEstimate(shape: clocks.catalog.snapshotShape, room: SpoolBytes.freeSpace(beside: location))
         let pages = try connection.integer("PRAGMA page_count") - connection.integer("PRAGMA freelist_count")
         facts.databaseBytes = UInt64(clamping: pages * (try connection.integer("PRAGMA page_size")))
         // The versions are collected by id, so that overlapping requests count each only once.

@@ -1,5 +1,5 @@
 // Goal: packed members and the packets that find differences are read as written, are small, and no bytes make a reader trap.
-// Method: round trips of drawn lists; every truncation and drawn changes of their bytes, given to a machine that is in a crowd.
+// Method: round trips of drawn lists; every truncation and drawn changes of their bytes, given to a machine that is in a join storm.
 
 import Testing
 
@@ -68,7 +68,7 @@ import Testing
         for list in lists { #expect(read(Self.bytes(list)) == nil) }
     }
 
-    @Test("long lists: packets are read as written, refused when cut off, and no changed one traps a machine in a crowd")
+    @Test("long lists: packets are read as written, refused when cut off, and no changed one traps a machine in a join storm")
     func packets() throws {
         var random = Random(seed: 2)
         let attributes = MemberAttributes(features: .packedLists)
@@ -76,7 +76,7 @@ import Testing
             MembershipPacket(sender: Bench.record(1), incarnation: 0, attributes: attributes.bytes[...], body: body)
         }
         let bodies: [MembershipPacket.Body] = [
-            .offer(isCrowd: true), .summary(.init(link: .asked, salt: 7, sums: [1, 2, 3, .max])),
+            .offer(isJoinStorm: true), .summary(.init(link: .asked, salt: 7, sums: [1, 2, 3, .max])),
             .keys(.init(link: .granted, salt: .max, buckets: (0..<16).map { $0 % 3 == 0 }, keys: [0, 5, 5, .max])),
             .entries(.init(salt: 9, wanted: [1, 300], members: drawn(3, using: &random))),
         ]
@@ -87,7 +87,7 @@ import Testing
             let bench = MembershipBench(attributes: attributes)
             bench.handle(.started)
             bench.handle(.messageReceived(packet(.entries(.init(members: drawn(30, using: &random)))).encoded[...], from: bench.source))
-            #expect(bench.machine.crowd.isOn)
+            #expect(bench.machine.joinStorm.isOn)
             for round in 0..<100 {
                 var changed = bytes
                 changed[random.below(bytes.count)] = UInt8(truncatingIfNeeded: random.next() >> random.below(UInt64(64)))

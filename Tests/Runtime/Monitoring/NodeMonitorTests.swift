@@ -37,15 +37,15 @@ import Testing
     func copy() {
         var watch = watch()
         let giver = Address(ipv4: 0x7F00_0001, port: 2)
-        watch.observe(.snapshot(.begun(giver: giver, offset: 0, databaseBytes: 1_000)), now: .zero)
+        watch.observe(.snapshot(.begun(sender: giver, offset: 0, databaseBytes: 1_000)), now: .zero)
         for second in 1...25 {
-            watch.observe(CopyTask.write(offset: UInt64(second - 1) * 2, [0, 0]), now: .zero + .seconds(second))
+            watch.observe(SnapshotTask.write(offset: UInt64(second - 1) * 2, [0, 0]), now: .zero + .seconds(second))
         }
         #expect(watch.snapshots.progress?.bytes == 50 && watch.snapshots.progress?.isInstalling == false)
         #expect(lines.all.withLock { $0 }.count { $0.hasSuffix("in progress") } == 2)
-        watch.observe(CopyTask.install, now: .zero + .seconds(25))
+        watch.observe(SnapshotTask.install, now: .zero + .seconds(25))
         #expect(watch.snapshots.progress?.isInstalling == true)
-        watch.observe(.snapshot(.installed(giver: giver, bytes: 50)), now: .zero + .seconds(26))
+        watch.observe(.snapshot(.installed(sender: giver, bytes: 50)), now: .zero + .seconds(26))
         #expect(watch.snapshots.progress == nil)
     }
 
@@ -53,10 +53,10 @@ import Testing
         "watch: a copy that is resumed has what had come, and one that is given up or dropped is shown no more", arguments: [false, true])
     func copyEnds(isDropped: Bool) {
         var watch = watch()
-        watch.observe(.snapshot(.begun(giver: Address(ipv4: 0x7F00_0001, port: 2), offset: 300, databaseBytes: 1_000)), now: .zero)
+        watch.observe(.snapshot(.begun(sender: Address(ipv4: 0x7F00_0001, port: 2), offset: 300, databaseBytes: 1_000)), now: .zero)
         #expect(watch.snapshots.progress?.bytes == 300)
         if isDropped {
-            watch.observe(CopyTask.dropTaken, now: .zero)
+            watch.observe(SnapshotTask.dropTaken, now: .zero)
         } else {
             watch.observe(.snapshot(.abandoned(reason: "damaged")), now: .zero)
         }
@@ -85,7 +85,7 @@ import Testing
     func problems() {
         var watch = watch()
         #expect(watch.symptoms(NodeObservation()) == [])
-        watch.observe(.resolveClone(Parting(step: .renumber, floor: 1, copy: 1, address: nil)), now: .zero)
+        watch.observe(.resolveClone(CloneResolution(step: .renumber, floor: 1, copy: 1, address: nil)), now: .zero)
         let problems = watch.symptoms(NodeObservation(isAlone: true, expectsOthers: true)).map(\.text)
         #expect(problems.map { $0.prefix(23) } == ["no other member respond", "another process had thi"])
     }

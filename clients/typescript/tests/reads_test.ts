@@ -116,8 +116,8 @@ Deno.test("against an agent", async (test) => {
   await test.step("half a character is refused by the name of its parameter", async () => {
     const half = "Party 🎉".slice(0, 7);
     await rejects(client.execute("SELECT ?, ?", [1, half]), /^PatinaError: parameter 2 has a lone surrogate at index 6/);
-    await rejects(client.live("SELECT :a FROM notes", { ":a": "🎉".slice(1) }).next(), /parameter :a has half a character/);
-    await rejects(client.execute([`SELECT '${half}'`]), /the SQL has half a character/);
+    await rejects(client.live("SELECT :a FROM notes", { ":a": "🎉".slice(1) }).next(), /parameter :a has a lone surrogate/);
+    await rejects(client.execute([`SELECT '${half}'`]), /the SQL has a lone surrogate/);
     equal(JSON.parse((await client.query<{ a: string }>("SELECT ? AS a", [[half]]).one()).a), [half]);
   });
 

@@ -28,7 +28,7 @@ package enum SimulatorEvent {
     /// A step of periodic store maintenance.
     case storeMaintains(host: Int, processID: Int)
     /// A step of clone resolution.
-    indirect case resolvesClone(host: Int, processID: Int, Parting)
+    indirect case resolvesClone(host: Int, processID: Int, CloneResolution)
     /// A WAL checkpoint.
     case checkpoint(host: Int, processID: Int)
     case transactionArrives(source: Int)

@@ -68,11 +68,11 @@ package protocol ObservedNode: AnyObject {
     var ownAttributes: MemberAttributes? { get }
     /// Whether the node sends health reports that this engine can observe.
     var reportsHealth: Bool { get }
-    func condition(of actor: ActorID) -> MemberCondition?
+    func condition(of actor: ActorID) -> NodeHealth?
 }
 
 extension ObservedNode {
     package var isStarting: Bool { false }
     package var reportsHealth: Bool { false }
-    package func condition(of actor: ActorID) -> MemberCondition? { nil }
+    package func condition(of actor: ActorID) -> NodeHealth? { nil }
 }

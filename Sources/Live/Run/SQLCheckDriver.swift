@@ -1,0 +1,89 @@
+import PatinaClient
+import PatinaProtocol
+import PatinaSim
+import Synchronization
+
+/// Runs the queries of the scenario's SQL checks on the agents over HTTP.
+final class SQLCheckDriver: Sendable {
+    enum Bounds {
+        /// The interval between two rounds of queries.
+        static let pause: Duration = .milliseconds(100)
+        /// The query timeouts during the run and at its end.
+        static let answer: Duration = .seconds(2)
+        static let lastAnswer: Duration = .seconds(30)
+    }
+
+    private let fleet: AgentFleet
+    private let addresses: LoopbackPlan
+    /// Recognises errors that are caused by a schema rollout in progress.
+    private let tally: SQLWorkloadTally
+    private let state: Mutex<SQLCheckTracker>
+
+    init(plan: LivePlan, fleet: AgentFleet, addresses: LoopbackPlan) {
+        self.fleet = fleet
+        self.addresses = addresses
+        tally = SQLWorkloadTally(plan.scenario)
+        state = Mutex(SQLCheckTracker(scenario: plan.scenario, faults: plan.faults))
+    }
+
+    var board: SQLCheckTracker { state.withLock { $0 } }
+
+    /// Queries the agents repeatedly until the task is cancelled.
+    func run(zero: Instant) async throws {
+        let moments = board.moments
+        guard !moments.isEmpty else { return }
+        while true {
+            let now = Instant.zero + (Monotonic.now - zero)
+            await ask(at: now, isEnd: false)
+            let next = min(now + Bounds.pause, moments.first { $0 > now } ?? now + Bounds.pause)
+            try await Monotonic.sleep(until: zero + (next - .zero))
+        }
+    }
+
+    /// Runs one round. The nodes are queried concurrently, so that their results are from nearly the same moment.
+    func ask(at now: Instant, isEnd: Bool) async {
+        for (rule, question, nodes) in board.due(at: now, isEnd: isEnd) {
+            let responsive = await fleet.responsive
+            await withTaskGroup(of: Void.self) { group in
+                for node in nodes {
+                    group.addTask {
+                        let reply = responsive.contains(node) ? await self.reply(to: question, of: node, isEnd: isEnd) : .silence
+                        self.state.withLock { $0.hear(reply, of: node, to: rule) }
+                    }
+                }
+            }
+            // A cancelled round is incomplete.
+            guard !Task.isCancelled else { return }
+            state.withLock { $0.judge(rule, at: now) }
+        }
+    }
+
+    private func reply(to question: Statement, of node: Int, isEnd: Bool) async -> SQLCheckTracker.Reply {
+        var client = AgentClient(address: addresses.bound(node))
+        client.timeout = isEnd ? Bounds.lastAnswer : Bounds.answer
+        client.retries = 0
+        do throws(AgentClientError) {
+            return .rows(try await QueryAnswer(to: question, from: client))
+        } catch {
+            guard let reason = error.rejection, !tally.isOfOtherSchema(reason) else { return .silence }
+            return .failure(reason)
+        }
+    }
+}
+
+extension QueryAnswer {
+    init(to query: Statement, from client: AgentClient) async throws(AgentClientError) {
+        // The result may be unbounded.
+        let sql = "SELECT * FROM (\(query.sql)) LIMIT \(Self.rowsMaximum + 1)"
+        let (columns, rows) = try await client.query(sql, query.parameters).table()
+        self.init(columns: columns)
+        for row in rows { append(row.values) }
+    }
+}
+
+extension AgentClientError {
+    /// The agent's reason for rejecting a statement. Nil if the agent or the connection failed instead.
+    var rejection: String? {
+        if case .refused(_, _, let reason) = self, !isTemporary { reason } else { nil }
+    }
+}

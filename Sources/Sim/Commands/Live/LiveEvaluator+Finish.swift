@@ -1,0 +1,129 @@
+import PatinaProtocol
+import PatinaSimMeasures
+import PatinaSimReport
+import PatinaSimScenario
+
+/// The result of a live run, with everything needed to write its report files.
+package struct LiveVerdict {
+    package let report: SimulationReport
+    let scenario: Scenario
+    let metrics: MetricsDocument
+    let recorder: RunRecorder
+    /// Why the machine's timing may have changed the result.
+    package let shortcomings: [String]
+
+    /// Writes `report.html`, `metrics.json`, `trace.json` (for Perfetto) and the canonical `scenario.toml` to a directory.
+    ///
+    /// - Parameter shortcomings: how the machine failed to keep up. The page shows these first.
+    package func write(to directory: String, shortcomings: [String] = []) throws(ScenarioError) {
+        try SimulationCommand.prepare(directory)
+        try SimulationCommand.write(metrics.json, to: "\(directory)/metrics.json")
+        try SimulationCommand.write(scenario.canonical, to: "\(directory)/scenario.toml")
+        try SimulationCommand.write(TraceDocument.text(of: recorder, scenario: scenario), to: "\(directory)/trace.json")
+        let page = ReportPage(report: report, scenario: scenario, metrics: metrics, recorder: recorder, shortcomings: shortcomings)
+        try SimulationCommand.write(page.html, to: "\(directory)/report.html")
+    }
+}
+
+extension LiveEvaluator {
+    func finish() -> LiveVerdict {
+        countNetwork()
+        referee.finish(self)
+        checkBookkeeping()
+        let metrics = referee.metrics
+        let numbers =
+            ReportMetrics.all.filter { !ReportMetrics.onlySimulated.contains($0.name) }
+            .compactMap { SimulationReport.Metric($0, of: metrics) }
+            + LiveTimings.metrics.compactMap { SimulationReport.Metric($0, of: timings) } + evidence.measurements
+        let extended = referee.checks.results(metrics: numbers)
+        var results = Array(extended.prefix(scenario.checks.count))
+        for index in results.indices {
+            guard let reason = unjudged(scenario.checks[index]) else { continue }
+            results[index].isJudged = false
+            results[index].valid = true
+            results[index].detail = "not evaluated: \(reason)"
+        }
+        results += evidence.rules?.results(in: self, hasWrites: !evidence.acknowledged.isEmpty) ?? []
+        let uncertain = errorAnalysis.uncertain(
+            results, relaxedChecks: Array(extended.dropFirst(scenario.checks.count)), corrected: timings.corrected)
+        for index in uncertain { results[index].detail += "; the relay's delay error may have decided this result" }
+        results += evidence.tally?.results ?? []
+        if let first = evidence.rules?.firstViolation { referee.checks.violatedElsewhere(at: first) }
+        results += ownChecks() + referee.idleFaults
+        recorder.sent(all: timings.messages, violation: referee.checks.firstViolation?.nanoseconds, leftOut: timings.messagesLeftOut)
+        var report = SimulationReport(
+            scenario: scenario.name, scenarioHash: scenario.hash, seed: evidence.seed, traceHash: "", simulatedTime: scenario.duration,
+            wallTime: scenario.duration, events: lives.reduce(0) { $0 + $1.steps }, messagesDelivered: metrics.deliveredMessages,
+            bytesDelivered: metrics.deliveredBytes, checks: results, metrics: numbers)
+        report.faults = referee.faultOutcomes
+        NodeNames(writer: node(of:), listener: { self.nodeOf[$0] }).rename(in: &report)
+        var document = MetricsDocument(report: report, scenario: scenario, metrics: metrics, recorder: recorder, engine: .live)
+        document.distributions += [
+            .init(name: DistributionName.corrected(DistributionName.undisturbed), buckets: timings.corrected.buckets),
+            .init(name: DistributionName.corrected(DistributionName.settled), buckets: recorder.settled(correctedByInterval)),
+        ]
+        let starvation = errorAnalysis.starvation(measured: metrics.undisturbed, timings, areProcessorsScarce: evidence.areProcessorsScarce)
+        return LiveVerdict(
+            report: report, scenario: scenario, metrics: document, recorder: recorder,
+            shortcomings: starvation + errorAnalysis.reasons(results, uncertain: uncertain))
+    }
+
+    private func countNetwork() {
+        let network = evidence.network
+        referee.metrics.deliveredMessages = network.delivered
+        referee.metrics.deliveredBytes = network.deliveredBytes
+        referee.metrics.datagramsLost = network.lost
+        referee.metrics.datagramsDoubled = network.doubled
+        referee.metrics.datagramsQueueFull = network.queueFull
+        referee.metrics.datagramsCut = network.cut
+        referee.metrics.datagramsCorrupted = network.corrupted
+        referee.metrics.unroutable = network.unroutable
+        referee.metrics.transactionsAcknowledged = UInt64(evidence.acknowledged.count)
+        referee.metrics.transactionsRefused = evidence.refused
+        if let first = network.firstLoss { referee.checks.occurred(.datagramLost, at: first, "\(network.lost) datagrams in the whole run") }
+    }
+
+    // MARK: Checks at the end
+
+    private func checkBookkeeping() {
+        guard referee.checks.watches(.bookkeepingMatchesRows) else { return }
+        for (node, problems) in evidence.verification.enumerated() {
+            if let problems, let first = problems.first {
+                referee.checks.violated(.bookkeepingMatchesRows, at: now, "node:\(node), \(problems.count) problems: \(first)")
+            }
+        }
+    }
+
+    /// Why a check cannot be evaluated in a live run, or nil if it can.
+    private func unjudged(_ check: Check) -> String? {
+        switch check {
+        case .only(let check, _): unjudged(check)
+        case .always(.matchesOracle): "the oracle works only with simulated stores"
+        case .always(.ledgerMatchesStore): "an agent's store cannot be inspected at the time of an event"
+        case .always(.noVersionFromNowhere): "the versions that an agent assigned are known only from its own event log"
+        case .always(.bookkeepingMatchesRows) where evidence.verification.allSatisfy { $0 == nil }: "no database was verified"
+        case .never(.versionReused, _), .sometimes(.versionReused): "only simulated disks lose acknowledged data"
+        case .metric(let name, _, _) where ReportMetrics.onlySimulated.contains(name): "live runs do not measure \(name)"
+        default: nil
+        }
+    }
+
+    /// The implicit checks of every live run.
+    private func ownChecks() -> [SimulationReport.CheckResult] {
+        let differing = lives.filter { $0.differences > 0 || $0.failure != nil }
+        let what = differing.first.map { life in
+            "\(differing.count) of \(lives.count) logs differ; node:\(life.node), process \(life.number): "
+                + (life.firstDifference.map { "\(life.differences) events, the first \($0)" } ?? life.failure ?? "")
+        }
+        let steps = lives.reduce(UInt64(0)) { $0 + $1.steps }
+        return [
+            SimulationReport.CheckResult(
+                name: "recordings replay", valid: what == nil && unreadable.isEmpty,
+                detail: what ?? unreadable.first ?? "\(steps) events of \(lives.count) processes replayed with identical effects"),
+            SimulationReport.CheckResult(
+                name: "agents run", valid: evidence.incidents.isEmpty,
+                detail: evidence.incidents.first.map { "\(evidence.incidents.count) incidents; first: \($0)" }
+                    ?? "no agent exited unexpectedly"),
+        ]
+    }
+}

@@ -7,7 +7,7 @@ import Testing
 /// Method: the same statements in one transaction, where clocks are read together, and with tables taking turns in small ones, where they
 /// are not; numbers of rows around the sizes of the statements; rows whose clocks wait in memory, rows that are touched twice, rows that
 /// have no clock.
-@Suite("ClocksAhead")
+@Suite("Clock prefetcher")
 struct ClocksAheadTests {
     private static let schema = """
         CREATE TABLE t (id TEXT NOT NULL PRIMARY KEY, a, b);

@@ -13,7 +13,7 @@ import Testing
         if seed % 4 == 0 { former = ActorID(high: former.high | .max << (8 * random.below(UInt64(8))), low: former.low) }
         for _ in 0..<20 {
             let drawn = ActorID.random(using: &random)
-            let identity = Twin.identity(drawn, above: former)
+            let identity = CloneRecord.identity(drawn, above: former)
             #expect(identity > former)
             #expect(drawn < former || identity == drawn)
             former = identity

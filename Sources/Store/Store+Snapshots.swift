@@ -1,40 +1,42 @@
 import PatinaCore
 
-/// The copies that a store has in hand.
-struct StoreCopies {
-    var taken: TakenCopy?
-    /// Why the last one was dropped: tasks that were on their way by then are told.
+/// The snapshots that a store is receiving or sending.
+struct SnapshotTransfers {
+    var incoming: IncomingSnapshot?
+    /// Why the last incoming snapshot was abandoned. Tasks that were already queued get this error.
     var refusal: StoreError?
-    /// Only where the writer gives copies itself, as in a simulation.
-    var source: CopySource?
+    /// Set only when the writer produces snapshots itself, as in a simulation.
+    var source: SnapshotExporter?
 }
 
-/// Taking a copy of another node's database (`docs/internals/snapshot-transfer.md`).
+/// Snapshot transfer (`docs/internals/snapshot-transfer.md`).
 ///
-/// A copy is rows and clocks, not pages: they go into the tables that are here, under the numbers that are given out here, in
-/// transactions like any other. So schema, identity and all that is local stay without being carried over, and nothing of the giver's runs.
+/// A snapshot consists of rows and clocks rather than pages. They are written into the local tables, with local ids, in ordinary
+/// transactions. The local schema and identity therefore stay, and no SQL from the sender is executed.
 extension Store {
-    /// Throws only when the storage is broken.
+    /// Performs a task of a snapshot transfer. It throws only fatal storage errors.
     func carryOut(_ task: SnapshotTask) throws(StoreError) -> SnapshotResult {
         do throws(StoreError) {
             switch task {
             case .assess:
-                try SnapshotTransaction(backlog, self).checkFitForCopy()
-                return .facts(SnapshotEstimate(shape: catalog.copyShape, room: SpoolBytes.room(beside: location)))
+                try SnapshotTransaction(backlog, self).checkInstallable()
+                return .facts(SnapshotEstimate(shape: catalog.snapshotShape, room: SpoolBytes.freeSpace(beside: location)))
             case .write(let offset, let bytes):
                 do throws(StoreError) { try take(bytes, at: offset) } catch {
-                    dropTakenCopy(because: error)
+                    dropIncomingSnapshot(because: error)
                     throw error
                 }
             case .install:
-                defer { dropTakenCopy() }
-                guard let copy = copies.taken else { throw copies.refusal ?? .noCopy("not all of the copy could be written") }
+                defer { dropIncomingSnapshot() }
+                guard let copy = snapshots.incoming else {
+                    throw snapshots.refusal ?? .snapshotRefused("the snapshot could not be written completely")
+                }
                 return .installed(try install(copy))
-            case .dropTaken: dropTakenCopy()
+            case .dropTaken: dropIncomingSnapshot()
             case .estimate, .make, .read, .dropMade:
                 try refreshStaleMemory()
-                let source = copies.source ?? CopySource(location, options)
-                copies.source = source
+                let source = snapshots.source ?? SnapshotExporter(location, options)
+                snapshots.source = source
                 return source.perform(task, writer: clocks)
             }
             return .done
@@ -46,34 +48,34 @@ extension Store {
 
     private func take(_ bytes: [UInt8], at offset: UInt64) throws(StoreError) {
         if offset == 0 {
-            dropTakenCopy()
-            copies.taken = TakenCopy(beside: location)
+            dropIncomingSnapshot()
+            snapshots.incoming = IncomingSnapshot(beside: location)
         }
-        guard let copy = copies.taken, copy.count == offset else {
-            throw copies.refusal ?? .noCopy("bytes before byte \(offset) of the copy were not written")
+        guard let copy = snapshots.incoming, copy.count == offset else {
+            throw snapshots.refusal ?? .snapshotRefused("the snapshot's bytes before offset \(offset) were not written")
         }
         try copy.append(bytes, to: SnapshotTransaction(backlog, self))
     }
 
-    func dropTakenCopy(because refusal: StoreError? = nil) {
-        if copies.taken?.prefix != nil { replica.upkeepState.mayHaveCleanup = true }
-        (copies.taken, copies.refusal) = (nil, refusal)
+    func dropIncomingSnapshot(because refusal: StoreError? = nil) {
+        if snapshots.incoming?.prefix != nil { replica.schemaWork.mayHaveCleanup = true }
+        (snapshots.incoming, snapshots.refusal) = (nil, refusal)
     }
 
-    /// Returns what the ledger has gained. When anything fails, no row has changed.
-    private func install(_ copy: TakenCopy) throws(StoreError) -> [LedgerChange] {
-        guard let head = copy.head else { throw .damagedCopy("it has no head") }
+    /// Installs a complete snapshot, and returns the versions that the ledger has gained. After an error, no row has changed.
+    private func install(_ copy: IncomingSnapshot) throws(StoreError) -> [LedgerChange] {
+        guard let head = copy.head else { throw .damagedSnapshot("it has no manifest") }
         try writePostponedRanges()
         let (before, transaction) = (ledger, SnapshotTransaction(backlog, self))
         func run() throws(StoreError) {
-            try transaction.writeCopy(head) { () throws(StoreError) in
+            try transaction.writeSnapshot(head) { () throws(StoreError) in
                 try transaction.replaceRows(by: copy, head)
-                guard ledger.covers(before) else { throw .noCopy("versions that the copy lacks could not be kept") }
+                guard ledger.covers(before) else { throw .snapshotRefused("the versions that the snapshot lacks could not be kept") }
                 context.recorder?.hasForeignChanges = true
             }
         }
-        if canSpare, !copy.staged.isEmpty {
-            // Indexes are made by reading and sorting whole tables.
+        if canBoundMemory, !copy.staged.isEmpty {
+            // Building the indexes reads and sorts whole tables.
             try connection.execute("PRAGMA mmap_size = 0")
             defer { try? connection.execute("PRAGMA mmap_size = \(Connection.mappedBytes)") }
             try sparingMemory(orFails: true, run)
@@ -82,7 +84,7 @@ extension Store {
         }
         (keyLists, tombstones) = (KeyListCollector(), TombstoneCollector())
         catchUp.begin(options)
-        // The node has to be told whatever happens now, and every merge looks again.
+        // The changes must be returned even if this fails. The next merge reads the pauses again.
         if catalog.hasPauses { try? replica.readPauses() }
         return ledger.actors.flatMap { actor in
             (ledger[actor]?.complete ?? IntervalSet()).subtracting(before[actor]?.complete ?? IntervalSet()).ranges.map {

@@ -1,48 +1,48 @@
 import PatinaCore
 import PatinaRhai
 
-/// What a template gets from `sql(...)`: rows that it can go over as often as it likes.
+/// The result of `sql(...)` in a template. Its rows can be iterated any number of times.
 final class QueryRows: ScriptObject {
     let typeName = "QueryResponse"
     var text: String { typeName }
     let columns: [String]
     private(set) var rows: [[Value]] = []
-    private let receipt: MemoryReceipt
+    private let memoryCharge: MemoryCharge
 
     init(columns: [String], _ budget: ScriptBudget) {
         self.columns = columns
-        receipt = MemoryReceipt(budget, bytes: columns.reduce(0) { $0 + MemoryLayout<String>.stride + $1.utf8.count })
+        memoryCharge = MemoryCharge(budget, bytes: columns.reduce(0) { $0 + MemoryLayout<String>.stride + $1.utf8.count })
     }
 
     func append(_ row: [Value]) {
         rows.append(row)
         // The list of rows doubles its capacity as it grows.
-        receipt.bytes += 2 * MemoryLayout<[Value]>.stride + row.allocatedBytes
+        memoryCharge.bytes += 2 * MemoryLayout<[Value]>.stride + row.allocatedBytes
     }
 
-    func items() throws(ScriptFault) -> (any ScriptItems)? {
+    func items() throws(ScriptHostError) -> (any ScriptItems)? {
         ObjectItems(count: rows.count) { [self] in QueryRow(columns: columns, values: rows[$0]) }
     }
 
-    func call(_ name: String, _ arguments: [ScriptValue]) throws(ScriptFault) -> ScriptValue? {
+    func call(_ name: String, _ arguments: [ScriptValue]) throws(ScriptHostError) -> ScriptValue? {
         switch (name, arguments.first) {
-        case ("to_csv", nil): return .string(CSV().text(columns, rows, receipt.budget))
+        case ("to_csv", nil): return .string(CSV().text(columns, rows, memoryCharge.budget))
         case ("to_csv", .map(let options, _)?) where arguments.count == 1:
             guard case .bool(let isForSpreadsheets)? = options["for_spreadsheets"] else { return nil }
-            return .string(CSV(isForSpreadsheets: isForSpreadsheets).text(columns, rows, receipt.budget))
-        case ("to_json", nil): return .string(RowsJSON().text(columns, rows, receipt.budget))
+            return .string(CSV(isForSpreadsheets: isForSpreadsheets).text(columns, rows, memoryCharge.budget))
+        case ("to_json", nil): return .string(RowsJSON().text(columns, rows, memoryCharge.budget))
         case ("to_json", .map(let options, _)?) where arguments.count == 1:
             var json = RowsJSON()
             if case .bool(let isPretty)? = options["pretty"] { json.isPretty = isPretty }
             if case .bool(let asArrays)? = options["row_values_as_array"] { json.rowsAreArrays = asArrays }
             if case .bool(let isForHTML)? = options["for_html"] { json.isForHTML = isForHTML }
-            return .string(json.text(columns, rows, receipt.budget))
+            return .string(json.text(columns, rows, memoryCharge.budget))
         default: return nil
         }
     }
 }
 
-/// Items that are made from their number.
+/// An iterator that creates each item from its index.
 private final class ObjectItems: ScriptItems {
     private let count: Int
     private let make: (Int) -> any ScriptObject
@@ -53,13 +53,14 @@ private final class ObjectItems: ScriptItems {
         self.make = make
     }
 
-    func next() throws(ScriptFault) -> ScriptValue? {
+    func next() throws(ScriptHostError) -> ScriptValue? {
         guard index < count else { return nil }
         defer { index += 1 }
         return .object(make(index))
     }
 }
 
+/// One row of a query result in a template.
 final class QueryRow: ScriptObject {
     let typeName = "Row"
     var text: String { typeName }
@@ -73,19 +74,20 @@ final class QueryRow: ScriptObject {
         self.values = values
     }
 
-    /// The cell of a column; of several with one name, the last.
-    func property(_ name: String) throws(ScriptFault) -> ScriptValue? {
+    /// The cell of a column. If several columns have the name, the last one is used.
+    func property(_ name: String) throws(ScriptHostError) -> ScriptValue? {
         guard let index = columns.lastIndex(where: { $0.utf8.elementsEqual(name.utf8) }) else {
-            throw ScriptFault("no such column: \(name)")
+            throw ScriptHostError("no such column: \(name)")
         }
         return .object(SQLiteValue(values[index]))
     }
 
-    func items() throws(ScriptFault) -> (any ScriptItems)? {
+    func items() throws(ScriptHostError) -> (any ScriptItems)? {
         ObjectItems(count: values.count) { [self] in QueryCell(name: columns[$0], value: values[$0]) }
     }
 }
 
+/// One cell of a row in a template, with its column name and value.
 final class QueryCell: ScriptObject {
     let typeName = "Cell"
     var text: String { SQLiteValue(value).text }
@@ -98,7 +100,7 @@ final class QueryCell: ScriptObject {
         self.value = value
     }
 
-    func call(_ name: String, _ arguments: [ScriptValue]) throws(ScriptFault) -> ScriptValue? {
+    func call(_ name: String, _ arguments: [ScriptValue]) throws(ScriptHostError) -> ScriptValue? {
         switch (name, arguments.count) {
         case ("name", 0): .string(self.name)
         case ("value", 0): .object(SQLiteValue(value))
@@ -107,7 +109,7 @@ final class QueryCell: ScriptObject {
     }
 }
 
-/// The value of a cell. It is no number and no text of the script: `parse_int(row.port.to_json())` gives a number.
+/// The value of a cell. It is not a script number or string; use `parse_int(row.port.to_json())` to get a number.
 final class SQLiteValue: ScriptObject {
     let typeName = "SqliteValue"
     let value: Value
@@ -133,7 +135,7 @@ final class SQLiteValue: ScriptObject {
         }
     }
 
-    func call(_ name: String, _ arguments: [ScriptValue]) throws(ScriptFault) -> ScriptValue? {
+    func call(_ name: String, _ arguments: [ScriptValue]) throws(ScriptHostError) -> ScriptValue? {
         guard arguments.isEmpty else { return nil }
         switch name {
         case "is_null": return .bool(value == .null)
@@ -149,9 +151,9 @@ final class SQLiteValue: ScriptObject {
 
     var isMissing: Bool { value == .null }
 
-    /// A cell is compared with nothing, and calculated with neither.
+    /// Cells support neither comparison nor arithmetic.
     func advice(for other: ScriptValue) -> String? {
-        // JSON puts text between quotes, in which no number is found.
+        // `to_json` would quote a string, which then does not parse as a number.
         let text = if case .text = value { "row.column.to_string()" } else { "row.column.to_json()" }
         let (kind, wanted): (String, String)
         switch other {
@@ -159,12 +161,14 @@ final class SQLiteValue: ScriptObject {
         case .float: (kind, wanted) = ("number", "parse_float(\(text))")
         case .bool: (kind, wanted) = ("bool", "\(text) == \"1\"")
         case .string, .character: (kind, wanted) = ("text", "row.column.to_string()")
-        case .unit: return "a cell is never (), also where it is NULL: write row.column.is_null()"
-        case .object: return "cells are not compared with each other: write to_json() behind both, or compare in SQL"
+        case .unit: return "a cell is never (), even if it is NULL: write row.column.is_null()"
+        case .object: return "cells cannot be compared with each other: call to_json() on both, or compare in SQL"
         default: return nil
         }
-        guard !isMissing else { return "a cell is no \(kind), and this one is NULL: ask row.column.is_null() first, or compare in SQL" }
-        return "a cell is no \(kind) here: write \(wanted) for it, or compare in SQL"
+        guard !isMissing else {
+            return "a cell cannot be used as a \(kind), and this one is NULL: test row.column.is_null() first, or compare in SQL"
+        }
+        return "a cell cannot be used as a \(kind): write \(wanted), or compare in SQL"
     }
 
     static func hexadecimal(_ bytes: [UInt8]) -> String {

@@ -3,65 +3,68 @@ import PatinaCore
 import PatinaIO
 import PatinaRhai
 
-/// Follows the queries of a template, and asks anew each time it is rendered: what it shows is never older than the change that woke it.
+/// Subscribes to the queries of a template and reruns them for each rendering, so that the output is never older than the change that
+/// triggered it.
 final class WatchingDatabase: TemplateDatabase {
-    /// How many queries one template may follow.
+    /// The maximum number of subscriptions per template.
     static let limit = 1_000
 
     private let client: AgentClient
     private let plain: PlainDatabase
-    /// Rung when a result changes.
-    private let bell: TemplateBell
+    /// Signalled when a result changes.
+    private let wakeup: TemplateSignal
     private var watches: [Statement: QueryWatch] = [:]
     private var used: Set<Statement> = []
-    /// The statements stay in memory with their watches, so they count against the rendering that asks them.
-    private var statementReceipts: [MemoryReceipt] = []
-    /// Why queries of the last rendering are not followed.
-    private(set) var uncapturedTables: [String] = []
+    /// The statements stay in memory with their watches, so they count against the budget of the rendering that runs them.
+    private var statementCharges: [MemoryCharge] = []
+    /// Why some queries of the last rendering could not be subscribed to.
+    private(set) var subscriptionWarnings: [String] = []
 
-    init(_ client: AgentClient, _ bell: TemplateBell) {
+    init(_ client: AgentClient, _ wakeup: TemplateSignal) {
         var client = client
         // Agents restart; a template waits for them as long as it takes.
         client.reconnect.attempts = .max
-        // One that is not there at all is told at once: the template asks again by itself.
+        // Report an unreachable agent immediately, because the template retries by itself.
         client.retries = 0
         self.client = client
         plain = PlainDatabase(client)
-        self.bell = bell
+        self.wakeup = wakeup
     }
 
     deinit { for watch in watches.values { watch.stop() } }
 
     func beginRendering() {
         used = []
-        uncapturedTables = []
+        subscriptionWarnings = []
     }
 
-    /// Forgets queries that the last rendering did not ask.
+    /// Unsubscribes from the queries that the last rendering did not run.
     func endRendering() {
-        statementReceipts = []
+        statementCharges = []
         for (statement, watch) in watches where !used.contains(statement) {
             watch.stop()
             watches[statement] = nil
         }
     }
 
-    func rows(of statement: Statement, within budget: ScriptBudget) throws(TemplateFault) -> QueryRows {
-        if used.insert(statement).inserted { statementReceipts.append(MemoryReceipt(budget, bytes: statement.allocatedBytes)) }
+    func rows(of statement: Statement, within budget: ScriptBudget) throws(TemplateError) -> QueryRows {
+        if used.insert(statement).inserted { statementCharges.append(MemoryCharge(budget, bytes: statement.allocatedBytes)) }
         if watches[statement]?.hasEnded ?? true {
             guard watches.count < Self.limit else {
-                throw TemplateFault("the template asks more than \(Self.limit) different queries; join them, or ask one for all rows")
+                throw TemplateError(
+                    "the template runs more than \(Self.limit) different queries; join them, or fetch all rows with one query")
             }
-            let watch = QueryWatch(client, statement, bell)
+            let watch = QueryWatch(client, statement, wakeup)
             watches[statement] = watch
-            do throws(TemplateFault) {
+            do throws(TemplateError) {
                 // From here on no change is missed.
                 try watch.begin(within: budget.remainingTime)
             } catch {
                 guard !error.isTemporary else { throw error }
-                // Some queries can be asked and not followed; what is wrong with the others, the agent says better when they are asked.
+                // Some valid queries cannot be subscribed to. For an invalid one, running it gives the better error message.
                 let rows = try plain.rows(of: statement, within: budget)
-                uncapturedTables.append("changes of this query are not noticed: \(error.description) (\(statement.sql))")
+                subscriptionWarnings.append(
+                    "cannot subscribe to this query, so its changes do not trigger a rendering: \(error.description) (\(statement.sql))")
                 return rows
             }
         }
@@ -79,39 +82,39 @@ extension Statement {
     }
 }
 
-/// Wakes the thread of a template.
-final class TemplateBell: Sendable {
+/// Wakes a template's thread when a query result changes, a reload is requested or the worker must stop.
+final class TemplateSignal: Sendable {
     struct State {
         var hasRung = false
         var isOver = false
-        /// Whether a person rang.
-        var isAsked = false
+        /// True if an operator requested a rendering.
+        var isRequested = false
     }
 
     private let state = Monitor(State())
 
     func ring() { state.withLockSignalling { $0.hasRung = true } }
 
-    /// Rings for a person.
+    /// Requests a rendering on behalf of an operator.
     func ask() {
         state.withLockSignalling {
             $0.hasRung = true
-            $0.isAsked = true
+            $0.isRequested = true
         }
     }
 
-    /// Whether a person has rung since the last call.
-    func takeQuestion() -> Bool {
+    /// True if an operator has requested a rendering since the last call.
+    func takeRequest() -> Bool {
         state.withLock { state in
-            defer { state.isAsked = false }
-            return state.isAsked
+            defer { state.isRequested = false }
+            return state.isRequested
         }
     }
 
     func end() { state.withLockSignalling { $0.isOver = true } }
     var isOver: Bool { state.withLock { $0.isOver } }
 
-    /// Waits until it rings, but no longer than until the deadline; whether it rang.
+    /// Waits for a signal until the deadline. Returns true if there was one.
     func wait(until deadline: Instant) -> Bool {
         state.waitWithDeadline { state -> Monitor<State>.Outcome<Bool> in
             guard state.hasRung || state.isOver else { return .waiting(until: deadline) }
@@ -121,34 +124,34 @@ final class TemplateBell: Sendable {
     }
 }
 
-/// One query that is followed.
+/// The subscription to one query of a template.
 private final class QueryWatch: Sendable {
     private enum State: Sendable {
         case starting
         case following
-        case ended(TemplateFault)
+        case ended(TemplateError)
     }
 
     private let state = Monitor(State.starting)
     private let client: AgentClient
     private let statement: Statement
-    private let bell: TemplateBell
+    private let wakeup: TemplateSignal
     private let task = Monitor<Task<Void, Never>?>(nil)
 
-    init(_ client: AgentClient, _ statement: Statement, _ bell: TemplateBell) {
+    init(_ client: AgentClient, _ statement: Statement, _ wakeup: TemplateSignal) {
         self.client = client
         self.statement = statement
-        self.bell = bell
+        self.wakeup = wakeup
     }
 
     var hasEnded: Bool { state.withLock { if case .ended = $0 { true } else { false } } }
 
-    /// Blocks until the agent follows the query. When the time is up first, the watch ends.
-    func begin(within time: Duration?) throws(TemplateFault) {
+    /// Blocks until the subscription is established. If the time runs out first, the watch ends.
+    func begin(within time: Duration?) throws(TemplateError) {
         let task = Task { [self] in await follow() }
         self.task.withLock { $0 = task }
         let deadline = time.map { Instant.now + $0 }
-        let result = state.waitWithDeadline { state -> Monitor<State>.Outcome<Result<Void, TemplateFault>> in
+        let result = state.waitWithDeadline { state -> Monitor<State>.Outcome<Result<Void, TemplateError>> in
             switch state {
             case .starting: .waiting(until: deadline)
             case .following: .done(.success(()))
@@ -169,15 +172,15 @@ private final class QueryWatch: Sendable {
         do {
             for try await event in client.subscribe(statement.sql, statement.parameters, restart: true) {
                 switch event {
-                case .begin(_, let reason): if reason != nil { bell.ring() }
+                case .begin(_, let reason): if reason != nil { wakeup.ring() }
                 case .row: continue
                 case .ready: state.withLockSignalling { if case .starting = $0 { $0 = .following } }
-                case .insert, .update, .delete: bell.ring()
+                case .insert, .update, .delete: wakeup.ring()
                 }
             }
         } catch {
-            state.withLockSignalling { $0 = .ended(TemplateFault(error)) }
-            if error != .cancelled { bell.ring() }
+            state.withLockSignalling { $0 = .ended(TemplateError(error)) }
+            if error != .cancelled { wakeup.ring() }
         }
     }
 }

@@ -3,15 +3,15 @@ import PatinaCore
 import PatinaIO
 import PatinaRhai
 
-/// One template: read again when its file has changed, and rendered whenever asked.
+/// Renders one template, and parses it again whenever its file has changed.
 final class TemplateRenderer {
     let rule: TemplateRule
     private let pool: ScriptMemoryPool?
     private var program: (text: String, program: ScriptProgram)?
-    /// Files that the last rendering was made of, and how they looked.
-    private var files: [String: FileMark] = [:]
+    /// The source files of the last rendering, with their state at that time.
+    private var files: [String: FileStamp] = [:]
 
-    /// What is legal in the template and hardly ever meant, as far as it has been read and rendered. Each place is named once.
+    /// Warnings about constructs that are valid but probably unintended. Each position is reported once.
     private(set) var warnings: [String] = []
     /// How many of them are kept.
     private static let warningsMaximum = 20
@@ -22,13 +22,13 @@ final class TemplateRenderer {
         self.pool = pool
     }
 
-    /// Whether a file that the text is made of looks otherwise than it did.
-    var hasChangedFiles: Bool { files.contains { FileMark($0.key) != $0.value } }
+    /// True if a source file has changed since the last rendering.
+    var hasChangedFiles: Bool { files.contains { FileStamp($0.key) != $0.value } }
 
-    /// Reads the template, and says what is wrong with it.
-    func load() throws(TemplateFault) {
+    /// Reads and parses the template.
+    func load() throws(TemplateError) {
         warnings = []
-        files = [rule.source: FileMark(rule.source)]
+        files = [rule.source: FileStamp(rule.source)]
         let text = try TextFile.read(rule.source)
         if program?.text != text {
             program = nil
@@ -47,20 +47,20 @@ final class TemplateRenderer {
         if warnings.count < Self.warningsMaximum, !warnings.contains(warning) { warnings.append(warning) }
     }
 
-    /// The text, from rows as they are now. `load` comes first.
-    func render(from database: any TemplateDatabase, print: @escaping (String) -> Void) throws(TemplateFault) -> String {
+    /// Renders the template from the current rows. Call `load` first.
+    func render(from database: any TemplateDatabase, print: @escaping (String) -> Void) throws(TemplateError) -> String {
         guard let (text, program) = program else { return "" }
         let budget = ScriptBudget(rule.limits, pool: pool)
         defer { budget.releaseCycles() }
         let writer = ScriptWriter()
         let scope = ScriptScope()
         scope.set("__tpl_writer", .object(writer), isConstant: true)
-        var refusal: TemplateFault?
+        var refusal: TemplateError?
         var imported: [String] = []
         let functions = TemplateFunctions(database: database, budget: budget, folders: folders, print: print)
         var environment = functions.environment(note: { refusal = $0 }, imported: { imported.append($0) })
         environment.remark = { [unowned self] text, position, module in warn(text, position, in: module) }
-        defer { for path in imported { files[path] = FileMark(path) } }
+        defer { for path in imported { files[path] = FileStamp(path) } }
         do {
             _ = try program.run(environment, scope: scope)
         } catch {
@@ -70,27 +70,27 @@ final class TemplateRenderer {
         return writer.text
     }
 
-    /// That of the template, and the working directory, which may be anybody's.
+    /// The directories that are searched for imports: the template's own, and the working directory, which may be arbitrary.
     private var folders: [String] {
         let own = Files.parent(of: rule.source) ?? "/"
         return own == "." ? ["."] : [own, "."]
     }
 
-    private func fault(_ error: ScriptError, _ text: String) -> TemplateFault {
+    private func fault(_ error: ScriptError, _ text: String) -> TemplateError {
         let place =
             error.origin.isKnown && error.calls.allSatisfy { $0.source.isEmpty } ? ":\(error.origin.line):\(error.origin.column)" : ""
         let excerpt = error.excerpt(of: text).map { "\n" + $0 } ?? ""
         let advice = error.limit.map { "\nThe template reached the limit \($0); see docs/guides/templates.md#limits" } ?? ""
-        var fault = TemplateFault("\(rule.source)\(place): \(error.message)\(excerpt)\(advice)")
+        var fault = TemplateError("\(rule.source)\(place): \(error.message)\(excerpt)\(advice)")
         fault.limit = error.limit
         return fault
     }
 }
 
-/// What changes with a file. Of a pipe or a device it is only which one it is.
-struct FileMark: Hashable {
-    /// That of a file which is not there.
-    static let none = FileMark(stat())
+/// The metadata that changes when a file changes. For a pipe or device, only its identity is used.
+struct FileStamp: Hashable {
+    /// The value for a missing file.
+    static let none = FileStamp(stat())
 
     let device: UInt64
     private let inode: UInt64

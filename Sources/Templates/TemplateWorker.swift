@@ -3,7 +3,7 @@ import PatinaCore
 import PatinaIO
 import PatinaRhai
 
-/// What happens to templates, for whoever looks after them.
+/// An event that a `TemplateWorker` reports to its owner for logging.
 public enum TemplateEvent: Sendable, Hashable {
     case written(path: String, bytes: Int)
     case warned(String)
@@ -12,21 +12,21 @@ public enum TemplateEvent: Sendable, Hashable {
     case printed(String)
 }
 
-/// Keeps one file in step with its template, on a thread of its own, until it is stopped. Whatever goes wrong is said and tried again.
+/// Keeps one file up to date with its template, on a dedicated thread, until it is stopped. Failures are reported and retried.
 public final class TemplateWorker: Sendable {
-    /// How long changes are gathered that come together.
-    static let gathering = Duration.milliseconds(2)
-    /// How often the template's file is looked at.
-    static let looking = Duration.milliseconds(500)
+    /// How long to wait for further changes before rendering.
+    static let debounce = Duration.milliseconds(2)
+    /// How often the template's files are polled.
+    static let pollInterval = Duration.milliseconds(500)
     /// Between attempts, doubled each time.
     static let pauses = Duration.milliseconds(250)...Duration.seconds(30)
 
     private let rule: TemplateRule
     private let client: AgentClient
     private let report: @Sendable (TemplateEvent) -> Void
-    private let bell = TemplateBell()
+    private let wakeup = TemplateSignal()
     private let pool: ScriptMemoryPool?
-    private let failure = Monitor<TemplateFault?>(nil)
+    private let failure = Monitor<TemplateError?>(nil)
 
     /// - Parameter pool: the memory that it shares with other templates.
     public init(
@@ -42,11 +42,11 @@ public final class TemplateWorker: Sendable {
 
     package func start(guardedBy gate: RenderingGuard) { startThread(named: "template") { self.run(gate) } }
 
-    /// Renders at once, and writes the text also over what somebody edited.
-    public func lookAgain() { bell.ask() }
+    /// Renders immediately and overwrites external edits.
+    public func renderNow() { wakeup.ask() }
 
-    /// Ends the thread when it is done with what it does.
-    public func stop() { bell.end() }
+    /// Stops the thread after its current work.
+    public func stop() { wakeup.end() }
 
     /// A sentence for the status while the last attempt has failed. It leaves the reason to the log: a reason can quote rows that readers
     /// of the status may not see.
@@ -59,15 +59,15 @@ public final class TemplateWorker: Sendable {
 
     private func run(_ gate: RenderingGuard) {
         let renderer = TemplateRenderer(rule, pool: pool)
-        let database = WatchingDatabase(client, bell)
+        let database = WatchingDatabase(client, wakeup)
         var output = TemplateOutput(rule)
-        var looks = DestinationLooks()
-        // What the last attempt complained of; the same is not repeated for each.
+        var looks = DestinationPoller()
+        // The problems of the last attempt, so that they are not reported again.
         var said: [TemplateEvent] = []
         var pause = Self.pauses.lowerBound
-        while !bell.isOver {
+        while !wakeup.isOver {
             guard gate.begin() else {
-                _ = bell.wait(until: .now + Self.looking)
+                _ = wakeup.wait(until: .now + Self.pollInterval)
                 continue
             }
             var retry: Instant?
@@ -76,14 +76,14 @@ public final class TemplateWorker: Sendable {
                 if !said.contains(event) { report(event) }
                 complaints.append(event)
             }
-            if bell.takeQuestion() { output.overruleEdits() }
-            do throws(TemplateFault) {
+            if wakeup.takeRequest() { output.overwriteEdits() }
+            do throws(TemplateError) {
                 try renderer.load()
                 database.beginRendering()
                 defer { database.endRendering() }
                 let text = try renderer.render(from: database) { [report] in report(.printed($0)) }
                 for warning in renderer.warnings { say(.warned(warning)) }
-                if !database.uncapturedTables.isEmpty { say(.warned(database.uncapturedTables.joined(separator: "\n"))) }
+                if !database.subscriptionWarnings.isEmpty { say(.warned(database.subscriptionWarnings.joined(separator: "\n"))) }
                 gate.end()
                 try publish(text, &output)
                 pause = Self.pauses.lowerBound
@@ -107,28 +107,28 @@ public final class TemplateWorker: Sendable {
 
     private var editNotice: TemplateEvent {
         .warned(
-            "\(rule.destination) was changed by hand or by another program. It stays so until the template gives another text; "
-                + "'patina reload' has an agent write its files at once")
+            "\(rule.destination) was changed by hand or by another program. It is left alone until the template's output "
+                + "changes; 'patina reload' makes an agent rewrite its files immediately")
     }
 
-    private func publish(_ text: String, _ output: inout TemplateOutput) throws(TemplateFault) {
+    private func publish(_ text: String, _ output: inout TemplateOutput) throws(TemplateError) {
         let isNew = try output.write(text)
         if isNew { report(.written(path: rule.destination, bytes: text.utf8.count)) }
         if output.isPending { try output.runCommand() }
     }
 
     /// - Parameters:
-    ///   - retry: when to go on in any case, after a failure.
-    ///   - noteEdit: called while the destination is one that somebody edited.
+    ///   - retry: when to continue regardless, after a failure.
+    ///   - noteEdit: called while the destination has external edits.
     private func waitForChange(
-        _ renderer: TemplateRenderer, _ output: inout TemplateOutput, _ looks: inout DestinationLooks, _ retry: Instant?,
+        _ renderer: TemplateRenderer, _ output: inout TemplateOutput, _ looks: inout DestinationPoller, _ retry: Instant?,
         noteEdit: () -> Void
     ) {
-        while !bell.isOver {
-            let look = Instant.now + Self.looking
-            if bell.wait(until: retry.map { min($0, look) } ?? look) {
-                // What one transaction changed in several queries comes within moments.
-                _ = bell.wait(until: .now + Self.gathering)
+        while !wakeup.isOver {
+            let look = Instant.now + Self.pollInterval
+            if wakeup.wait(until: retry.map { min($0, look) } ?? look) {
+                // The changes of one transaction to several queries arrive close together.
+                _ = wakeup.wait(until: .now + Self.debounce)
                 return
             }
             if renderer.hasChangedFiles { return }
@@ -143,23 +143,23 @@ public final class TemplateWorker: Sendable {
 }
 
 extension TemplateRule {
-    /// Renders once, writes and runs the command.
+    /// Renders once, writes the output and runs the command.
     ///
-    /// - Returns: what is worth a look.
-    public func renderOnce(_ client: AgentClient, print: @escaping (String) -> Void) throws(TemplateFault) -> [String] {
+    /// - Returns: warnings.
+    public func renderOnce(_ client: AgentClient, print: @escaping (String) -> Void) throws(TemplateError) -> [String] {
         try renderOnce(client, commandMayFail: false, print: print)
     }
 
-    /// - Parameter commandMayFail: a command that was started and has failed is worth a look, and no more.
+    /// - Parameter commandMayFail: if true, a command that starts but fails causes only a warning.
     package func renderOnce(
         _ client: AgentClient, commandMayFail: Bool, print: @escaping (String) -> Void
-    ) throws(TemplateFault) -> [String] {
+    ) throws(TemplateError) -> [String] {
         let renderer = TemplateRenderer(self)
         try renderer.load()
         let text = try renderer.render(from: PlainDatabase(client), print: print)
         var output = TemplateOutput(self)
         _ = try output.write(text)
-        do throws(TemplateFault) {
+        do throws(TemplateError) {
             if output.isPending { try output.runCommand() }
         } catch {
             guard commandMayFail, output.hasStartedCommand else { throw error }
@@ -168,21 +168,21 @@ extension TemplateRule {
         return renderer.warnings
     }
 
-    /// Reads the template and nothing else.
+    /// Only parses the template.
     ///
-    /// - Returns: what is worth a look.
-    public func check() throws(TemplateFault) -> [String] {
+    /// - Returns: warnings.
+    public func check() throws(TemplateError) -> [String] {
         let renderer = TemplateRenderer(self)
         try renderer.load()
         return renderer.warnings
     }
 
-    /// What rendering would change in the destination, line by line; empty when nothing.
+    /// A diff of what rendering would change in the destination. Empty if nothing would change.
     ///
-    /// - Parameter warn: told what is worth a look.
+    /// - Parameter warn: receives warnings.
     public func difference(
         _ client: AgentClient, print: @escaping (String) -> Void, warn: (String) -> Void = { _ in }
-    ) throws(TemplateFault) -> String {
+    ) throws(TemplateError) -> String {
         let renderer = TemplateRenderer(self)
         try renderer.load()
         let text = try renderer.render(from: PlainDatabase(client), print: print)

@@ -31,8 +31,8 @@ struct PauseTests {
         return refused
     }
 
-    private func spread(_ store: Store, _ name: String = "t") throws -> TableSpread {
-        try #require(try store.tableSpreads().tables.first { $0.name == name })
+    private func spread(_ store: Store, _ name: String = "t") throws -> TableReplication {
+        try #require(try store.tableReplication().tables.first { $0.name == name })
     }
 
     /// Has SQLite note every value that is written to t.v from now on, also within a transaction.
@@ -71,7 +71,7 @@ struct PauseTests {
         #expect(try reader.text("SELECT v FROM t UNION ALL SELECT v FROM u") == ["own", "free"])
         #expect(try spread(reader).state == .paused(TablePause(table: "t", since: 1_000, host: "third")))
         #expect(try spread(reader).waitingVersions == 3 && spread(reader).waitingBytes == reader.waitingBytes)
-        #expect(try spread(reader, "u") == TableSpread(name: "u") && reader.waitingReason == nil)
+        #expect(try spread(reader, "u") == TableReplication(name: "u") && reader.waitingReason == nil)
         #expect(try spread(reader).problem?.hasPrefix("the table t is paused since 1970-01-01T00:00:01Z, by third: 3 ") == true)
         try reader.expectSound()
 
@@ -80,7 +80,7 @@ struct PauseTests {
         harness.clock.nanoseconds += PauseState.settleTime
         #expect(try reader.upkeep().changes.count == 3)
         #expect(try reader.text("SELECT v FROM t UNION ALL SELECT v FROM u") == ["mended", "tied", "own", "free", "tied"])
-        #expect(try spread(reader) == TableSpread(name: "t") && reader.waitingVersions == 0 && !reader.isPausing)
+        #expect(try spread(reader) == TableReplication(name: "t") && reader.waitingVersions == 0 && !reader.isPausing)
         #expect(try reader.resume("t") == nil)
         try reader.expectSound()
     }
@@ -136,7 +136,7 @@ struct PauseTests {
         reader.take(try #require(try origin.resume("t")).chunks)
         for store in [origin, reader] { try settle(store, harness) }
         #expect(refusals(reader, try origin.serve([.versions(origin.actor, 2...2)]).chunks).isEmpty)
-        harness.clock.nanoseconds += PauseState.patience
+        harness.clock.nanoseconds += PauseState.timeout
         try reader.finishUpkeep()
         #expect(try reader.text("SELECT count(*) FROM t") == ["30"] && reader.waitingVersions == 0)
         try reader.expectSound()
@@ -174,7 +174,7 @@ struct PauseTests {
         #expect(try settle(reader, harness) == StoreUpdate(mayAcceptRefused: true).encoded)
         #expect(try reader.text("SELECT v FROM t") == [])
         if isBrought { reader.take(try origin.serve([.versions(origin.actor, 3...3)]).chunks) }
-        if !isBrought { harness.clock.nanoseconds += PauseState.patience }
+        if !isBrought { harness.clock.nanoseconds += PauseState.timeout }
         try reader.finishUpkeep()
         #expect(try reader.text("SELECT v FROM seen") == [isBrought ? "mended" : "poison", "good"])
         #expect(!reader.isPausing)
@@ -317,6 +317,6 @@ struct PauseTests {
         _ = try store.pause("t", host: "h")
         #expect(throws: StoreError.self) { try store.pause(PauseSwitches.table, host: "h") }
         #expect(throws: StoreError.self) { try store.run("DELETE FROM __patina_pauses") }
-        #expect(try store.tableSpreads().tables.map(\.name) == ["t", "u"])
+        #expect(try store.tableReplication().tables.map(\.name) == ["t", "u"])
     }
 }

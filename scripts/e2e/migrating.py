@@ -151,7 +151,7 @@ def test_second_layout(workspace: Workspace) -> None:
         to_second_layout(host.database, 3, keeps_keys=False)
         host.start()
         said = host.log_text()
-        check("layout 2" in said and said.index("only by a hash of the key") < said.index("is taken over"), f"it says so first\n{said}")
+        check("layout 2" in said and said.index("only by a hash of the key") < said.index("has been imported"), f"it says so first\n{said}")
     hosts.append(Agent(workspace, "new", hosts[:1], schema=crsqlite_files.schema()).start())
     wait_for_rows(hosts, expected["rows"])
     # A row that is inserted over a hash is of a later life than the deletion, at every host.
@@ -333,5 +333,5 @@ def test_still_opened(workspace: Workspace) -> None:
     rows = rows_of(old)
     check("imports only the rows" in old.cli("import", "corrosion", old.database, "--dry-run", expect=1).stderr, "the dry run warns")
     check_equal(rows_of(old.start()), rows, "the rows")
-    check("history cannot be kept" in old.log_text(), f"the log says what is lost\n{old.log_end()}")
+    check("imported without its history" in old.log_text(), f"the log says what is lost\n{old.log_end()}")
     stop_and_check([host, old])

@@ -1,10 +1,10 @@
-/// Functions of arrays that call a function for each item.
+/// Array functions that take a callback.
 extension NativeFunctions {
     static let arrayCallbacks: [NativeFunction] = [
         each("map") { items, pointer, call in
             var results: [ScriptValue] = []
             results.reserveCapacity(items.count)
-            let unfinished = MemoryReceipt(call.run.budget, bytes: items.count * MemoryLayout<ScriptValue>.stride)
+            let unfinished = MemoryCharge(call.run.budget, bytes: items.count * MemoryLayout<ScriptValue>.stride)
             defer { withExtendedLifetime(unfinished) {} }
             for (index, item) in items.enumerated() { results.append(try call.result(pointer, item, index)) }
             return .array(results)
@@ -195,7 +195,7 @@ extension NativeCall {
         return try apply(pointer, to: &item, extra: [.int(Int64(index))])
     }
 
-    /// What a function says of two items. Its errors count as no answer, but for those that end the script.
+    /// Calls a comparison function. An error counts as no result, unless it terminates the script.
     fileprivate func compare(_ pointer: FunctionPointer, _ left: ScriptValue, _ right: ScriptValue, _ stop: inout Stop?) -> ScriptValue? {
         guard stop == nil else { return nil }
         do {

@@ -19,10 +19,10 @@ extension Simulation {
             guard case .metric(let name, let atMost?, _) = check, let value = ReportMetrics.counts[name]?.value(referee.metrics) else {
                 return nil
             }
-            let (valid, detail) = MetricBound.judge(value, atMost: atMost, atLeast: nil)
-            guard !valid else { return nil }
-            var result = SimulationReport.CheckResult(name: check.name, valid: false, detail: "\(detail) as early as \(clock.now)")
-            result.evidence.isAboveBound = true
+            guard let facts = MetricBound.judge(value, atMost: atMost, atLeast: nil).facts else { return nil }
+            var result = SimulationReport.CheckResult(
+                name: check.name, valid: false, detail: "\(facts.observation) as early as \(clock.now)")
+            result.facts = facts
             return result
         }
     }
@@ -54,7 +54,7 @@ extension Simulation {
     }
 
     /// The violation that an SQL check would report if it were evaluated now.
-    package func objection(of rule: SQLCheck) -> SimulationReport.CheckResult? {
+    package func violation(of rule: SQLCheck) -> FailureFacts? {
         var alone = scenario
         alone.rules = [rule]
         alone.rules[0].timing = .always(after: TimeAnchor(.beginning))
@@ -67,6 +67,6 @@ extension Simulation {
             }
             board.judge(index, at: clock.now)
         }
-        return board.results(in: self, hasWrites: true).first { !$0.valid }
+        return board.results(in: self, hasWrites: true).first { !$0.valid }?.facts
     }
 }

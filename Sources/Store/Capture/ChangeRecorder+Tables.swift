@@ -2,23 +2,23 @@ import CSQLite
 import PatinaCore
 
 extension ChangeRecorder {
-    /// Begins to note what the open transaction changes, in the tables that are followed at this moment.
+    /// Starts to record the open transaction's changes to the tables that have subscribers now.
     func begin(_ catalog: Catalog, _ connection: Connection, hasNewSchema: Bool, keepsHistory: Bool) throws(StoreError) {
-        // After a look at what others wrote, the schema may be another one too.
+        // The schema may also have changed when another process's commits were noticed.
         guard begin() || hasNewSchema else { return }
         let revision = feed.beginWriting()
-        var followed: [Followed] = []
+        var subscribed: [SubscribedTable] = []
         self.keepsHistory = keepsHistory
-        // A history has every table, those to come included.
+        // The history covers every table, including future ones.
         let names = Set(feed.tables).union(keepsHistory ? catalog.tables.map(\.name) : [])
         for name in names.sorted() where name != PauseSwitches.table {
             guard let shape = try connection.shape(of: name) else { continue }
-            followed.append(try following(shape, catalog))
+            subscribed.append(try subscribedTable(shape, catalog))
         }
-        follow(followed, revision: revision)
+        subscribe(subscribed, revision: revision)
     }
 
-    private func following(_ shape: TableShape, _ catalog: Catalog) throws(StoreError) -> Followed {
+    private func subscribedTable(_ shape: TableShape, _ catalog: Catalog) throws(StoreError) -> SubscribedTable {
         let numbering = try HookNumbering(shape)
         let columns = shape.columns.filter { $0.kind == .ordinary }
         let known = catalog.table(named: shape.name)
@@ -28,7 +28,7 @@ extension ChangeRecorder {
             return try defaults.shortRecordValue(of: column, in: shape)
         }
         let key = shape.keyColumns.map { column in columns.firstIndex { $0.number == column.number } ?? 0 }
-        return Followed(
+        return SubscribedTable(
             table: CommittedChanges.Table(name: shape.name, columns: columns.map(\.name), key: key),
             columns: zip(columns, values).map { column, value in
                 CaptureColumn(hook: numbering.indexes(of: column), affinity: shape.affinity(of: column), hasDefault: value != .null)

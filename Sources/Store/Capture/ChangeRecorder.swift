@@ -2,36 +2,37 @@ import CSQLite
 import Glibc
 import PatinaCore
 
-/// Notes the rows of followed tables that the open transaction changes, whoever wrote them: a client, a peer, or the store itself.
+/// Records the rows of subscribed tables that the open transaction changes, whether a client, a merge or the store itself wrote them.
 ///
-/// Exact under rollbacks. Of a statement that SQLite gave up half way, rows may stay that did not change; they cost a look and no more.
+/// It is exact under rollbacks. A statement that SQLite aborted may leave entries for unchanged rows, which only cost subscribers a check.
 final class ChangeRecorder {
     let feed: CommitFeed
     @exclusivity(unchecked) private(set) var changes = CommittedChanges()
-    /// The tables whose rows are noted, with what SQLite's hook knows their columns by.
-    private var followed: [Followed] = []
-    /// What `feed` was asked to follow when the transaction began.
+    /// The recorded tables, with the indexes of their columns in the preupdate hook.
+    private var subscribed: [SubscribedTable] = []
+    /// The revision of the feed's table list when the transaction began.
     private var revision = 0
-    /// Where SQLite keeps the names of the tables that this transaction changed, and the tables' places in `followed`; -1: not followed.
+    /// Caches the index in `subscribed` (or -1) by the address of SQLite's table name, for the current transaction.
     private var places: [(name: UnsafePointer<CChar>, index: Int)] = []
     /// Entries and bytes when savepoint number n was opened.
     private var marks: [Mark] = []
     /// Entries of transactions that made no version.
     private var silent: [Range<Int>] = []
     private var isFull = false
-    /// A row's key before and after an update, one behind the other.
+    /// A row's key before an update, followed by its key after it.
     private var key: [UInt8] = []
     /// The tables were not looked up yet, or the schema has changed since.
     private var isStale = true
-    /// Somebody else wrote the database: any row may be another one.
+    /// The database was changed without the hook, so any row may differ.
     var hasForeignChanges = false
-    /// The schema has changed since `follow`. Not so in the commit that tells of an earlier change, as of one that was taken back.
+    /// The schema has changed since `subscribe`. This is false in a commit that only reports an earlier change, such as one that was rolled
+    /// back.
     var isReshaped = false
 
-    struct Followed {
+    struct SubscribedTable {
         var table: CommittedChanges.Table
         var columns: [CaptureColumn]
-        /// By column, what the table shows for a record that lacks it.
+        /// By column, the value that the table shows for a record that lacks the column.
         var shortRecordValues: [Value]
     }
 
@@ -40,38 +41,38 @@ final class ChangeRecorder {
         fileprivate var bytes = 0
     }
 
-    /// Bytes of one transaction's rows. Of one that changes more only the tables are told.
+    /// The most bytes of rows that are recorded for one transaction. Beyond that, only the tables are reported.
     static let largestTransaction = 16 << 20
-    /// The same where a history has to have them.
+    /// The same limit when a `ChangeHistory` is kept.
     private let largestKept = QueryMemory.largestHistory
     var keepsHistory = false
 
     init(_ feed: CommitFeed) { self.feed = feed }
 
-    var isFollowing: Bool { !followed.isEmpty }
+    var hasSubscribers: Bool { !subscribed.isEmpty }
 
-    /// To be called when a transaction begins; true when the tables have to be looked up with `follow`.
+    /// Called when a transaction begins. Returns true when the tables must be looked up again with `subscribe`.
     func begin() -> Bool {
         clear()
         return feed.beginWriting() != revision || isStale
     }
 
-    /// The transaction was taken back.
+    /// Called after a rollback.
     func end() {
         clear()
         feed.endWriting()
     }
 
-    func follow(_ tables: [Followed], revision: Int) {
+    func subscribe(_ tables: [SubscribedTable], revision: Int) {
         self.revision = revision
         (isStale, isReshaped) = (false, false)
-        followed = tables
+        subscribed = tables
         changes = CommittedChanges()
         changes.tables = tables.map(\.table)
         clear()
     }
 
-    /// Takes back everything since the transaction began.
+    /// Discards everything that was recorded since the transaction began.
     func clear() {
         marks.removeAll(keepingCapacity: true)
         places.removeAll(keepingCapacity: true)
@@ -84,55 +85,55 @@ final class ChangeRecorder {
         changes.incomplete = []
     }
 
-    /// What a history keeps of the transaction that is about to be committed.
+    /// The part of the committing transaction that the history stores.
     func kept() -> CommittedChanges {
         guard isReshaped || hasForeignChanges else { return silent.isEmpty ? changes : changes.without(silent) }
-        // Rows were noted by the columns that the tables had before, or by nobody.
+        // The rows were recorded with the tables' old columns, or not at all.
         var kept = CommittedChanges()
         let touched = Set(changes.entries.map { changes.tables[$0.table].name } + changes.incomplete)
-        kept.incomplete = (hasForeignChanges ? Set(followed.map(\.table.name)) : touched).sorted()
+        kept.incomplete = (hasForeignChanges ? Set(subscribed.map(\.table.name)) : touched).sorted()
         return kept
     }
 
-    /// What was noted, for the commit that has just been made.
+    /// Returns the recorded changes of the commit that has just been made.
     func take(changesSchema: Bool) -> CommittedChanges {
         var taken = changes
         end()
         taken.changesSchema = changesSchema
         if isReshaped {
-            // Rows were noted by the columns that the tables had before.
+            // The rows were recorded with the tables' old columns.
             taken.entries = []
             taken.bytes = []
             taken.origins = []
             isStale = true
         }
         if hasForeignChanges {
-            taken.incomplete = followed.map(\.table.name)
+            taken.incomplete = subscribed.map(\.table.name)
             hasForeignChanges = false
         }
-        // Who asked for a table meanwhile has missed rows of it.
+        // A client that subscribed to a table during the transaction has missed rows of it.
         if feed.revision != revision {
-            let known = followed.map(\.table.name)
+            let known = subscribed.map(\.table.name)
             taken.incomplete += feed.tables.filter { !known.contains($0) }
         }
         return taken
     }
 
-    /// The changes since the last call were made by a version.
+    /// Attributes the changes since the last call to a version.
     func endVersion(_ actor: ActorID, _ version: UInt64) {
         let end = changes.entries.count
         guard end > (changes.origins.last?.end ?? 0) else { return }
         changes.origins.append(CommittedChanges.Origin(end: end, actor: actor, version: version))
     }
 
-    /// What a transaction has changed since then is no news to other nodes: its rows are as they were, or in tables that are not
-    /// replicated. A history is to be the same at all nodes.
+    /// Excludes the changes since `mark` from the history, which must be the same on all nodes. They produced no version: the rows are
+    /// unchanged, or their tables are not replicated.
     func endWithoutVersion(since mark: Mark) {
         if mark.entries < changes.entries.count { silent.append(mark.entries..<changes.entries.count) }
     }
 
     /// The tables are looked up again with the next transaction.
-    func lookAgain() { isStale = true }
+    func invalidateTables() { isStale = true }
 
     // MARK: Savepoints
 
@@ -158,8 +159,8 @@ final class ChangeRecorder {
     /// Called by SQLite's hook before each row that changes.
     func rowChanges(_ operation: Int32, _ name: UnsafePointer<CChar>, _ values: HookValues) {
         guard !isFull, let index = index(of: name) else { return }
-        if operation == SQLITE_UPDATE, changesKey(values, followed[index]) {
-            // To other nodes it is another row, and so it is to all who follow the table.
+        if operation == SQLITE_UPDATE, changesKey(values, subscribed[index]) {
+            // Other nodes see a key change as a delete and an insert, so subscribers do too.
             note(index, values, operation, hasBefore: true, hasAfter: false)
             note(index, values, operation, hasBefore: false, hasAfter: true)
         } else {
@@ -167,15 +168,15 @@ final class ChangeRecorder {
         }
     }
 
-    private func changesKey(_ values: HookValues, _ followed: Followed) -> Bool {
+    private func changesKey(_ values: HookValues, _ subscribed: SubscribedTable) -> Bool {
         key.removeAll(keepingCapacity: true)
-        for place in followed.table.key {
-            let column = followed.columns[place]
+        for place in subscribed.table.key {
+            let column = subscribed.columns[place]
             values.oldKey(column.hook).normalized(column.affinity).append(to: &key)
         }
         let end = key.count
-        for place in followed.table.key {
-            let column = followed.columns[place]
+        for place in subscribed.table.key {
+            let column = subscribed.columns[place]
             values.updated(column.hook).normalized(column.affinity).append(to: &key)
         }
         return !key[..<end].elementsEqual(key[end...])
@@ -183,19 +184,19 @@ final class ChangeRecorder {
 
     private func note(_ index: Int, _ values: HookValues, _ operation: Int32, hasBefore: Bool, hasAfter: Bool) {
         guard !isFull else { return }
-        let followed = followed[index]
+        let subscribed = subscribed[index]
         changes.entries.append(
             CommittedChanges.Entry(table: index, hasBefore: hasBefore, hasAfter: hasAfter, start: changes.bytes.count))
         if hasBefore {
-            for (place, column) in followed.columns.enumerated() {
+            for (place, column) in subscribed.columns.enumerated() {
                 var value = values.oldKey(column.hook)
                 if column.hasDefault, case .null = value, values.isMissingFromOld(column.hook) {
-                    ValueCodec.append(followed.shortRecordValues[place], to: &changes.bytes)
+                    ValueCodec.append(subscribed.shortRecordValues[place], to: &changes.bytes)
                     continue
                 }
                 if column.hook.oldReadsAsReal, case .real(let number) = value, number == number.rounded() {
-                    // It may be an integer that SQLite shows as REAL. A large one is not quite the one that the row had; and without a
-                    // type nothing tells a REAL that stays from an integer that becomes it.
+                    // The value may be an integer that the hook shows as REAL. A large one has lost precision. In a column without
+                    // affinity, an unchanged REAL cannot be told from an integer that becomes that REAL.
                     if number.magnitude >= 0x1p53 || column.affinity == .blob && hasAfter && value.isEqual(values.updated(column.hook)) {
                         noteIncomplete(index)
                     } else if column.affinity != .blob {
@@ -206,10 +207,10 @@ final class ChangeRecorder {
             }
         }
         if hasAfter {
-            for (place, column) in followed.columns.enumerated() {
+            for (place, column) in subscribed.columns.enumerated() {
                 let value = operation == SQLITE_INSERT ? values.inserted(column.hook) : values.updated(column.hook)
                 if column.hasDefault, case .null = value, operation == SQLITE_INSERT, values.isMissingFromInserted(column.hook) {
-                    ValueCodec.append(followed.shortRecordValues[place], to: &changes.bytes)
+                    ValueCodec.append(subscribed.shortRecordValues[place], to: &changes.bytes)
                     continue
                 }
                 value.normalized(column.affinity).append(to: &changes.bytes)
@@ -217,7 +218,7 @@ final class ChangeRecorder {
         }
         guard changes.bytes.count > (keepsHistory ? largestKept : Self.largestTransaction) else { return }
         isFull = true
-        changes.incomplete = self.followed.map(\.table.name)
+        changes.incomplete = self.subscribed.map(\.table.name)
         changes.entries = []
         changes.bytes = []
         changes.origins = []
@@ -226,14 +227,14 @@ final class ChangeRecorder {
     }
 
     private func noteIncomplete(_ index: Int) {
-        let name = followed[index].table.name
+        let name = subscribed[index].table.name
         if !changes.incomplete.contains(name) { changes.incomplete.append(name) }
     }
 
     private func index(of name: UnsafePointer<CChar>) -> Int? {
         if let known = places.first(where: { $0.name == name }) { return known.index < 0 ? nil : known.index }
         let text = String(cString: name)
-        let index = followed.firstIndex { $0.table.name == text }
+        let index = subscribed.firstIndex { $0.table.name == text }
         places.append((name, index ?? -1))
         return index
     }

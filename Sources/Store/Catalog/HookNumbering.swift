@@ -1,21 +1,21 @@
-/// Works out the indexes that the preupdate functions know a table's columns by, as this SQLite does.
+/// Computes the indexes by which the linked SQLite's preupdate functions address a table's columns.
 struct HookNumbering {
     private let shape: TableShape
-    private let habits: HookHabits
+    private let behaviour: HookBehaviour
 
-    init(_ shape: TableShape, _ habits: HookHabits) {
+    init(_ shape: TableShape, _ behaviour: HookBehaviour) {
         self.shape = shape
-        self.habits = habits
+        self.behaviour = behaviour
     }
 
     func indexes(of column: ColumnShape) -> HookIndexes {
         if shape.isRowidAlias, column.keyPosition > 0 { return .rowid }
         let declared = Int32(column.number)
         let stored = Int32(shape.columns.count { $0.number < column.number && $0.kind != .virtualGenerated })
-        if habits.hidesBehindKey, shape.isRowidAlias, Int64(stored) == shape.keyColumns[0].number { return .hidden }
-        func index(_ numbering: HookHabits.Numbering) -> Int32 { numbering == .declared ? declared : stored }
-        let uses = shape.isWithoutRowid ? habits.withoutRowid : habits.withRowid
-        // The column whose place this one has in the record.
+        if behaviour.hidesBehindKey, shape.isRowidAlias, Int64(stored) == shape.keyColumns[0].number { return .hidden }
+        func index(_ numbering: HookBehaviour.Numbering) -> Int32 { numbering == .declared ? declared : stored }
+        let uses = shape.isWithoutRowid ? behaviour.withoutRowid : behaviour.withRowid
+        // The column that was declared at the position that this one has in the record.
         let neighbour = shape.columns[shape.isWithoutRowid ? placeInKeyIndex(column) : Int(stored)]
         let misread = uses.misreadsOld && shape.affinity(of: neighbour) == .real && shape.affinity(of: column) != .real
         return HookIndexes(old: index(uses.old), inserted: index(uses.inserted), updated: index(uses.updated), oldReadsAsReal: misread)
@@ -29,12 +29,12 @@ struct HookNumbering {
     }
 }
 
-/// How the preupdate hook of a SQLite shows the columns of a table with virtual generated ones, which versions do differently.
-struct HookHabits: Hashable {
+/// How the preupdate hook numbers the columns of a table with virtual generated columns. SQLite versions differ in this.
+struct HookBehaviour: Hashable {
     enum Numbering: Hashable {
-        /// By their places in CREATE TABLE.
+        /// By position in CREATE TABLE.
         case declared
-        /// By their places among those that are stored.
+        /// By position among the stored columns.
         case stored
     }
 
@@ -42,13 +42,12 @@ struct HookHabits: Hashable {
         var old: Numbering
         var inserted: Numbering
         var updated: Numbering
-        /// Old values are converted by the type of the column that was declared at the place that they have in the record: whole numbers
-        /// arrive as REAL.
+        /// Old values get the affinity of the column that was declared at their position in the record, so integers may arrive as REAL.
         var misreadsOld: Bool
     }
 
     var withRowid: Uses
     var withoutRowid: Uses
-    /// The column that is stored at the place at which an INTEGER PRIMARY KEY was declared reads as the rowid.
+    /// The column that is stored at the declared position of an INTEGER PRIMARY KEY reads as the rowid.
     var hidesBehindKey: Bool
 }

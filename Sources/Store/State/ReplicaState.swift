@@ -27,7 +27,7 @@ final class ReplicaState {
     var separatePieces = SeparatePieces()
     lazy var visibleSchemas = VisibleSchemas(for: .transaction, byteLimit: options.scale.visibleSchemaBytes)
     /// The background work that is due.
-    var upkeepState = UpkeepState()
+    var schemaWork = SchemaWorkState()
     /// Advances when a schema change is committed, so that readers drop their compiled statements.
     let schemaEpoch = SchemaEpoch()
     /// The schema has changed since the last commit.
@@ -51,7 +51,9 @@ final class ReplicaState {
     /// The current row clocks and tombstones.
     var clocks: ClockTables { ClockTables(sites: sites, overlay: overlay, connection: connection, catalog: catalog) }
 
-    var books: UnwrittenRanges.Books { UnwrittenRanges.Books(ledger: ledger, sites: sites, ownSite: ownSite, connection: connection) }
+    var rangeTarget: UnwrittenRanges.Target {
+        UnwrittenRanges.Target(ledger: ledger, sites: sites, ownSite: ownSite, connection: connection)
+    }
 
     /// Runs a transaction that writes ledger ranges and changes nothing else in memory. If it fails, the ranges count as unwritten again.
     func writeRanges(_ owner: some TransactionOwner, _ body: () throws(StoreError) -> Void) throws(StoreError) {
@@ -78,31 +80,31 @@ final class ReplicaState {
         if pauses.isPausing { markPausedTables() }
         try ExactValues.watch(catalog.tables, connection, isFresh: false)
         try settleTriggers()
-        // Now, should the pages have been replaced under the readers; and again after a commit.
+        // It advances now in case the pages were replaced under the readers, and again after the commit.
         schemaEpoch.advance()
         hasNewSchema = true
         context.recorder?.isReshaped = true
         context.schemaChanged(catalog)
-        tally?.follow(catalog)
+        tally?.setCatalog(catalog)
     }
 
-    /// Guards are triggers, and this connection runs none: they cost it nothing. Where somebody has made other triggers, it runs them all.
+    /// Disables triggers on this connection, so that the guards cost nothing. If another program has created triggers, all stay enabled.
     func settleTriggers() throws(StoreError) {
         guard options.guardsTables else { return }
         let others = try connection.integer(
             "SELECT EXISTS (SELECT 1 FROM sqlite_schema WHERE type = 'trigger' AND instr(name, '\(Table.guardInfix)') = 0)")
         _ = patina_sqlite3_db_config_flag(connection.handle, SQLITE_DBCONFIG_ENABLE_TRIGGER, Int32(others))
-        connection.hasForeignTriggersOrStatistics = try connection.hasStatisticsOfOthers() || others != 0
+        connection.hasForeignTriggersOrStatistics = try connection.hasForeignStatistics() || others != 0
     }
 
-    /// To be called when something was taken back. Reads the overlay again, if it has changed since it had made that many changes, and
-    /// forgets what is known of tombstones that were removed.
+    /// Called after a rollback. It reloads the overlay if its change count differs from `changes`, and clears the cached summaries of
+    /// collected tombstones.
     func restoreClocks(changes: Int) throws(StoreError) {
         for table in catalog.tables { table.collected = nil }
         if overlay.changes != changes { try clocks.refresh(fromStart: true) }
     }
 
-    /// Timestamps never fall behind our own last transaction, even when the system's clock was set back while we were away.
+    /// Advances the hybrid clock to the last local transaction, in case the system clock was set back while the store was closed.
     func restoreClock() throws(StoreError) {
         guard let last = try Bookkeeping.readNewestTimestamp(connection, site: ownSite) else { return }
         clock.observe(last, wall: last.unixNanoseconds)
@@ -112,41 +114,41 @@ final class ReplicaState {
 
     func nextVersion() throws(StoreError) -> UInt64 { try numbers.next(heard: ledger.head(of: actor), wall: options.wallClock()) }
 
-    /// Lets transactions ask which version they become.
+    /// Lets SQL ask which version the current transaction will get.
     func showNextVersion() {
         connection.nextVersion = { [unowned self] () throws(StoreError) in
             try numbers.upcoming(heard: ledger.head(of: actor), wall: options.wallClock())
         }
-        // The schema may have asked for the others.
+        // The schema may already have caused the other functions to be registered.
         if connection.hasBackportedFunctions { _ = NextVersionFunctions.install(on: connection) }
     }
 
     // MARK: Paused tables
 
-    /// Not within a transaction: what is taken back must not look like a resumption.
+    /// Reloads the pauses. It must not run inside a transaction, because a rollback would look like a resumption.
     func readPauses() throws(StoreError) {
-        let thrown = try PauseSwitches.read(connection, catalog)
-        guard thrown != pauses.thrown else { return }
-        pauses.take(thrown, now: options.wallClock())
+        let active = try PauseSwitches.read(connection, catalog)
+        guard active != pauses.active else { return }
+        pauses.take(active, now: options.wallClock())
         markPausedTables()
     }
 
-    /// Lets merges know which tables to leave alone.
+    /// Sets `Table.isPaused` from the pause state.
     func markPausedTables() {
         for table in catalog.tables where table.isPaused != pauses.holds(folded(table.name)) {
             table.isPaused.toggle()
-            // Pieces that were found to fit would not be looked at again.
+            // Chunks that were known to fit would otherwise not be checked again.
             separatePieces = SeparatePieces()
         }
     }
 
-    /// Runs a step of a pass over the waiting versions, which takes the oldest first and so must not take those of resumed tables.
-    func sparingResumed(_ step: () throws(StoreError) -> [LedgerChange]) throws(StoreError) -> [LedgerChange] {
+    /// Runs a step of the general pass over deferred versions with resuming tables still paused, because that pass merges oldest first.
+    func skippingResumedTables(_ step: () throws(StoreError) -> [LedgerChange]) throws(StoreError) -> [LedgerChange] {
         guard pauses.isResuming else { return try step() }
-        pauses.sparesResumed = true
+        pauses.skipsResumed = true
         markPausedTables()
         defer {
-            pauses.sparesResumed = false
+            pauses.skipsResumed = false
             markPausedTables()
         }
         return try step()

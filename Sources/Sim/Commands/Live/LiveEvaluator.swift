@@ -1,0 +1,247 @@
+import PatinaProtocol
+import PatinaSimDisk
+import PatinaSimEngine
+import PatinaSimMeasures
+import PatinaSimScenario
+
+/// Evaluates a live run from the agents' event logs. It replays all logs in time order through `Node`, and feeds the nodes' notifications
+/// and measurements to the same metrics and checks that a simulated run uses.
+///
+/// Times are relative to the start of the scenario.
+package final class LiveEvaluator: ClusterView {
+    enum Item {
+        case step(life: Int)
+        case lifeEnds(life: Int)
+        case pauseBegins(node: Int)
+        case pauseEnds(node: Int)
+        case faultStarts(Int)
+        case faultEnds(Int)
+        case network(change: Int)
+        case checkBegins(Int)
+        case poll
+        case invariantCheck
+        case sample
+    }
+
+    let evidence: LiveEvidence
+    var scenario: Scenario { evidence.scenario }
+    package var now = Instant.zero
+    var heap = EventHeap<Item>()
+    var lives: [RecordedProcess] = []
+    var agents: [RecordedAgent]
+    var agentOf: [ActorID: Int] = [:]
+    private(set) var nodeOf: [Address: Int] = [:]
+    let referee: Referee
+    let timeline: NetworkTimeline
+    var network: Network
+    let recorder: RunRecorder
+    /// Logs that could not be opened.
+    var unreadable: [String] = []
+    /// A digest of each agent's final rows, or nil if they are unavailable.
+    let contentDigests: [Fingerprint?]
+    var timings: LiveTimings
+    let errorAnalysis: RelayErrorAnalysis
+    /// The recorder's latencies without the relay's error.
+    var correctedByInterval: [Histogram]
+    private var activeFaults = 0
+    private var lastFaultEnd = Instant.zero
+
+    package init(_ evidence: LiveEvidence) {
+        self.evidence = evidence
+        let scenario = evidence.scenario
+        let end = Instant.zero + scenario.duration
+        agents = (0..<scenario.topology.nodes).map(RecordedAgent.init)
+        timings = LiveTimings(passes: evidence.passes)
+        errorAnalysis = RelayErrorAnalysis(scenario: scenario, faults: evidence.faults, error: evidence.delayError)
+        var extended = scenario
+        extended.checks += errorAnalysis.relaxedChecks.map(\.check)
+        referee = Referee(scenario: extended, faults: evidence.faults)
+        timeline = NetworkTimeline(evidence.faults)
+        network = Network(scenario: scenario, random: Random(seed: evidence.seed).fork("link"))
+        recorder = RunRecorder(nodes: scenario.topology.nodes, duration: scenario.duration)
+        correctedByInterval = recorder.latency
+        contentDigests = evidence.tables.map { $0?.digest }
+        referee.recorder = recorder
+        openLogs()
+        schedule(end)
+    }
+
+    /// Since the run began.
+    func time(_ instant: Instant) -> Instant { .zero + (instant - evidence.zero) }
+
+    private func openLogs() {
+        for life in evidence.lives.sorted(by: { ($0.node, $0.number) < ($1.node, $1.number) }) {
+            do throws(NodeReplayError) {
+                lives.append(try RecordedProcess(life))
+            } catch {
+                // A process that was killed while it started may have written nothing.
+                if case .noHeader = error, life.ended != nil { continue }
+                unreadable.append("node:\(life.node), process \(life.number): \(error)")
+                continue
+            }
+            let opened = lives[lives.count - 1]
+            agentOf[opened.actor] = opened.node
+            nodeOf[opened.address] = opened.node
+            if agents[opened.node].actors.last != opened.actor { agents[opened.node].actors.append(opened.actor) }
+        }
+    }
+
+    private func schedule(_ end: Instant) {
+        for (index, life) in lives.enumerated() {
+            if let step = life.next { heap.push(.step(life: index), at: time(step.now).nanoseconds) }
+            if let ended = life.ended { heap.push(.lifeEnds(life: index), at: time(ended).nanoseconds) }
+        }
+        for pause in evidence.pauses {
+            heap.push(.pauseBegins(node: pause.node), at: time(pause.from).nanoseconds)
+            if let to = pause.to { heap.push(.pauseEnds(node: pause.node), at: time(to).nanoseconds) }
+        }
+        for (index, occurrence) in evidence.faults.occurrences.enumerated() {
+            heap.push(.faultStarts(index), at: occurrence.start.nanoseconds)
+            if let end = occurrence.end { heap.push(.faultEnds(index), at: end.nanoseconds) }
+        }
+        for change in 0..<timeline.count { heap.push(.network(change: change), at: timeline.time(of: change).nanoseconds) }
+        for (index, time) in referee.checks.beginnings { heap.push(.checkBegins(index), at: time.nanoseconds) }
+        heap.push(.invariantCheck, at: (Instant.zero + scenario.warmup).nanoseconds)
+        heap.push(.sample, at: recorder.interval)
+        for entry in evidence.acknowledged.sorted(by: { ($0.node, $0.actor, $0.version) < ($1.node, $1.actor, $1.version) }) {
+            referee.acknowledged.record(host: writer(entry), actor: entry.actor, version: entry.version, rows: entry.rows)
+        }
+        referee.acknowledged.exempt(evidence.uncertain)
+    }
+
+    /// The writer index of a transaction. An agent counts as a new writer after its disk was wiped, because it no longer knows its earlier
+    /// writes. The agent's index is this value modulo the number of agents.
+    private func writer(_ entry: LiveEvidence.Acknowledged) -> Int {
+        entry.node + agents.count * (agents[entry.node].actors.firstIndex(of: entry.actor) ?? 0)
+    }
+
+    /// Processes all recorded events and evaluates every check.
+    package func judge() -> LiveVerdict {
+        let end = Instant.zero + scenario.duration
+        while let time = heap.firstTime, time <= end.nanoseconds, let (_, item) = heap.pop() {
+            now = Instant(nanoseconds: time)
+            handle(item)
+        }
+        now = end
+        return finish()
+    }
+
+    private func handle(_ item: Item) {
+        switch item {
+        case .step(let index): step(lives[index], index)
+        case .lifeEnds(let index): lifeEnds(lives[index])
+        case .pauseBegins(let node):
+            agents[node].pausedBy += 1
+            recorder.changed(node, to: .paused, at: now)
+        case .pauseEnds(let node):
+            agents[node].pausedBy -= 1
+            agents[node].lastStalled = now
+            recorder.changed(node, to: .up, at: now)
+            referee.catchUpBegins(in: self)
+        case .faultStarts(let index):
+            activeFaults += 1
+            referee.faultStarted(index, at: now)
+        case .faultEnds(let index):
+            (activeFaults, lastFaultEnd) = (activeFaults - 1, now)
+            referee.faultEnded(index, at: now)
+            startsAgain(after: evidence.faults.occurrences[index])
+        case .network(let change):
+            network.apply(change, of: timeline)
+            if timeline.ends(change) { referee.catchUpBegins(in: self) }
+        case .checkBegins(let check): referee.checkBegins(check, in: self)
+        case .poll: referee.pollIsDue(in: self)
+        case .invariantCheck:
+            _ = referee.checkNextNode(at: self)
+            heap.push(.invariantCheck, at: (now + Referee.checkInterval).nanoseconds)
+        case .sample: if let next = referee.sample(self) { heap.push(.sample, at: next.nanoseconds) }
+        }
+    }
+
+    /// Processes one recorded event.
+    private func step(_ life: RecordedProcess, _ index: Int) {
+        guard let step = life.next else { return }
+        let agent = agents[life.node]
+        if agent.process !== life { lifeBegins(life, agent) }
+        if case .transactionCommitted(let chunks) = step.event, let version = chunks.first?.id.version, now >= .zero {
+            referee.committed(version: version, by: life.node, at: now)
+        }
+        if case .commanded(.confirm(let request)) = step.event, case .atLeast(let count) = request.wanted {
+            referee.metrics.wants(count, of: request.version, by: life.node)
+        }
+        var delay = Duration.zero
+        if now >= .zero {
+            let quietSince = activeFaults == 0 ? lastFaultEnd : nil
+            delay = timings.note(step, at: life.node, life: index, quietSince: quietSince, time: time) { self.nodeOf[$0] }
+        }
+        // Advance first, so that the effects are checked against the ledger after this event.
+        life.advance()
+        for effect in step.replayed {
+            switch effect {
+            case .notify(let notice): noticed(notice, at: agent, delayedBy: delay)
+            case .measure(let measurement) where now >= .zero: referee.measured(measurement, at: agent, in: self)
+            default: break
+            }
+        }
+        if let next = life.next { heap.push(.step(life: index), at: max(now, time(next.now)).nanoseconds) }
+    }
+
+    /// Passes a notice to the referee. If the referee records a latency, it is also recorded here without the relay's delay error.
+    private func noticed(_ notice: Notice, at agent: RecordedAgent, delayedBy delay: Duration) {
+        let (all, undisturbed) = (referee.metrics.propagation.count, referee.metrics.undisturbed.count)
+        referee.noticed(notice, at: agent, in: self)
+        guard referee.metrics.propagation.count > all, case .versionApplied(let actor, let version) = notice, let origin = agentOf[actor],
+            let start = referee.metrics.acknowledgement(of: version, by: origin)
+        else { return }
+        let latency = max(.zero, now - start - delay)
+        correctedByInterval[min(correctedByInterval.count - 1, Int(start.nanoseconds / recorder.interval))].record(latency)
+        if referee.metrics.undisturbed.count > undisturbed { timings.corrected.record(latency) }
+    }
+
+    private func lifeBegins(_ life: RecordedProcess, _ agent: RecordedAgent) {
+        agent.process = life
+        agent.isStarting = false
+        agent.upSince = now
+        referee.started(agent, in: self)
+    }
+
+    private func lifeEnds(_ life: RecordedProcess) {
+        let agent = agents[life.node]
+        guard agent.process === life else { return }
+        referee.ends(agent, isPaused: agent.pausedBy > 0, at: now)
+        agent.process = nil
+        agent.downSince = now
+        agent.pausedBy = 0
+    }
+
+    /// Marks the agents that restart at the end of a fault as starting, because they need a moment before they record anything.
+    private func startsAgain(after strike: FaultPlan.Occurrence) {
+        for node in strike.whole.nodes ?? [] where !agents[node].isUp && agents[node].downSince >= strike.start {
+            agents[node].isStarting = lives.contains { $0.node == node && $0.number > agents[node].lastLife }
+        }
+    }
+
+    // MARK: What the referee sees
+
+    package var observed: [RecordedAgent] { agents }
+    package func node(of actor: ActorID) -> Int? { agentOf[actor] }
+    /// No fault clones a real agent.
+    package func isShared(_ actor: ActorID) -> Bool { false }
+    package func schedulePoll(at time: Instant) { heap.push(.poll, at: time.nanoseconds) }
+
+    package func wasWhole(between left: Int, and right: Int, since start: Instant) -> Bool {
+        network.wasWhole(between: left, and: right, since: start)
+    }
+
+    /// Always returns the digest of the final rows.
+    package func contentDigest(at agent: RecordedAgent) throws(UnreadableContent) -> Fingerprint? {
+        guard agent.index < contentDigests.count else { return nil }
+        if case .unreadable(let reason)? = evidence.tables[agent.index] { throw UnreadableContent(reason) }
+        return contentDigests[agent.index]
+    }
+
+    package func visitRows(ofTable table: Int, at agent: RecordedAgent, _ visit: ([Value]) -> Void) throws(UnreadableContent) -> Bool {
+        guard case .rows(let tables)? = evidence.tables[agent.index] else { return false }
+        for row in tables[table] { visit(row) }
+        return true
+    }
+}

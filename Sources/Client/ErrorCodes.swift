@@ -36,7 +36,8 @@ public struct CodedClient: Sendable {
 
     /// Runs the statements in one atomic transaction.
     @discardableResult
-    public func execute(_ statements: [Statement], options: ExecuteOptions = ExecuteOptions()) async throws(CodedError) -> TransactionReply {
+    public func execute(_ statements: [Statement], options: ExecuteOptions = ExecuteOptions()) async throws(CodedError) -> TransactionReply
+    {
         var code: ErrorCode?
         do throws(AgentClientError) { return try await client.transact(statements, options, code: &code) } catch {
             throw CodedError(error, code: code)

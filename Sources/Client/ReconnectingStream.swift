@@ -111,7 +111,8 @@ struct ReconnectingStream<Event: Sendable>: Sendable {
         let seconds = min(max(client.heartbeat.components.seconds, 1), 60)
         call.request.parameters.append("heartbeat=\(seconds)")
         if let agent {
-            answer = try await client.open(call.request, at: agent, timeLimit: client.timeout, lostStatus: call.lostStatus, code: &errorCode)
+            answer = try await client.open(
+                call.request, at: agent, timeLimit: client.timeout, lostStatus: call.lostStatus, code: &errorCode)
         } else {
             try await begin(call)
         }
@@ -135,7 +136,8 @@ struct ReconnectingStream<Event: Sendable>: Sendable {
         attempts.isPinned = isPinned
         while answer == nil {
             do throws(AgentClientError) {
-                answer = try await client.open(call.request, at: attempts.agent, timeLimit: client.timeout, lostStatus: call.lostStatus, code: &errorCode)
+                answer = try await client.open(
+                    call.request, at: attempts.agent, timeLimit: client.timeout, lostStatus: call.lostStatus, code: &errorCode)
             } catch {
                 guard try await attempts.waitForRetry(after: error) else { throw error }
             }

@@ -53,7 +53,7 @@ final class AdoptionTests {
         try make(
             "CREATE TABLE t (k TEXT PRIMARY KEY NOT NULL, v BLOB)", "INSERT INTO t VALUES (replace(hex(zeroblob(491518)), '0', 'k'), 1)")
         let schema = "CREATE TABLE t (k TEXT PRIMARY KEY NOT NULL, v BLOB)"
-        #expect(try refusal(schema).contains("has a key of 983036 bytes; at most 983035 can travel"))
+        #expect(try refusal(schema).contains("has a key of 983036 bytes; at most 983035 can be replicated"))
         let plain = try Connection(.file(path()), readOnly: false, userStatementLimit: 0, definesGuard: true)
         try plain.execute("UPDATE t SET k = substr(k, 2)")
         plain.close()

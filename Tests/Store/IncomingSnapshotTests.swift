@@ -185,7 +185,7 @@ import Testing
         let taker = try harness.store(2, schema: Self.schema, retention: .seconds(10))
         #expect(taker.refusal(of: try giver.makeCopy()) == nil)
         try expectSame(taker, giver)
-        #expect(taker.ask(.assess) == .refused("deletions of table a were forgotten here"))
+        #expect(taker.ask(.assess) == .refused("tombstones of table a were collected here"))
     }
 
     @Test("copy: a row that the taker has inserted and changed goes with a copy whose giver has forgotten deletions")

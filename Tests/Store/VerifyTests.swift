@@ -72,7 +72,7 @@ struct VerifyTests {
             try damaged("no-version") {
                 try $0.connection.execute("DELETE FROM __patina_versions WHERE id = (SELECT max(id) FROM __patina_versions)")
             }
-            .first == "table t: the tombstone of key 010b0163 is of version \(actor)/2, which has no row")
+            .first == "table t: the tombstone of key 010b0163 belongs to version \(actor)/2, which has no row")
         #expect(
             try damaged("keys") { try $0.connection.execute("UPDATE __patina_versions SET keys = x'' WHERE id = 2") }
                 == ["table t: the tombstone of key 010b0163 is missing in the key list of version \(actor)/2"])
@@ -81,7 +81,7 @@ struct VerifyTests {
                 .first == "the key list of version \(actor)/2 is damaged: truncated: a byte is missing")
         #expect(
             try damaged("end") { try $0.connection.execute("UPDATE __patina_versions SET last_sequence = 2 WHERE id = 1") }
-                == ["table w: the row with key 010b0161: column v has sequence number 3, behind the end of version \(actor)/1"])
+                == ["table w: the row with key 010b0161: column v has sequence number 3, beyond the end of version \(actor)/1"])
         #expect(
             try damaged("site") { try $0.connection.execute("UPDATE t__patina_tombstone SET site = 77") } == [
                 "table t: the tombstone of key 010b0163 names site 77, which does not exist"

@@ -21,7 +21,7 @@ struct AdminAnswer {
     var documents: [JSONValue] { frames.compactMap { if case .json(let document) = $0 { document } else { nil } } }
 
     /// The reason why the agent refused the command or failed to run it.
-    var refusal: String? { if case .failure(let message)? = frames.last { message } else { nil } }
+    var refusal: String? { if case .failure(let message, _)? = frames.last { message } else { nil } }
 
     /// Prints the agent's log messages for a command that returns no data, and throws if the command failed.
     func tell() throws {
@@ -61,7 +61,7 @@ struct AdminAnswer {
             case .log(let level, let message): Self.log(Logger.Level(rawValue: level) ?? (level == "warn" ? .warning : .info), message)
             case .json(let document): Output.line(document.sorted.indentedText)
             case .success: break
-            case .failure(let message):
+            case .failure(let message, _):
                 CommandLog.admin.write(.error, message)
                 throw Failure(message)
             }

@@ -285,6 +285,22 @@ struct AdminSocketTests {
         }
     }
 
+    @Test("admin socket: errors have a code only after the client has selected Patina's dialect")
+    func errorCodes() async throws {
+        try await withSocket { client in
+            let codes = try await client.converse { connection in
+                var codes: [ErrorCode?] = []
+                for text in ["garbage", #"{"Dialect":"patina"}"#, "garbage", #"{"Dialect":"corrosion"}"#, "garbage"] {
+                    try connection.send(Array(text.utf8))
+                    guard let frame = try connection.receive() else { break }
+                    if case .failure(_, let code) = try AdminResponse(json: frame) { codes.append(code) }
+                }
+                return codes
+            }
+            #expect(codes == [nil, .badRequest, nil])
+        }
+    }
+
     @Test("admin client: an agent that knows no dialects, and hangs up for it, is asked all the same")
     func unknownDialect() async throws {
         try await withTemporaryDirectory { root in

@@ -80,6 +80,12 @@ import Testing
         #expect(Set((buckets + ["\(name)_sum 63.5", "\(name)_count 4"]).map { $0[...] }).subtracting(lines(facts)) == [])
     }
 
+    @Test("metrics: a transaction that is stopped for keeping other writers waiting counts as too large")
+    func stoppedTransaction() {
+        #expect(NodeMetrics.Refusal(.timedOut("too slow")) == .tooLarge)
+        #expect(NodeMetrics.Refusal(.interrupted) == .interrupted)
+    }
+
     @Test("metrics: no name of a table ends its label or its line")
     func escaping() {
         var facts = Scrape(status: TelemetrySnapshot(actor: Self.own))

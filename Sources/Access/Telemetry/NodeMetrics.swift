@@ -38,6 +38,8 @@ package struct NodeMetrics: Hashable, Sendable {
                 self = .storage
             } else {
                 switch error {
+                // A transaction that kept other writers waiting for too long must be split, like one that exceeds a size limit.
+                case .sqlite where error.code == .timeout: self = .tooLarge
                 // SQLITE_NOMEM, SQLITE_CONSTRAINT, SQLITE_AUTH
                 case .sqlite(let code, _, _): self = [7: .busy, 19: .constraint, 23: .forbidden][code & 0xFF] ?? .invalid
                 case .tooLarge: self = .tooLarge

@@ -42,7 +42,7 @@ public struct AdminClient: Sendable {
         for frame in try await frames(of: command, log: log) {
             switch frame {
             case .json(let document): documents.append(document)
-            case .failure(let message): throw .refused(message)
+            case .failure(let message, _): throw .refused(message)
             case .success, .log: continue
             }
         }

@@ -193,7 +193,8 @@ public enum AdminCommand: Hashable, Sendable {
 /// One frame of the response to an admin command. The response ends with the first `success` or `failure`.
 public enum AdminResponse: Hashable, Sendable {
     case log(level: String, message: String)
-    case failure(String)
+    /// `code` is nil only in a decoded response that had none.
+    case failure(String, code: ErrorCode? = nil)
     case success
     case json(JSONValue)
 
@@ -206,7 +207,7 @@ public enum AdminResponse: Hashable, Sendable {
         } else if let content = value["Json"] {
             self = .json(content)
         } else if let error = value["Error"] {
-            self = .failure(error["msg"]?.string ?? "the agent gave no reason")
+            self = .failure(error["msg"]?.string ?? "the agent gave no reason", code: error["code"]?.string.map(ErrorCode.init(rawValue:)))
         } else if let log = value["Log"] {
             self = .log(level: log["level"]?.string ?? "info", message: log["msg"]?.string ?? "")
         } else {
@@ -214,13 +215,17 @@ public enum AdminResponse: Hashable, Sendable {
         }
     }
 
-    /// - Parameter timestamp: for `log`, as the nine numbers that Corrosion writes.
-    func json(timestamp: [Int64] = []) -> [UInt8] {
+    /// - Parameters:
+    ///   - timestamp: for `log`, as the nine numbers that Corrosion writes.
+    ///   - includesCode: whether a failure has a `code` field, which Corrosion's responses lack.
+    func json(timestamp: [Int64] = [], includesCode: Bool = false) -> [UInt8] {
         let value: JSONValue =
             switch self {
             case .success: .string("Success")
             case .json(let content): .members(("Json", content))
-            case .failure(let message): .members(("Error", .members(("msg", .string(message)))))
+            case .failure(let message, let code?) where includesCode:
+                .members(("Error", .members(("msg", .string(message)), ("code", .string(code.rawValue)))))
+            case .failure(let message, _): .members(("Error", .members(("msg", .string(message)))))
             case .log(let level, let message):
                 .members(
                     (
@@ -231,4 +236,12 @@ public enum AdminResponse: Hashable, Sendable {
             }
         return value.json()
     }
+}
+
+/// The codes that only the admin socket sends.
+extension ErrorCode {
+    /// A file or setting that the command reads is missing or invalid.
+    static let invalidConfiguration = ErrorCode(rawValue: "invalid_configuration")
+    /// The command ran and failed for a reason that has no more specific code.
+    static let commandFailed = ErrorCode(rawValue: "command_failed")
 }

@@ -43,7 +43,7 @@ final class AdminConnection: Sendable {
         do throws(Broken) {
             try write(frame)
         } catch {
-            guard let answer = try? receive(), case .failure(let reason)? = try? AdminResponse(json: answer) else { throw error }
+            guard let answer = try? receive(), case .failure(let reason, _)? = try? AdminResponse(json: answer) else { throw error }
             throw AdminClient.Failure.refused(reason)
         }
     }

@@ -1,5 +1,6 @@
 import PatinaAccess
 import PatinaJSON
+import PatinaProtocol
 import PatinaStore
 
 /// An admin command for work that is quarantined because it crashed the agent (`docs/internals/quarantine.md`).
@@ -34,11 +35,11 @@ public enum AdminQuarantineCommand: Hashable, Sendable {
             do throws(StoreError) {
                 let released = try await node.releaseFromQuarantine(id)
                 if let id, released.isEmpty {
-                    return [.failure("'\(id.prefix(200))' is not quarantined: `patina quarantine list` prints the ids")]
+                    return [.failure("'\(id.prefix(200))' is not quarantined: `patina quarantine list` prints the ids", code: .notFound)]
                 }
                 return [.json(.members(("retried", .array(released.map(Self.describe))))), .success]
             } catch {
-                return [error == .closed ? .shuttingDown : .failure(error.description)]
+                return [error == .closed ? .shuttingDown : .failure(error.description, code: error.code)]
             }
         }
     }

@@ -18,11 +18,11 @@ extension AdminService {
     }
 
     func subscription(hash: String?, id: ActorID?) async -> [AdminResponse] {
-        guard hash != nil || id != nil else { return [.failure("specify hash or id for subscription")] }
+        guard hash != nil || id != nil else { return [.failure("specify hash or id for subscription", code: .badRequest)] }
         return await administering { node throws(StoreError) in
             let (summaries, file) = try await node.subscriptionSummaries()
             let found = summaries.first { hash == nil ? $0.id.description == id?.description : $0.hashText == hash }
-            guard let found else { return [.failure("unknown subscription hash or id")] }
+            guard let found else { return [.failure("unknown subscription hash or id", code: .notFound)] }
             let document = JSONValue.members(
                 ("id", .string(found.id.description)), ("hash", .string(found.hashText)), ("path", file.map(JSONValue.string) ?? .null),
                 ("last_change_id", .unsigned(found.lastChange)), ("original_query", .string(found.line)),

@@ -58,12 +58,12 @@ extension AdminService {
                 ]
             }
         } catch {
-            return [.failure(error.description)]
+            return [.failure(error.description, code: error.code)]
         }
         guard let status = await backend.snapshot() else { return [.shuttingDown] }
         let progress = status.progress.first { $0.actor == actor }
         guard progress != nil || actor == status.actor else {
-            return [.failure(dialect == .corrosion ? "unknown actor id: \(actor.hexadecimal)" : "this node knows no version of \(actor)")]
+            return [.failure(dialect == .corrosion ? "unknown actor id: \(actor.hexadecimal)" : "this node knows no version of \(actor)", code: .notFound)]
         }
         guard version <= progress?.head ?? 0, progress?.needs.contains(version) != true else { return [.json(.null), .success] }
         // The version was entirely overwritten, or its number was skipped. Scripts match Corrosion's misspelling.
@@ -110,7 +110,7 @@ extension AdminService {
                 case .corrosion:
                     "bookie mismatch: value_mismatch=\(differing.count), only_in_memory=\(unstored.count), only_in_db=\(unknown.count)"
                 }
-            return [.json(report), isConsistent ? .success : .failure(complaint)]
+            return [.json(report), isConsistent ? .success : .failure(complaint, code: .commandFailed)]
         }
     }
 
@@ -148,10 +148,10 @@ extension AdminService {
             switch try await node.mergeBuffered(actor, version: version) {
             case .notBuffered:
                 let advice = dialect == .patina ? ": some of its chunks are missing, or it is already merged" : ""
-                return [.failure("version not fully buffered" + advice)]
+                return [.failure("version not fully buffered" + advice, code: .commandFailed)]
             case .waiting(let reason):
                 let what = reason.map { " (\($0))" } ?? ""
-                return [.failure("the version stays deferred: the local schema does not accept it\(what), or its table is paused")]
+                return [.failure("the version stays deferred: the local schema does not accept it\(what), or its table is paused", code: .commandFailed)]
             case .merged(let last):
                 let took = Self.text(Instant.now - began)
                 let won = (try? await rows("count(*) FROM crsql_changes", actor, version).first?.first).flatMap { Self.number($0).integer }

@@ -71,7 +71,7 @@ struct AdminService: Sendable {
         case .quarantine(let order): return await order.answer(by: backend)
         case .snapshot:
             // `AdminSocket` streams snapshots itself, if it has a database.
-            return [.failure("this agent cannot send snapshots")]
+            return [.failure("this agent cannot send snapshots", code: .unavailable)]
         case .setLogFilter(let text):
             do throws(LogFilterError) {
                 // Corrosion accepts an empty filter, and then logs only errors.
@@ -79,7 +79,7 @@ struct AdminService: Sendable {
                 log.setFilter(isBlank ? LogFilter(level: .error) : try LogFilter(text))
                 return conclude([.success], in: dialect, corrosion: "reloaded tracing handle")
             } catch {
-                return [.failure(error.description)]
+                return [.failure(error.description, code: .badRequest)]
             }
         case .resetLogFilter:
             log.resetFilter()
@@ -102,7 +102,7 @@ struct AdminService: Sendable {
         do throws(StoreError) {
             return try await body(backend)
         } catch {
-            return [error == .closed ? .shuttingDown : .failure(error.description)]
+            return [error == .closed ? .shuttingDown : .failure(error.description, code: error.code)]
         }
     }
 
@@ -124,18 +124,18 @@ struct AdminService: Sendable {
                     case .file(let name, let directory):
                         "gossip.compression.dict_file `\(name)` not found in \(directory) or is not a valid zstd dictionary"
                     }
-                return [.failure(dialect == .corrosion ? words : words + "; the previous dictionaries remain in use")]
+                return [.failure(dialect == .corrosion ? words : words + "; the previous dictionaries remain in use", code: .invalidConfiguration)]
             }
         }
     }
 
     private func perform(_ order: AdminServiceCommand) async -> [AdminResponse] {
-        guard let registry else { return [.failure("this agent cannot register services")] }
+        guard let registry else { return [.failure("this agent cannot register services", code: .unavailable)] }
         do throws(RegistryError) {
             try await order.perform(at: registry)
             return [.success]
         } catch {
-            return [.failure(error.description)]
+            return [.failure(error.description, code: .commandFailed)]
         }
     }
 
@@ -145,7 +145,7 @@ struct AdminService: Sendable {
         let notes = result.changes.map { AdminResponse.log(level: "info", message: $0) } + schema
         guard !result.errors.isEmpty else { return notes }
         let message = result.errors.joined(separator: "; ")
-        return notes.last == .success ? notes.dropLast() + [.failure(message)] : [.log(level: "error", message: message)] + notes
+        return notes.last == .success ? notes.dropLast() + [.failure(message, code: .invalidConfiguration)] : [.log(level: "error", message: message)] + notes
     }
 
     private func reload(allowDestructive: Bool) async -> [AdminResponse] {
@@ -154,14 +154,14 @@ struct AdminService: Sendable {
         do throws(AgentError) {
             files = try SchemaFiles.load(schemaPaths) { notes.append(.log(level: "warn", message: $0)) }
         } catch {
-            return [.failure(error.description)]
+            return [.failure(error.description, code: .invalidConfiguration)]
         }
         do throws(StoreError) {
             let report = try await backend.reloadSchema(files, allowDestructive: allowDestructive)
             notes += report.notes.map { .log(level: "warn", message: $0) }
             return notes + [.log(level: "info", message: describe(report, files: files.count)), .success]
         } catch {
-            return [.failure(error.description)]
+            return [.failure(error.description, code: error.code)]
         }
     }
 
@@ -208,7 +208,7 @@ extension AdminCommand {
 }
 
 extension AdminResponse {
-    static let shuttingDown = AdminResponse.failure("the node is shutting down")
+    static let shuttingDown = AdminResponse.failure("the node is shutting down", code: .unavailable)
 
     static func info(_ message: String) -> AdminResponse { .log(level: "info", message: message) }
 

@@ -1,3 +1,4 @@
+import PatinaProtocol
 import PatinaStore
 import Synchronization
 
@@ -21,13 +22,13 @@ final class AdminSnapshots: Sendable {
             defer { isTaken = true }
             return !isTaken
         }
-        guard isFree else { return .failure("another snapshot is being taken; try again later") }
+        guard isFree else { return .failure("another snapshot is being taken; try again later", code: .overloaded) }
         defer { isTaken.withLock { $0 = false } }
         let source: SnapshotSource
         do throws(BackupError) {
             source = try SnapshotSource(of: .file(database), temporaryFile: database + ".snapshot")
         } catch {
-            return .failure(error.description)
+            return .failure(error.description, code: .commandFailed)
         }
         let total = source.header.byteCount + Int64(SnapshotHeader.encodedBytes)
         try send(AdminResponse.json(.members(("snapshot_bytes", .integer(total)))).json())
@@ -56,7 +57,7 @@ extension AdminClient {
                 switch try AdminResponse(json: frame) {
                 case .success where left == 0: return
                 case .success: throw Failure.broken("the response contains no snapshot")
-                case .failure(let message): throw Failure.refused(message)
+                case .failure(let message, _): throw Failure.refused(message)
                 case .json(let document): left = document["snapshot_bytes"]?.integer
                 case .log: break
                 }

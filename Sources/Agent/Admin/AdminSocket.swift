@@ -177,11 +177,15 @@ public final class AdminSocket: Sendable {
     /// Serves one connection, in this process's dialect until the client switches.
     private func answerAll(_ connection: AdminConnection) throws {
         var dialect = Dialect.current
-        func refuse(_ reason: String) throws { try connection.send(AdminResponse.failure(reason).json()) }
+        // Only a client that selects Patina's dialect gets codes. All others may expect exactly Corrosion's fields.
+        var wantsCodes = false
+        func refuse(_ reason: String, code: ErrorCode = .badRequest) throws {
+            try connection.send(AdminResponse.failure(reason, code: code).json(includesCode: wantsCodes))
+        }
         do {
             while let frame = try connection.receive() {
                 if TokenReload.isAsked(by: frame) {
-                    for response in service.reloadTokensAlone() { try connection.send(response.json()) }
+                    for response in service.reloadTokensAlone() { try connection.send(response.json(includesCode: wantsCodes)) }
                     continue
                 }
                 let command: AdminCommand
@@ -193,19 +197,19 @@ public final class AdminSocket: Sendable {
                     try refuse(error.description)
                     continue
                 }
-                if case .speak(let wanted) = command { dialect = wanted }
+                if case .speak(let wanted) = command { (dialect, wantsCodes) = (wanted, wanted == .patina) }
                 if let snapshots, command == .snapshot {
                     let last = try snapshots.answer { try connection.send($0) }
-                    try connection.send(last.json())
+                    try connection.send(last.json(includesCode: wantsCodes))
                     continue
                 }
                 for response in waitFor({ [service, dialect] in await service.answer(command, in: dialect) }) {
-                    try connection.send(response.json(timestamp: timestampNow()))
+                    try connection.send(response.json(timestamp: timestampNow(), includesCode: wantsCodes))
                 }
             }
             if dialect == .corrosion, connection.isWithinFrame { try refuse("bytes remaining on stream") }
         } catch let error as AdminFrame.TooLong {
-            try refuse(dialect == .corrosion ? "frame size too big" : error.description)
+            try refuse(dialect == .corrosion ? "frame size too big" : error.description, code: .limitExceeded)
         }
     }
 

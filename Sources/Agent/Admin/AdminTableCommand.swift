@@ -47,7 +47,7 @@ public enum AdminTableCommand: Hashable, Sendable {
             case .resume(let name, let wait): return try await Self.set(false, name, wait: wait, node)
             }
         } catch {
-            return [.failure(error.description)]
+            return [.failure(error.description, code: error.code)]
         }
     }
 
@@ -58,7 +58,7 @@ public enum AdminTableCommand: Hashable, Sendable {
         guard let table = names.first(where: { folded($0) == folded(name) }) else {
             let shown = String(name.prefix(200))
             let advice = Spelling.nearest(to: folded(shown), among: names.map(folded)).map { "did you mean '\($0)'?" }
-            return [.failure("there is no replicated table '\(shown)': \(advice ?? "`patina table list` shows them")")]
+            return [.failure("there is no replicated table '\(shown)': \(advice ?? "`patina table list` shows them")", code: .noSuchTable)]
         }
         let members = await node.snapshot(including: .members)?.members ?? []
         let host = members.first { $0.record.actor == node.actor }.map { $0.attributes.host ?? "\($0.record.address)" }

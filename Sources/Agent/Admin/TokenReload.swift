@@ -32,7 +32,7 @@ package enum TokenReload {
                 switch try AdminResponse(json: bytes) {
                 case .json(let answer):
                     return .taken(names: answer["tokens"]?.array?.compactMap(\.string) ?? [], file: answer["file"]?.string ?? "")
-                case .failure(let reason): return .failed(reason)
+                case .failure(let reason, _): return .failed(reason)
                 case .log, .success: return .failed("the agent does not support named tokens")
                 }
             }
@@ -49,7 +49,7 @@ package enum TokenReload {
 extension AdminService {
     /// Handles `TokenReload`.
     func reloadTokensAlone() -> [AdminResponse] {
-        guard let tokens else { return [.failure("the agent was started without api.tokens_file: restart it")] }
+        guard let tokens else { return [.failure("the agent was started without api.tokens_file: restart it", code: .invalidConfiguration)] }
         let logger = log.logger(label: "patina.admin")
         do throws(TokenError) {
             let sentence = try tokens.reload()
@@ -58,7 +58,7 @@ extension AdminService {
             return [.json(.members(("file", .string(tokens.file.path)), ("tokens", names))), .success]
         } catch {
             logger.error("failed to reload the tokens; the previous tokens remain valid", metadata: ["reason": "\(error)"])
-            return [.failure(error.description)]
+            return [.failure(error.description, code: .invalidConfiguration)]
         }
     }
 
@@ -74,7 +74,7 @@ extension AdminService {
             return [.info(sentence)] + warnings + frames
         } catch {
             let (frames, message) = (await others(), "\(error); the previous tokens remain valid")
-            return frames.last == .success ? frames.dropLast() + [.failure(message)] : [.log(level: "error", message: message)] + frames
+            return frames.last == .success ? frames.dropLast() + [.failure(message, code: .invalidConfiguration)] : [.log(level: "error", message: message)] + frames
         }
     }
 }

@@ -119,7 +119,7 @@ struct AgentListeners: Sendable {
             switch response {
             case .log("info", let message): logger.notice("\(message)")
             case .log(_, let message): logger.warning("\(message)")
-            case .failure(let reason):
+            case .failure(let reason, _):
                 logger.error("reload failed; the files that could not be loaded have no effect", metadata: ["reason": "\(reason)"])
             case .success, .json: break
             }

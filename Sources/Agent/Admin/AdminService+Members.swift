@@ -90,7 +90,9 @@ extension AdminService {
 
     /// Reports the broadcast trees in Plumtree's terms. Patina locks no peers, and one cache serves as both the seen and the payload cache.
     func treeStatistics(in dialect: Dialect) async -> [AdminResponse] {
-        if dialect == .corrosion, !asksForPlumtree { return [.failure("plumtree broadcast method is not enabled on this node", code: .badRequest)] }
+        if dialect == .corrosion, !asksForPlumtree {
+            return [.failure("plumtree broadcast method is not enabled on this node", code: .badRequest)]
+        }
         return await administering { node throws(StoreError) in
             let place = try await node.treePlace()
             func list(_ actors: [ActorID]) -> JSONValue { .array(actors.map { .string($0.description) }) }

@@ -63,7 +63,11 @@ extension AdminService {
         guard let status = await backend.snapshot() else { return [.shuttingDown] }
         let progress = status.progress.first { $0.actor == actor }
         guard progress != nil || actor == status.actor else {
-            return [.failure(dialect == .corrosion ? "unknown actor id: \(actor.hexadecimal)" : "this node knows no version of \(actor)", code: .notFound)]
+            return [
+                .failure(
+                    dialect == .corrosion ? "unknown actor id: \(actor.hexadecimal)" : "this node knows no version of \(actor)",
+                    code: .notFound)
+            ]
         }
         guard version <= progress?.head ?? 0, progress?.needs.contains(version) != true else { return [.json(.null), .success] }
         // The version was entirely overwritten, or its number was skipped. Scripts match Corrosion's misspelling.
@@ -151,7 +155,11 @@ extension AdminService {
                 return [.failure("version not fully buffered" + advice, code: .commandFailed)]
             case .waiting(let reason):
                 let what = reason.map { " (\($0))" } ?? ""
-                return [.failure("the version stays deferred: the local schema does not accept it\(what), or its table is paused", code: .commandFailed)]
+                return [
+                    .failure(
+                        "the version stays deferred: the local schema does not accept it\(what), or its table is paused",
+                        code: .commandFailed)
+                ]
             case .merged(let last):
                 let took = Self.text(Instant.now - began)
                 let won = (try? await rows("count(*) FROM crsql_changes", actor, version).first?.first).flatMap { Self.number($0).integer }

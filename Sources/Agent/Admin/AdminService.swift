@@ -124,7 +124,10 @@ struct AdminService: Sendable {
                     case .file(let name, let directory):
                         "gossip.compression.dict_file `\(name)` not found in \(directory) or is not a valid zstd dictionary"
                     }
-                return [.failure(dialect == .corrosion ? words : words + "; the previous dictionaries remain in use", code: .invalidConfiguration)]
+                return [
+                    .failure(
+                        dialect == .corrosion ? words : words + "; the previous dictionaries remain in use", code: .invalidConfiguration)
+                ]
             }
         }
     }
@@ -145,7 +148,8 @@ struct AdminService: Sendable {
         let notes = result.changes.map { AdminResponse.log(level: "info", message: $0) } + schema
         guard !result.errors.isEmpty else { return notes }
         let message = result.errors.joined(separator: "; ")
-        return notes.last == .success ? notes.dropLast() + [.failure(message, code: .invalidConfiguration)] : [.log(level: "error", message: message)] + notes
+        return notes.last == .success
+            ? notes.dropLast() + [.failure(message, code: .invalidConfiguration)] : [.log(level: "error", message: message)] + notes
     }
 
     private func reload(allowDestructive: Bool) async -> [AdminResponse] {

@@ -49,7 +49,9 @@ package enum TokenReload {
 extension AdminService {
     /// Handles `TokenReload`.
     func reloadTokensAlone() -> [AdminResponse] {
-        guard let tokens else { return [.failure("the agent was started without api.tokens_file: restart it", code: .invalidConfiguration)] }
+        guard let tokens else {
+            return [.failure("the agent was started without api.tokens_file: restart it", code: .invalidConfiguration)]
+        }
         let logger = log.logger(label: "patina.admin")
         do throws(TokenError) {
             let sentence = try tokens.reload()
@@ -74,7 +76,8 @@ extension AdminService {
             return [.info(sentence)] + warnings + frames
         } catch {
             let (frames, message) = (await others(), "\(error); the previous tokens remain valid")
-            return frames.last == .success ? frames.dropLast() + [.failure(message, code: .invalidConfiguration)] : [.log(level: "error", message: message)] + frames
+            return frames.last == .success
+                ? frames.dropLast() + [.failure(message, code: .invalidConfiguration)] : [.log(level: "error", message: message)] + frames
         }
     }
 }

@@ -46,7 +46,8 @@ public struct CodedClient: Sendable {
 }
 
 /// Yields the elements of a query or a stream, but throws `CodedError`.
-public struct CodedSequence<Base: AsyncSequence & Sendable>: AsyncSequence, Sendable where Base.Failure == AgentClientError {
+public struct CodedSequence<Base: AsyncSequence & Sendable>: AsyncSequence, Sendable
+where Base.Failure == AgentClientError, Base.AsyncIterator: Sendable, Base.Element: Sendable {
     public typealias Element = Base.Element
     public typealias Failure = CodedError
 
@@ -56,7 +57,7 @@ public struct CodedSequence<Base: AsyncSequence & Sendable>: AsyncSequence, Send
 
     public func makeAsyncIterator() -> AsyncIterator { AsyncIterator(base: base.makeAsyncIterator(), code: code) }
 
-    public struct AsyncIterator: AsyncIteratorProtocol {
+    public struct AsyncIterator: AsyncIteratorProtocol, Sendable {
         var base: Base.AsyncIterator
         let code: @Sendable (Base.AsyncIterator) -> ErrorCode?
 

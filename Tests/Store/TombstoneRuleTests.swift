@@ -145,6 +145,16 @@ struct TombstoneRuleTests {
         #expect(try collect(cluster[0]) == [1, 1, 1])
     }
 
+    @Test("tombstone rules: installing a snapshot does not skip the grace period of a new rule")
+    func snapshotDuringRollOut() throws {
+        let (sender, receiver) = (try Cluster(1), try Cluster(1))
+        try insertAndDelete(sender)
+        for cluster in [sender, receiver] { cluster.wait(hours: 101) }
+        receiver[0].tombstones.openedAt = receiver.harness.clock.nanoseconds
+        #expect(try receiver[0].refusal(of: sender[0].makeCopy()) == nil)
+        for _ in 1...2 { #expect(try collect(receiver[0]) == [3, 1, 1]) }
+    }
+
     @Test("tombstone rules: only their tables pay for a mark of each insertion")
     func marks() throws {
         let cluster = try Cluster(2)

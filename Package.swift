@@ -30,7 +30,7 @@ let package = Package(
             name: "CNgtcp2", path: "Sources/CNgtcp2", pkgConfig: "libngtcp2",
             providers: [.apt(["libngtcp2-dev", "libngtcp2-crypto-gnutls-dev"])]),
 
-        // The house, in the order of the dependency law (ARCHITECTURE.md, section 1).
+        // The modules, in dependency order (ARCHITECTURE.md, section 1).
         // Core imports nothing, so it has to link the math library itself.
         .target(name: "PatinaCore", path: "Sources/Core", swiftSettings: strict, linkerSettings: [.linkedLibrary("m")]),
         .target(name: "PatinaProtocol", dependencies: ["PatinaCore"], path: "Sources/Protocol", swiftSettings: strict),

@@ -58,7 +58,7 @@ typedef struct patina_sqlite3_function {
 // No part of the interface either. Debian's library shows it; with others it is null.
 extern patina_sqlite3_function *sqlite3FindFunction(sqlite3 *, const char *, int, unsigned char, unsigned char) __attribute__((weak));
 
-// SQLite's own function, of a connection that has not defined it anew. All zero with other versions, and where it is not as expected.
+// SQLite's own function, of a connection that has not redefined it. All zero with other versions, and where it is not as expected.
 static inline patina_sqlite3_function patina_sqlite3_own_function(sqlite3 *db, const char *name, int count) {
     patina_sqlite3_function none = {0};
     int version = sqlite3_libversion_number();

@@ -17,10 +17,10 @@ extension AgentClient {
         // The caller's own key may have been sent before, and only the agent that received it knows it.
         var attempts = RetryState(self, beginningWith: ownKey == nil ? nil : 0, retries: options.retries, timeLimit: timeLimit)
         attempts.isPinned = ownKey != nil
-        var doubt: AgentClientError?
-        var codeOfDoubt: ErrorCode?
+        var uncertainError: AgentClientError?
+        var uncertainCode: ErrorCode?
         if let ownKey, agents.isInDoubt(ownKey) {
-            doubt = .broken(request: place(of: request, at: 0), reason: "an earlier call with this key got no response")
+            uncertainError = .broken(request: place(of: request, at: 0), reason: "an earlier call with this key got no response")
         }
         while true {
             var isVerdict = false
@@ -36,9 +36,9 @@ extension AgentClient {
             } catch {
                 switch error {
                 case .broken:
-                    if doubt == nil { codeOfDoubt = code }
+                    if uncertainError == nil { uncertainCode = code }
                     // Another agent does not know the key.
-                    (doubt, attempts.isPinned) = (doubt ?? error, true)
+                    (uncertainError, attempts.isPinned) = (uncertainError ?? error, true)
                     if let ownKey { agents.note(ownKey, isInDoubt: true) }
                 case .cancelled:
                     // The request may already have been sent.
@@ -52,9 +52,9 @@ extension AgentClient {
                 case .refused, .unreachable, .malformed, .misuse: break
                 }
                 if try await attempts.waitForRetry(after: error) { continue }
-                guard case .broken(let request, let reason)? = doubt, doubt != error else { throw error }
+                guard case .broken(let request, let reason)? = uncertainError, uncertainError != error else { throw error }
                 // The last attempt's code could suggest that the transaction did not commit.
-                code = codeOfDoubt
+                code = uncertainCode
                 throw .broken(request: request, reason: "\(reason); the last attempt: \(error.reason)")
             }
         }

@@ -6,9 +6,9 @@ enum Completion {
     static let files = ":files"
 
     /// Returns one candidate per line: the word, a tab and its description.
-    static func answer(to words: ArraySlice<String>, root: any ParsableCommand.Type, manner: Manner) -> String {
-        var level = Level(root: root, manner: manner)
-        var awaiting: Level.Entry?
+    static func answer(to words: ArraySlice<String>, root: any ParsableCommand.Type, style: ParsingStyle) -> String {
+        var scope = CommandScope(root: root, style: style)
+        var awaiting: CommandScope.Entry?
         var arguments = 0
         var isLiteral = false
         for word in words.dropLast() {
@@ -16,10 +16,10 @@ enum Completion {
                 awaiting = nil
             } else if !isLiteral, word.looksLikeOption {
                 isLiteral = word == "--"
-                awaiting = level.entry(named: word).flatMap { $0.parameter.kind == .option ? $0 : nil }
-            } else if let next = level.descended(to: word) {
-                level = next
-            } else if level.subcommands.isEmpty {
+                awaiting = scope.entry(named: word).flatMap { $0.parameter.kind == .option ? $0 : nil }
+            } else if let next = scope.descended(to: word) {
+                scope = next
+            } else if scope.subcommands.isEmpty {
                 arguments += 1
             } else if word != "help" {
                 return ""
@@ -30,20 +30,20 @@ enum Completion {
         if let awaiting { return values(of: awaiting) }
         if !isLiteral, last.hasPrefix("-") {
             let name = last.prefix { $0 != "=" }
-            if name.count < last.count { return level.entry(named: String(name)).map(values) ?? "" }
-            return lines(options(of: level), beginning: last)
+            if name.count < last.count { return scope.entry(named: String(name)).map(values) ?? "" }
+            return lines(options(of: scope), beginning: last)
         }
-        if !level.subcommands.isEmpty {
-            return lines(level.subcommands.map { ($0.configuration.commandName, $0.configuration.abstract) }, beginning: last)
+        if !scope.subcommands.isEmpty {
+            return lines(scope.subcommands.map { ($0.configuration.commandName, $0.configuration.abstract) }, beginning: last)
         }
-        if let argument = level.argument(after: arguments) { return values(of: argument) }
-        return isLiteral ? "" : lines(options(of: level), beginning: last)
+        if let argument = scope.argument(after: arguments) { return values(of: argument) }
+        return isLiteral ? "" : lines(options(of: scope), beginning: last)
     }
 
-    private static func values(of entry: Level.Entry) -> String { entry.parameter.isText ? files : "" }
+    private static func values(of entry: CommandScope.Entry) -> String { entry.parameter.isText ? files : "" }
 
-    private static func options(of level: Level) -> [(String, String)] {
-        level.offered.flatMap { entry in
+    private static func options(of scope: CommandScope) -> [(String, String)] {
+        scope.offered.flatMap { entry in
             entry.names.filter { $0.hasPrefix("--") }.map { ($0, entry.parameter.help.abstract) }
         }
     }

@@ -5,16 +5,16 @@ struct HelpText {
     /// The column at which descriptions start.
     private static let indentation = 26
 
-    let level: Level
+    let scope: CommandScope
     let columns: Int
 
     var text: String {
-        let configuration = level.configuration
+        let configuration = scope.configuration
         var parts = [broken("OVERVIEW: \(configuration.abstract)")]
         if !configuration.discussion.isEmpty { parts.append(broken(configuration.discussion)) }
-        parts.append(broken(level.usage, after: "USAGE: ", indentation: 7))
+        parts.append(broken(scope.usage, after: "USAGE: ", indentation: 7))
 
-        let entries = level.offered
+        let entries = scope.offered
         parts.append(section("ARGUMENTS", entries.filter { $0.parameter.kind == .argument }))
         let options = entries.filter { $0.parameter.kind != .argument }
         var titles: [String] = []
@@ -22,9 +22,9 @@ struct HelpText {
         for title in titles { parts.append(section(title.uppercased(), options.filter { $0.section == title })) }
         parts.append(section("OPTIONS", options.filter { $0.section.isEmpty }))
 
-        if !level.subcommands.isEmpty {
+        if !scope.subcommands.isEmpty {
             parts.append((["SUBCOMMANDS:"] + configuration.sections.flatMap(rows)).joined(separator: "\n"))
-            let path = (level.path.prefix(1) + ["help"] + level.path.dropFirst()).joined(separator: " ")
+            let path = (scope.path.prefix(1) + ["help"] + scope.path.dropFirst()).joined(separator: " ")
             parts.append("  See '\(path) <subcommand>' for detailed help.")
         }
         return parts.filter { !$0.isEmpty }.joined(separator: "\n\n")
@@ -32,11 +32,11 @@ struct HelpText {
 
     /// Clap has no titles among its subcommands, and scripts may parse that list.
     private func rows(of section: CommandSection) -> [String] {
-        let title = section.title.isEmpty || level.manner.followsClap ? [] : ["", " \(section.title):"]
+        let title = section.title.isEmpty || scope.style.imitatesClap ? [] : ["", " \(section.title):"]
         return title + section.subcommands.map { row($0.configuration.commandName, $0.configuration.abstract) }
     }
 
-    private func section(_ title: String, _ entries: [Level.Entry]) -> String {
+    private func section(_ title: String, _ entries: [CommandScope.Entry]) -> String {
         guard !entries.isEmpty else { return "" }
         let rows = entries.map { row(($0.names.dropLast() + [$0.spelling]).joined(separator: ", "), $0.explanation) }
         return (["\(title):"] + rows).joined(separator: "\n")
@@ -59,7 +59,7 @@ struct HelpText {
     }
 
     /// Replaces the program's name in examples with the name by which it was called.
-    private func named(_ text: String) -> String { text.replacing("\(level.declaredName) ", with: "\(level.path[0]) ") }
+    private func named(_ text: String) -> String { text.replacing("\(scope.declaredName) ", with: "\(scope.path[0]) ") }
 
     /// Joins words into lines that fit the terminal.
     private func broken(_ words: [some StringProtocol], after beginning: String, indentation: Int) -> String {
@@ -79,7 +79,7 @@ struct HelpText {
     }
 }
 
-extension Level {
+extension CommandScope {
     /// The usage line, in pieces that must not be split across lines.
     var usage: [String] {
         let parameters = entries.filter { $0.isVisible && $0.isInUsage }.map { entry in
@@ -90,7 +90,7 @@ extension Level {
     }
 }
 
-extension Level.Entry {
+extension CommandScope.Entry {
     /// The description in the help, including the default.
     var explanation: String {
         let defaultText = parameter.defaultText

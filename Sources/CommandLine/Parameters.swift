@@ -37,7 +37,7 @@ public class DeclaredParameter {
     }
 
     /// Stores a value from the command line. The text is empty for a flag.
-    func take(_ text: String) throws { isGiven = true }
+    func parse(_ text: String) throws { isGiven = true }
 }
 
 /// A parameter with a value.
@@ -55,7 +55,7 @@ public class DeclaredValue<Value>: DeclaredParameter {
         super.init(kind, names, help, defaultText: defaultText, isRequired: initial == nil, isRepeated: isRepeated, isText: isText)
     }
 
-    override func take(_ text: String) throws {
+    override func parse(_ text: String) throws {
         value = try read(text, isGiven ? value : nil)
         isGiven = true
     }

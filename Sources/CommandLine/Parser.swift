@@ -21,28 +21,28 @@ extension ParsableCommand {
     ///   - arguments: the words after the program's name.
     ///   - columns: the width of the help text.
     public static func parse(
-        _ arguments: [String], columns: Int = Terminal.columns, manner: Manner = .own
+        _ arguments: [String], columns: Int = Terminal.columns, style: ParsingStyle = .own
     ) throws(UsageError) -> ParsedCommand {
-        if arguments.first == Completion.request { return .show(Completion.answer(to: arguments.dropFirst(), root: self, manner: manner)) }
-        var parser = Parser(root: self, arguments: arguments, columns: columns, manner: manner)
+        if arguments.first == Completion.request { return .show(Completion.answer(to: arguments.dropFirst(), root: self, style: style)) }
+        var parser = Parser(root: self, arguments: arguments, columns: columns, style: style)
         return try parser.run()
     }
 }
 
 private struct Parser {
     /// A parsing error, with the help of the parameter that it concerns.
-    private struct Mistake: Error {
+    private struct ParseFailure: Error {
         let message: String
         let help: String?
 
-        init(_ message: String, about entry: Level.Entry? = nil) {
+        init(_ message: String, about entry: CommandScope.Entry? = nil) {
             self.message = message
             help = entry.flatMap { $0.isVisible ? "\($0.spelling)  \($0.explanation)" : nil }
         }
     }
 
     private let root: any ParsableCommand.Type
-    private var level: Level
+    private var scope: CommandScope
     private var rest: ArraySlice<String>
     private let columns: Int
     /// Arguments that this level got.
@@ -54,9 +54,9 @@ private struct Parser {
     /// True after the word `help`, which shows the help of the command that follows.
     private var isExplaining = false
 
-    init(root: any ParsableCommand.Type, arguments: [String], columns: Int, manner: Manner) {
+    init(root: any ParsableCommand.Type, arguments: [String], columns: Int, style: ParsingStyle) {
         self.root = root
-        level = Level(root: root, manner: manner)
+        scope = CommandScope(root: root, style: style)
         rest = arguments[...]
         self.columns = columns
     }
@@ -65,18 +65,18 @@ private struct Parser {
         do {
             while let word = rest.popFirst() {
                 if isLiteral || !isOption(word) {
-                    try takeArgument(word)
+                    try parseArgument(word)
                 } else if word == "--" {
                     isLiteral = true
                 } else if word.hasPrefix("--") {
-                    try takeLong(word)
+                    try parseLongOption(word)
                 } else {
-                    try takeShort(word)
+                    try parseShortOption(word)
                 }
                 if let answer { return .show(answer) }
             }
             if isExplaining { return .show(help) }
-            if level.subcommands.isEmpty { return .run(try finished()) }
+            if scope.subcommands.isEmpty { return .run(try finished()) }
         } catch {
             // Show the help if it was requested, even if other arguments are invalid.
             if !isLiteral, rest.prefix(while: { $0 != "--" }).contains(where: { $0 == "-h" || $0 == "--help" }) { return .show(help) }
@@ -86,75 +86,75 @@ private struct Parser {
         throw UsageError(description: help)
     }
 
-    private var help: String { HelpText(level: level, columns: columns).text }
+    private var help: String { HelpText(scope: scope, columns: columns).text }
 
     /// The output that one of the common options requests.
     private var answer: String? {
-        if level.options.help { return help }
-        if level.options.version { return level.manner.version ?? root.configuration.version }
-        return level.options.generateCompletionScript?.script(for: level.path[0])
+        if scope.options.help { return help }
+        if scope.options.version { return scope.style.version ?? root.configuration.version }
+        return scope.options.generateCompletionScript?.script(for: scope.path[0])
     }
 
     // MARK: Words
 
-    private func isOption(_ word: String) -> Bool { level.manner.followsClap ? word.hasPrefix("-") && word != "-" : word.looksLikeOption }
+    private func isOption(_ word: String) -> Bool { scope.style.imitatesClap ? word.hasPrefix("-") && word != "-" : word.looksLikeOption }
 
-    private mutating func takeArgument(_ word: String) throws(Mistake) {
-        guard level.subcommands.isEmpty else { return try descend(word) }
-        guard let entry = level.argument(after: argumentCount) else { throw Mistake("unexpected argument '\(word)'") }
+    private mutating func parseArgument(_ word: String) throws(ParseFailure) {
+        guard scope.subcommands.isEmpty else { return try descend(word) }
+        guard let entry = scope.argument(after: argumentCount) else { throw ParseFailure("unexpected argument '\(word)'") }
         argumentCount += 1
-        try give(word, to: entry)
+        try assign(word, to: entry)
     }
 
-    private mutating func descend(_ word: String) throws(Mistake) {
-        if let next = level.descended(to: word) {
-            level = next
+    private mutating func descend(_ word: String) throws(ParseFailure) {
+        if let next = scope.descended(to: word) {
+            scope = next
             given = []
         } else if word == "help" {
             isExplaining = true
         } else {
-            let names = level.subcommands.map { $0.configuration.commandName }
-            let meant = Spelling.nearest(to: word, among: names).map { "; did you mean '\((level.path + [$0]).joined(separator: " "))'?" }
-            throw Mistake("there is no command '\((level.path + [word]).joined(separator: " "))'\(meant ?? "")")
+            let names = scope.subcommands.map { $0.configuration.commandName }
+            let meant = Spelling.nearest(to: word, among: names).map { "; did you mean '\((scope.path + [$0]).joined(separator: " "))'?" }
+            throw ParseFailure("there is no command '\((scope.path + [word]).joined(separator: " "))'\(meant ?? "")")
         }
     }
 
     /// `--name`, `--name VALUE` or `--name=VALUE`.
-    private mutating func takeLong(_ word: String) throws(Mistake) {
+    private mutating func parseLongOption(_ word: String) throws(ParseFailure) {
         let mark = word.utf8.firstIndex(of: UInt8(ascii: "="))
         let name = String(word[..<(mark ?? word.endIndex)])
         let value = mark.map { String(word[word.utf8.index(after: $0)...]) }
-        guard let entry = level.entry(named: name) else { throw unknown(name) }
+        guard let entry = scope.entry(named: name) else { throw unknown(name) }
         if entry.parameter.kind == .option {
-            if let value { try give(value, to: entry) } else { try give(next(for: entry), to: entry) }
+            if let value { try assign(value, to: entry) } else { try assign(next(for: entry), to: entry) }
         } else if value == nil {
-            try give("", to: entry)
+            try assign("", to: entry)
         } else {
-            throw Mistake("'\(name)' takes no value", about: entry)
+            throw ParseFailure("'\(name)' takes no value", about: entry)
         }
     }
 
     /// Flags of one letter in a row, or with an option as the last: `-n 3`, `-n3` or `-n=3`.
-    private mutating func takeShort(_ word: String) throws(Mistake) {
+    private mutating func parseShortOption(_ word: String) throws(ParseFailure) {
         var letters = word.dropFirst()
         while let letter = letters.popFirst() {
-            guard let entry = level.entry(named: "-\(letter)") else { throw unknown("-\(letter)") }
+            guard let entry = scope.entry(named: "-\(letter)") else { throw unknown("-\(letter)") }
             if entry.parameter.kind == .option {
-                return try give(letters.isEmpty ? next(for: entry) : String(letters.trimmingPrefix("=")), to: entry)
+                return try assign(letters.isEmpty ? next(for: entry) : String(letters.trimmingPrefix("=")), to: entry)
             }
-            try give("", to: entry)
+            try assign("", to: entry)
         }
     }
 
     /// Takes the option's value from the next word.
-    private mutating func next(for entry: Level.Entry) throws(Mistake) -> String {
+    private mutating func next(for entry: CommandScope.Entry) throws(ParseFailure) -> String {
         if let alone = entry.parameter.valueAlone, !hasSpareWord { return alone }
         guard let word = rest.first, !isOption(word) else {
             var message = "missing value for '\(entry.spelling)'"
-            if let word = rest.first, word != "--", level.entry(named: word) == nil {
+            if let word = rest.first, word != "--", scope.entry(named: word) == nil {
                 message += "; one that begins with a dash is written \(entry.names.last ?? "")='\(word)'"
             }
-            throw Mistake(message, about: entry)
+            throw ParseFailure(message, about: entry)
         }
         rest.removeFirst()
         return word
@@ -164,50 +164,50 @@ private struct Parser {
     private var hasSpareWord: Bool {
         guard let first = rest.first, !isOption(first) else { return false }
         let before = rest.prefix { $0 != "--" }
-        let plain = zip([""] + before, before).count { former, word in
-            !isOption(word) && level.entry(named: former)?.parameter.kind != .option
+        let plain = zip([""] + before, before).count { previous, word in
+            !isOption(word) && scope.entry(named: previous)?.parameter.kind != .option
         }
-        let missing = level.entries.count { $0.parameter.kind == .argument && $0.parameter.isRequired && !$0.parameter.isGiven }
+        let missing = scope.entries.count { $0.parameter.kind == .argument && $0.parameter.isRequired && !$0.parameter.isGiven }
         return plain + rest.dropFirst(before.count + 1).count > missing
     }
 
-    private mutating func give(_ text: String, to entry: Level.Entry) throws(Mistake) {
-        if level.manner.followsClap, entry.parameter.kind != .argument, !entry.parameter.isRepeated, !given.insert(entry.names).inserted {
-            throw Mistake("'\(entry.spelling)' is given more than once", about: entry)
+    private mutating func assign(_ text: String, to entry: CommandScope.Entry) throws(ParseFailure) {
+        if scope.style.imitatesClap, entry.parameter.kind != .argument, !entry.parameter.isRepeated, !given.insert(entry.names).inserted {
+            throw ParseFailure("'\(entry.spelling)' is given more than once", about: entry)
         }
         do {
-            try entry.parameter.take(text)
+            try entry.parameter.parse(text)
         } catch {
-            throw Mistake("\(entry.names.last ?? entry.spelling): \(error)", about: entry)
+            throw ParseFailure("\(entry.names.last ?? entry.spelling): \(error)", about: entry)
         }
     }
 
-    private func unknown(_ name: String) -> Mistake {
-        let names = level.offered.flatMap(\.names).filter { $0.hasPrefix("--") }
+    private func unknown(_ name: String) -> ParseFailure {
+        let names = scope.offered.flatMap(\.names).filter { $0.hasPrefix("--") }
         let meant = name.hasPrefix("--") ? Spelling.nearest(to: name, among: names) : nil
-        return Mistake("unknown option '\(name)'\(meant.map { "; did you mean '\($0)'?" } ?? "")")
+        return ParseFailure("unknown option '\(name)'\(meant.map { "; did you mean '\($0)'?" } ?? "")")
     }
 
     // MARK: The end
 
     /// Checks that all required parameters are present, and returns the validated command.
-    private func finished() throws(Mistake) -> any ParsableCommand {
-        if let missing = level.entries.first(where: { $0.parameter.isRequired && !$0.parameter.isGiven }) {
-            throw Mistake("missing argument '\(missing.spelling)'", about: missing)
+    private func finished() throws(ParseFailure) -> any ParsableCommand {
+        if let missing = scope.entries.first(where: { $0.parameter.isRequired && !$0.parameter.isGiven }) {
+            throw ParseFailure("missing argument '\(missing.spelling)'", about: missing)
         }
         do {
-            try level.validate()
+            try scope.validate()
         } catch {
-            throw Mistake("\(error)")
+            throw ParseFailure("\(error)")
         }
-        return level.command
+        return scope.command
     }
 
-    private func explained(_ mistake: Mistake) -> String {
-        var lines = ["error: \(mistake.message)"]
-        if let help = mistake.help { lines.append("Help:  \(help)") }
-        lines.append("Usage: \(level.usage.joined(separator: " "))")
-        lines.append("  See '\(level.path.joined(separator: " ")) --help' for more information.")
+    private func explained(_ failure: ParseFailure) -> String {
+        var lines = ["error: \(failure.message)"]
+        if let help = failure.help { lines.append("Help:  \(help)") }
+        lines.append("Usage: \(scope.usage.joined(separator: " "))")
+        lines.append("  See '\(scope.path.joined(separator: " ")) --help' for more information.")
         return lines.joined(separator: "\n")
     }
 }

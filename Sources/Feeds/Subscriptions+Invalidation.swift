@@ -25,7 +25,7 @@ extension Subscriptions {
                 }
                 let subscriptions = plan.subscriptions(whichMayTake: values, at: index)
                 guard !subscriptions.isEmpty else { continue }
-                let isLoaded = changed.load(step.table, evaluator.connection.connection, withFormerRows: mutant != .forgetsFormerRows)
+                let isLoaded = changed.load(step.table, evaluator.connection.connection, withPreviousRows: mutant != .forgetsPreviousRows)
                 for subscription in subscriptions where subscription.isMaintained || subscription.isRunningLong {
                     // Partitions accumulate while the query is delayed or runs on another thread.
                     if case .partitions(let known) = subscription.touched, known.count > Self.waitingPartitions {

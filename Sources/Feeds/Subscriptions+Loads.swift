@@ -23,8 +23,8 @@ package struct SubscriptionLoad: Hashable, Sendable {
     package var cost = Duration.zero
     /// Memory of the results.
     package var resultBytes = 0
-    package var tableFollowers = 0
-    package var changeFollowers = 0
+    package var tableSubscribers = 0
+    package var changeSubscribers = 0
 
     package init() {}
 }
@@ -44,9 +44,9 @@ extension Subscriptions {
                 backlog: subscription.lastChange + 1 - min(next, subscription.lastChange + 1),
                 stalled: now - (subscription.clients.lazy.filter(\.isBusy).map(\.busySince).min() ?? now))
         }
-        load.cost = load.queries.reduce(formerCost) { $0 + $1.cost }
+        load.cost = load.queries.reduce(previousCost) { $0 + $1.cost }
         load.resultBytes = limits.resultBytes - budget.spare
-        (load.tableFollowers, load.changeFollowers) = (tables.count, changeClients.count)
+        (load.tableSubscribers, load.changeSubscribers) = (tables.count, changeClients.count)
         return load
     }
 }

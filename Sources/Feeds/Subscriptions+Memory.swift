@@ -39,7 +39,7 @@ extension Subscriptions {
         count(subscription)
     }
 
-    /// Loads an evicted result. Returns false if it no longer fits; its waiting clients are then told to retry.
+    /// Loads an evicted result. Returns false if it no longer fits; its waiting clients then get a retryable error.
     func load(_ subscription: Subscription) throws(StoreError) -> Bool {
         if subscription.storedBytes <= spareBytes {
             (subscription.result, subscription.lastChange, subscription.savedChange) = try log.result(of: subscription.number)

@@ -5,7 +5,7 @@ import PatinaStore
 extension Subscriptions {
     /// Like `subscribe`. A subscription that the token may not use is reported as unknown.
     package func subscribe(_ request: SubscriptionRequest, _ sink: any SubscriptionSink, by bearer: Bearer?) -> ClientNumber? {
-        guard let rights = bearer?.rights, !rights.followsEverything else { return subscribe(request, sink) }
+        guard let rights = bearer?.rights, !rights.subscribesToAll else { return subscribe(request, sink) }
         var request = request
         do throws(SubscriptionRefusal) {
             switch request.target {
@@ -55,7 +55,7 @@ extension Subscriptions {
 
     /// Like `subscribeToTable`, with a rights check.
     package func subscribeToTable(_ table: String, _ sink: any TableSink, by bearer: Bearer?) -> ClientNumber? {
-        guard let rights = bearer?.rights, !rights.followsEverything, !rights.maySubscribe(table) else {
+        guard let rights = bearer?.rights, !rights.subscribesToAll, !rights.maySubscribe(table) else {
             return subscribeToTable(table, sink)
         }
         sink.refuse(.forbidden("no such table: \(table), or the token \(rights.name) may not follow it"))
@@ -65,7 +65,7 @@ extension Subscriptions {
     /// Like `subscribeToChanges`, limited to the tables that the token may subscribe to.
     package func subscribeToChanges(after last: UInt64?, _ sink: any ChangeFeedSink, by bearer: Bearer?) -> ClientNumber {
         let number = subscribeToChanges(after: last, sink)
-        if let rights = bearer?.rights, !rights.followsEverything { changeClients.last?.rights = rights }
+        if let rights = bearer?.rights, !rights.subscribesToAll { changeClients.last?.rights = rights }
         return number
     }
 }

@@ -88,7 +88,7 @@ extension Subscriptions {
             return error
         }
         let mayLoseSchema = changed.changesSchema || hasOldSchema
-        let (evaluated, news) = bringUpToDate()
+        let (evaluated, updated) = bringUpToDate()
         // Losing the snapshot also rolled back the new schema's temporary tables.
         hasOldSchema = mayLoseSchema && !evaluator.connection.hasSnapshot
         evaluator.connection.closeSnapshot()
@@ -102,7 +102,7 @@ extension Subscriptions {
         }
         for start in started where owners[start.client.number] != nil { begin(start.client, of: start.subscription, start.request) }
         beforeNotifying()
-        for subscription in news {
+        for subscription in updated {
             for client in subscription.clients { send(to: client, of: subscription) }
             // A client that is more than one batch behind reads from the log.
             if subscription.newest.count > 1 || !subscription.clients.contains(where: \.isBusy) { subscription.newest = [] }
@@ -114,9 +114,9 @@ extension Subscriptions {
     }
 
     /// Evaluates marked subscriptions until the turn's time is used up. Returns the numbers of those evaluated, and those that changed.
-    private func bringUpToDate() -> (evaluated: Set<Int64>, news: [Subscription]) {
+    private func bringUpToDate() -> (evaluated: Set<Int64>, updated: [Subscription]) {
         var evaluated: [Subscription] = []
-        var news: [Subscription] = []
+        var updated: [Subscription] = []
         var isLogging = false
         var hasTried = false
         let starters = Set(starting.map(\.subscription.number))
@@ -141,7 +141,7 @@ extension Subscriptions {
                 }
                 guard let hasChanges = evaluate(subscription) else { continue }
                 evaluated.append(subscription)
-                if hasChanges { news.append(subscription) }
+                if hasChanges { updated.append(subscription) }
             }
             if isLogging { try log.commit() }
         } catch {
@@ -151,7 +151,7 @@ extension Subscriptions {
             for subscription in evaluated { end(subscription, .storage(reason)) }
             return ([], [])
         }
-        return (Set(evaluated.map(\.number)), news)
+        return (Set(evaluated.map(\.number)), updated)
     }
 
     private func changeSchema() throws(StoreError) {
@@ -210,7 +210,7 @@ extension Subscriptions {
             guard !isFirst else {
                 subscription.time = found.took ?? now() - began
                 count(subscription)
-                if spareBytes < 0 { throw budget.judged(tooMuchMemory) }
+                if spareBytes < 0 { throw budget.classified(tooMuchMemory) }
                 try log.save(subscription.number, subscription.id, subscription.query, subscription.result, lastChange: 0)
                 return false
             }
@@ -273,7 +273,7 @@ extension Subscriptions {
                 return nil
             }
             if error == .interrupted { throw Self.takesTooLong }
-            throw budget.judged(error)
+            throw budget.classified(error)
         }
     }
 

@@ -22,7 +22,7 @@ public final class Subscriptions {
     var nextClient: ClientNumber = 1
     public internal(set) var work = SubscriptionWork()
     /// The total cost of removed subscriptions.
-    var formerCost = Duration.zero
+    var previousCost = Duration.zero
     /// Set only by tests.
     public var mutant: EvaluationMutant? { didSet { evaluator.mutant = mutant } }
     /// Runs slow queries. If nil, as in the simulator, all queries run on the calling thread.
@@ -246,7 +246,7 @@ public final class Subscriptions {
         for client in subscription.clients { owners[client.number] = nil }
         subscription.clients = []
         stopLongRun(of: subscription)
-        if !subscription.isRemoved { formerCost += subscription.cost.total }
+        if !subscription.isRemoved { previousCost += subscription.cost.total }
         subscription.isRemoved = true
         count(subscription)
         all.removeAll { $0 === subscription }

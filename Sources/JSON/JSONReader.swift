@@ -102,7 +102,7 @@ public struct JSONReader {
     }
 
     /// Why the input is not valid JSON, or nil if it is.
-    public static func mistake(in text: [UInt8]) -> JSONError? {
+    public static func syntaxError(in text: [UInt8]) -> JSONError? {
         do throws(JSONError) {
             var reader = JSONReader(text)
             try reader.skipValue()

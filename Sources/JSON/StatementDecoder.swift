@@ -43,26 +43,26 @@ public enum StatementDecoder {
         var reader = JSONReader(body)
         let kind = try reader.peek()
         guard kind == .array else { throw reader.shape("expected an array of statements, found \(kind.name)") }
-        var room: Int? = TypedStatement.repeatedBytes
-        try reader.readArray { (reader) throws(JSONError) in try read(&reader, room: &room, take) }
+        var remaining: Int? = TypedStatement.repeatedBytes
+        try reader.readArray { (reader) throws(JSONError) in try read(&reader, remaining: &remaining, take) }
         try reader.finish()
     }
 
     /// The body of `POST /v1/queries`: one statement.
     public static func statement(_ body: [UInt8]) throws(JSONError) -> Statement {
         var reader = JSONReader(body)
-        var (statement, room) = (Statement(""), Int?.none)
-        try read(&reader, room: &room) { statement = $0 }
+        var (statement, remaining) = (Statement(""), Int?.none)
+        try read(&reader, remaining: &remaining) { statement = $0 }
         try reader.finish()
         return statement
     }
 
-    /// - Parameter room: as in `TypedStatement.read`.
-    private static func read(_ reader: inout JSONReader, room: inout Int?, _ take: (Statement) -> Void) throws(JSONError) {
+    /// - Parameter remaining: as in `TypedStatement.read`.
+    private static func read(_ reader: inout JSONReader, remaining: inout Int?, _ take: (Statement) -> Void) throws(JSONError) {
         switch try reader.peek() {
         case .string: take(Statement(try reader.readString()))
         case .array: take(try arrayForm(&reader))
-        case .object: try objectForm(&reader, room: &room, take)
+        case .object: try objectForm(&reader, remaining: &remaining, take)
         case .null, .boolean, .number:
             throw reader.shape("a statement must be a string, an array or an object, not \(try reader.peek().name)")
         }
@@ -92,7 +92,7 @@ public enum StatementDecoder {
         return Statement(sql, fields.parameters)
     }
 
-    private static func objectForm(_ reader: inout JSONReader, room: inout Int?, _ take: (Statement) -> Void) throws(JSONError) {
+    private static func objectForm(_ reader: inout JSONReader, remaining: inout Int?, _ take: (Statement) -> Void) throws(JSONError) {
         var typed = TypedStatement()
         var sql: String?
         var fields = Fields()
@@ -117,7 +117,7 @@ public enum StatementDecoder {
             }
         }
         if let sql { return take(Statement(sql, fields.parameters)) }
-        guard seen.isEmpty, try typed.read(room: &room, take) else {
+        guard seen.isEmpty, try typed.read(remaining: &remaining, take) else {
             throw reader.shape("a statement in object form needs the key \"query\"")
         }
     }

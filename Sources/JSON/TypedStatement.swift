@@ -31,8 +31,8 @@ struct TypedStatement {
 
     /// Passes each statement to `take`. Returns false if the object is not of this form.
     ///
-    /// - Parameter room: the remainder of `repeatedBytes`, or nil if only one statement is allowed.
-    func read(room: inout Int?, _ take: (Statement) -> Void) throws(JSONError) -> Bool {
+    /// - Parameter remaining: the remainder of `repeatedBytes`, or nil if only one statement is allowed.
+    func read(remaining: inout Int?, _ take: (Statement) -> Void) throws(JSONError) -> Bool {
         guard var text = sql, var reader = one ?? many else { return false }
         guard !isTwice else { throw reader.shape("a statement needs \"sql\" exactly once, and either \"args\" or \"many\"") }
         let sql = try text.readString()
@@ -40,7 +40,7 @@ struct TypedStatement {
             take(Statement(sql, try Self.parameters(&reader)))
             return true
         }
-        guard var left = room else { throw reader.shape("\"many\" works only in transactions: use \"args\" in a query") }
+        guard var left = remaining else { throw reader.shape("\"many\" works only in transactions: use \"args\" in a query") }
         try reader.readArray { (reader) throws(JSONError) in
             left -= sql.utf8.count
             guard left >= 0 else {
@@ -49,7 +49,7 @@ struct TypedStatement {
             }
             take(Statement(sql, try Self.parameters(&reader)))
         }
-        room = left
+        remaining = left
         return true
     }
 

@@ -37,12 +37,12 @@ public struct LiveCommand: Sendable {
     public struct Outcome: Sendable {
         public var report: SimulationReport
         /// How the machine failed to keep up. If this is not empty, the report is unreliable.
-        public var shortcomings: [String]
+        public var unusableReasons: [String]
         /// The folder of the agents' files, when they are kept.
         public var kept: String?
 
         /// 0 if every evaluated check passed, 1 if one failed, 2 if the machine did not keep up.
-        public var exitCode: Int32 { !shortcomings.isEmpty ? 2 : report.valid ? 0 : 1 }
+        public var exitCode: Int32 { !unusableReasons.isEmpty ? 2 : report.valid ? 0 : 1 }
     }
 
     /// Runs the scenario, which takes its duration plus a few seconds. No process is left running afterwards.
@@ -55,11 +55,11 @@ public struct LiveCommand: Sendable {
             plan: plan, executable: executable, directory: keepsFiles ? output : nil, keepsFiles: keepsFiles, progress: progress
         ).run()
         progress("evaluating the checks")
-        let verdict = LiveEvaluator(evidence.forEvaluator).judge()
-        let shortcomings = evidence.relay.shortcomings(isDelayErrorBounded ? delayErrorBound : nil, judged: verdict.shortcomings)
-        let outcome = Outcome(report: verdict.report, shortcomings: shortcomings, kept: keepsFiles ? evidence.files.root : nil)
+        let verdict = LiveEvaluator(evidence.forEvaluator).evaluate()
+        let unusableReasons = evidence.relay.unusableReasons(isDelayErrorBounded ? delayErrorBound : nil, effects: verdict.unusableReasons)
+        let outcome = Outcome(report: verdict.report, unusableReasons: unusableReasons, kept: keepsFiles ? evidence.files.root : nil)
         if let output {
-            try verdict.write(to: output, shortcomings: outcome.shortcomings)
+            try verdict.write(to: output, unusableReasons: outcome.unusableReasons)
             try Files.replace(output + "/report.json", with: Array(outcome.json.utf8))
         }
         evidence.files.remove(keeping: keepsFiles)
@@ -70,8 +70,8 @@ public struct LiveCommand: Sendable {
 extension LiveCommand.Outcome {
     /// The report as JSON, preceded by the fields that only live runs have.
     public var json: String {
-        let reasons = shortcomings.map { "\"" + $0.replacing("\"", with: "'") + "\"" }.joined(separator: ", ")
-        return "{\n  \"engine\": \"live\",\n  \"usable\": \(shortcomings.isEmpty),\n  \"shortcomings\": [\(reasons)],"
+        let reasons = unusableReasons.map { "\"" + $0.replacing("\"", with: "'") + "\"" }.joined(separator: ", ")
+        return "{\n  \"engine\": \"live\",\n  \"usable\": \(unusableReasons.isEmpty),\n  \"shortcomings\": [\(reasons)],"
             + report.json.dropFirst()
     }
 }
@@ -80,26 +80,26 @@ extension LiveRun.Evidence {
     /// Converts the run's records into the input of `LiveEvaluator`.
     var forEvaluator: LiveEvidence {
         var evidence = LiveEvidence(scenario: plan.scenario, seed: plan.seed, faults: plan.faults, zero: zero)
-        for life in lives {
-            switch life.kind {
+        for process in processEvents {
+            switch process.kind {
             case .started:
-                let number = evidence.lives.count { $0.node == life.node } + 1
-                evidence.lives.append(
-                    LiveEvidence.Life(
-                        node: life.node, number: number, log: .file(RecordedLog.find(in: files.recording(life.node, life: number))),
+                let number = evidence.processes.count { $0.node == process.node } + 1
+                evidence.processes.append(
+                    LiveEvidence.AgentProcess(
+                        node: process.node, number: number, log: .file(RecordedLog.find(in: files.recording(process.node, process: number))),
                         ended: nil))
             case .ended:
-                guard let index = evidence.lives.lastIndex(where: { $0.node == life.node }) else { continue }
-                evidence.lives[index].ended = life.at
-            case .paused: evidence.pauses.append(LiveEvidence.Pause(node: life.node, from: life.at, to: nil))
+                guard let index = evidence.processes.lastIndex(where: { $0.node == process.node }) else { continue }
+                evidence.processes[index].ended = process.at
+            case .paused: evidence.pauses.append(LiveEvidence.Pause(node: process.node, from: process.at, to: nil))
             case .resumed:
-                guard let index = evidence.pauses.lastIndex(where: { $0.node == life.node }) else { continue }
-                evidence.pauses[index].to = life.at
+                guard let index = evidence.pauses.lastIndex(where: { $0.node == process.node }) else { continue }
+                evidence.pauses[index].to = process.at
             }
         }
         // A process that exited before it created its node, because it was killed or its database is corrupted, has no event log.
-        evidence.lives.removeAll { life in
-            guard life.ended != nil, case .file(let path) = life.log else { return false }
+        evidence.processes.removeAll { process in
+            guard process.ended != nil, case .file(let path) = process.log else { return false }
             return !Files.exists(path)
         }
         for entry in workload.entries {

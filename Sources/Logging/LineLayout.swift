@@ -21,8 +21,8 @@ struct LineLayout: Sendable {
         case .plaintext:
             let padded = String(repeating: " ", count: max(0, (isCorrosionStyle ? 5 : 8) - name.count)) + name
             let shown = usesColors ? "\u{1B}[\(record.level.color)m\(padded)\u{1B}[0m" : padded
-            var text = "\(stamp) \(shown) \(record.label): \(VisibleText.shown(record.message))"
-            for (key, value) in metadata { text += " \(key)=\(VisibleText.shown(value))" }
+            var text = "\(stamp) \(shown) \(record.label): \(VisibleText.escaped(record.message))"
+            for (key, value) in metadata { text += " \(key)=\(VisibleText.escaped(value))" }
             line = Array(text.utf8)
         case .json:
             var writer = JSONWriter()
@@ -41,7 +41,7 @@ struct LineLayout: Sendable {
                 writer.string(value)
             }
             writer.raw("}}")
-            line = Array(VisibleText.shown(String(decoding: writer.bytes, as: UTF8.self), as: .json).utf8)
+            line = Array(VisibleText.escaped(String(decoding: writer.bytes, as: UTF8.self), as: .json).utf8)
         }
         line.append(UInt8(ascii: "\n"))
         return line

@@ -45,8 +45,8 @@ final class LineWriter: Sendable {
     /// Buffers a line with its line feed. Never blocks on the descriptor.
     func write(_ line: [UInt8], isCritical: Bool = false) {
         let mustStart = state.withLockBroadcasting { state in
-            let room = limits.waitingBytes + (isCritical ? limits.criticalBytes : 0)
-            if state.waiting.count + line.count <= room { state.waiting += line } else { state.lost += 1 }
+            let capacity = limits.waitingBytes + (isCritical ? limits.criticalBytes : 0)
+            if state.waiting.count + line.count <= capacity { state.waiting += line } else { state.lost += 1 }
             defer { state.hasThread = true }
             return !state.hasThread
         }

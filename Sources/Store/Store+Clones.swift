@@ -16,16 +16,16 @@ extension Store {
     }
 
     /// Performs the step that the node has decided on. After an error, the caller retries it after `partingPause`.
-    package func part(_ parting: CloneResolution) throws(StoreError) -> CloneResolutionOutcome {
-        switch parting.step {
+    package func resolveClone(_ resolution: CloneResolution) throws(StoreError) -> CloneResolutionOutcome {
+        switch resolution.step {
         case .giveUpIdentity:
-            try giveUpIdentity(above: parting.floor)
+            try giveUpIdentity(above: resolution.floor)
             return .identityGivenUp
         case .renumber:
-            let version = try reissue(above: parting.floor, copy: parting.copy)
+            let version = try reissue(above: resolution.floor, copy: resolution.copy)
             if version != nil, catalog.hasPauses {
                 // Pauses are reissued in a second version.
-                let ranges = ledger[actor]?.complete.ranges.filter { $0.upperBound > parting.floor } ?? []
+                let ranges = ledger[actor]?.complete.ranges.filter { $0.upperBound > resolution.floor } ?? []
                 return .renumbered(ranges.map { .completed(actor, versions: $0) })
             }
             return .renumbered(version.map { [.completed(actor, versions: $0...$0)] } ?? [])
@@ -70,11 +70,11 @@ extension Store {
         return try reissue(site: replica.ownSite, above: floor)
     }
 
-    /// Reissues the versions of the former identity, if the database has just taken a new one. Their numbers are then fetched again,
+    /// Reissues the versions of the previous identity, if the database has just taken a new one. Their numbers are then fetched again,
     /// because the clone has used them for other writes.
-    func reissueFormerVersions() throws(StoreError) {
-        guard let site = try Bookkeeping.readMeta(connection, CloneRecord.formerSiteKey),
-            let floor = try Bookkeeping.readMeta(connection, CloneRecord.formerFloorKey)
+    func reissuePreviousVersions() throws(StoreError) {
+        guard let site = try Bookkeeping.readMeta(connection, CloneRecord.previousSiteKey),
+            let floor = try Bookkeeping.readMeta(connection, CloneRecord.previousFloorKey)
         else { return }
         _ = try reissue(site: Int(site), above: UInt64(clamping: floor))
         try write(changesMemory: true) { () throws(StoreError) in

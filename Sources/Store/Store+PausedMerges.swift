@@ -34,8 +34,8 @@ extension Store {
             }
         }
         try merge(rest, empties)
-        let crowded = Set(refusals.filter { $0.cause == .noRoomToWait }.map(\.id))
-        for chunk in rest where crowded.contains(chunk.id) {
+        let overflowed = Set(refusals.filter { $0.cause == .deferralLimit }.map(\.id))
+        for chunk in rest where overflowed.contains(chunk.id) {
             for table in heldTables(of: chunk) { replica.pauses.noteRefused(chunk.id, of: table, actorLimit: options.limits.members) }
         }
         if isResuming { replica.pauses.noteArrivals(rest, ledger, now: options.wallClock()) }

@@ -20,7 +20,7 @@ extension Store {
             switch task {
             case .assess:
                 try SnapshotTransaction(backlog, self).checkInstallable()
-                return .facts(SnapshotEstimate(shape: catalog.snapshotShape, room: SpoolBytes.freeSpace(beside: location)))
+                return .facts(SnapshotEstimate(shape: catalog.snapshotShape, freeSpace: SpoolBytes.freeSpace(beside: location)))
             case .write(let offset, let bytes):
                 do throws(StoreError) { try take(bytes, at: offset) } catch {
                     dropIncomingSnapshot(because: error)

@@ -21,7 +21,7 @@ extension Store {
         guard let version = outcome.version else { return outcome }
         context.setCapturing(false)
         defer { context.setCapturing(true) }
-        let token = context.bearer?.rights.name ?? Rights.nobody
+        let token = context.bearer?.rights.name ?? Rights.anonymous
         try writeLog?.record(counts, of: catalog.tables, by: token, version: version, now: options.wallClock() / 1_000_000)
         return outcome
     }

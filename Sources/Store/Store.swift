@@ -172,7 +172,7 @@ public final class Store: TransactionOwner {
             try clocks.refresh(fromStart: true)
             try flushClocksOfFormerIdentity()
             try replica.restoreClock()
-            try reissueFormerVersions()
+            try reissuePreviousVersions()
             try history.reload(connection)
             renumberedTables = try RowRenumbering(clocks: clocks).run(self, context)
             try SchemaEditor(replica).restoreGuards(self)

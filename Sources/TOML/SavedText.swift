@@ -2,7 +2,7 @@
 /// endings.
 public enum SavedText {
     /// Why a file is not valid text. `line` and `column` count from 1, and the column is in characters.
-    public struct Mistake: Error, Hashable, Sendable, CustomStringConvertible {
+    public struct DecodingError: Error, Hashable, Sendable, CustomStringConvertible {
         public let line: Int
         public let column: Int
         /// What is wrong, and what to do about it.
@@ -14,14 +14,14 @@ public enum SavedText {
     /// Decodes the bytes, normalises line endings to line feeds, and removes byte order marks.
     ///
     /// - Parameter keepsLineEnds: leaves line endings unchanged.
-    public static func decode(_ bytes: [UInt8], keepsLineEnds: Bool = false) throws(Mistake) -> String {
+    public static func decode(_ bytes: [UInt8], keepsLineEnds: Bool = false) throws(DecodingError) -> String {
         let text = try decoded(bytes)
         return keepsLineEnds ? String(text.unicodeScalars.drop { $0 == "\u{FEFF}" }) : cleaned(text)
     }
 
-    private static func decoded(_ bytes: [UInt8]) throws(Mistake) -> String {
+    private static func decoded(_ bytes: [UInt8]) throws(DecodingError) -> String {
         if bytes.starts(with: [0xFF, 0xFE, 0, 0]) || bytes.starts(with: [0, 0, 0xFE, 0xFF]) {
-            throw Mistake(line: 1, column: 1, reason: "the file is UTF-32; save it as UTF-8")
+            throw DecodingError(line: 1, column: 1, reason: "the file is UTF-32; save it as UTF-8")
         }
         if bytes.starts(with: [0xFF, 0xFE]) { return try decode16(bytes[2...], littleEndian: true) }
         if bytes.starts(with: [0xFE, 0xFF]) { return try decode16(bytes[2...], littleEndian: false) }
@@ -30,13 +30,13 @@ public enum SavedText {
             return try decode16(bytes[...], littleEndian: bytes[1] == 0)
         }
         guard let text = String(validating: bytes, as: UTF8.self) else { throw invalid(bytes) }
-        if let place = bytes.firstIndex(of: 0) { throw mistake("unexpected NUL byte: this is not a text file", at: place, in: bytes) }
+        if let place = bytes.firstIndex(of: 0) { throw decodingError("unexpected NUL byte: this is not a text file", at: place, in: bytes) }
         return text
     }
 
     // MARK: UTF-16
 
-    private static func decode16(_ bytes: ArraySlice<UInt8>, littleEndian: Bool) throws(Mistake) -> String {
+    private static func decode16(_ bytes: ArraySlice<UInt8>, littleEndian: Bool) throws(DecodingError) -> String {
         let units = stride(from: bytes.startIndex, to: bytes.endIndex - 1, by: 2).map { place in
             let (first, second) = (UInt16(bytes[place]), UInt16(bytes[place + 1]))
             return littleEndian ? second << 8 | first : first << 8 | second
@@ -48,19 +48,19 @@ public enum SavedText {
         var before = ""
         while case .scalarValue(let scalar) = decoder.decode(&iterator), scalar.value != 0 { before.unicodeScalars.append(scalar) }
         let text = Array(before.utf8)
-        throw mistake("the file is UTF-16 and is corrupted here; save it as UTF-8", at: text.count, in: text)
+        throw decodingError("the file is UTF-16 and is corrupted here; save it as UTF-8", at: text.count, in: text)
     }
 
     // MARK: UTF-8
 
-    private static func invalid(_ bytes: [UInt8]) -> Mistake {
+    private static func invalid(_ bytes: [UInt8]) -> DecodingError {
         let place = validPrefix(of: bytes)
         let byte = bytes[place]
         let digits = String(byte, radix: 16, uppercase: true)
         guard let letter = windowsLetter(byte) else {
-            return mistake("the byte 0x\(digits) is not valid UTF-8; save the file as UTF-8", at: place, in: bytes)
+            return decodingError("the byte 0x\(digits) is not valid UTF-8; save the file as UTF-8", at: place, in: bytes)
         }
-        return mistake(
+        return decodingError(
             "the byte 0x\(digits) is not valid UTF-8; the file looks like Windows-1252, where it is '\(letter)': save it as UTF-8",
             at: place,
             in: bytes)
@@ -86,7 +86,7 @@ public enum SavedText {
 
     // MARK: Lines
 
-    private static func mistake(_ reason: String, at place: Int, in bytes: [UInt8]) -> Mistake {
+    private static func decodingError(_ reason: String, at place: Int, in bytes: [UInt8]) -> DecodingError {
         var (line, column) = (1, 1)
         for index in 0..<place {
             let isLineEnd = bytes[index] == 0x0A || (bytes[index] == 0x0D && !(index + 1 < bytes.count && bytes[index + 1] == 0x0A))
@@ -96,7 +96,7 @@ public enum SavedText {
                 column += 1
             }
         }
-        return Mistake(line: line, column: column, reason: reason)
+        return DecodingError(line: line, column: column, reason: reason)
     }
 
     /// Normalises line endings and removes all byte order marks. One in the middle of a text comes from concatenating files.

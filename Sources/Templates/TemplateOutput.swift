@@ -113,7 +113,7 @@ struct TemplateOutput {
         }
         try Files.makeDirectory(folder)
         if !command.isEmpty, let mark, Files.isWritableDirectory(folder) { try Files.mark(mark) }
-        try Files.renew(path, with: bytes, former: ownership)
+        try Files.renew(path, with: bytes, previous: ownership)
         return true
     }
 

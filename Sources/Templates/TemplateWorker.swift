@@ -63,7 +63,7 @@ public final class TemplateWorker: Sendable {
         var output = TemplateOutput(rule)
         var looks = DestinationPoller()
         // The problems of the last attempt, so that they are not reported again.
-        var said: [TemplateEvent] = []
+        var reported: [TemplateEvent] = []
         var pause = Self.pauses.lowerBound
         while !wakeup.isOver {
             guard gate.begin() else {
@@ -71,10 +71,10 @@ public final class TemplateWorker: Sendable {
                 continue
             }
             var retry: Instant?
-            var complaints: [TemplateEvent] = []
-            func say(_ event: TemplateEvent) {
-                if !said.contains(event) { report(event) }
-                complaints.append(event)
+            var pending: [TemplateEvent] = []
+            func reportOnce(_ event: TemplateEvent) {
+                if !reported.contains(event) { report(event) }
+                pending.append(event)
             }
             if wakeup.takeRequest() { output.overwriteEdits() }
             do throws(TemplateError) {
@@ -82,24 +82,24 @@ public final class TemplateWorker: Sendable {
                 database.beginRendering()
                 defer { database.endRendering() }
                 let text = try renderer.render(from: database) { [report] in report(.printed($0)) }
-                for warning in renderer.warnings { say(.warned(warning)) }
-                if !database.subscriptionWarnings.isEmpty { say(.warned(database.subscriptionWarnings.joined(separator: "\n"))) }
+                for warning in renderer.warnings { reportOnce(.warned(warning)) }
+                if !database.subscriptionWarnings.isEmpty { reportOnce(.warned(database.subscriptionWarnings.joined(separator: "\n"))) }
                 gate.end()
                 try publish(text, &output)
                 pause = Self.pauses.lowerBound
                 failure.withLock { $0 = nil }
             } catch {
                 failure.withLock { $0 = error }
-                say(.failed(error.description))
+                reportOnce(.failed(error.description))
                 gate.end()
                 retry = .now + pause
                 pause = min(pause * 2, Self.pauses.upperBound)
             }
-            if output.isEdited { say(editNotice) }
-            said = complaints
+            if output.isEdited { reportOnce(editNotice) }
+            reported = pending
             waitForChange(renderer, &output, &looks, retry) { [editNotice, report] in
-                guard !said.contains(editNotice) else { return }
-                said.append(editNotice)
+                guard !reported.contains(editNotice) else { return }
+                reported.append(editNotice)
                 report(editNotice)
             }
         }

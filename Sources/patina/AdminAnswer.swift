@@ -24,7 +24,7 @@ struct AdminAnswer {
     var refusal: String? { if case .failure(let message, _)? = frames.last { message } else { nil } }
 
     /// Prints the agent's log messages for a command that returns no data, and throws if the command failed.
-    func tell() throws {
+    func printResult() throws {
         if dialect == .corrosion { return try printAsCorrosion() }
         for case .log(_, let message) in frames { Output.line(message) }
         if let refusal { throw Failure(refusal) }

@@ -66,7 +66,7 @@ struct BackupCommand: ParsableCommand {
             let report = try Backup.write(.file(database), to: path, progressed: ProgressLine("copied").show)
             if Dialect.current == .corrosion { try Backup.addCorrosionState(to: path) }
             ProgressLine.clear()
-            tell(bytes: report.bytes, actor: report.actor)
+            printResult(bytes: report.bytes, actor: report.actor)
         } catch {
             ProgressLine.clear()
             throw Failure("\(error)")
@@ -93,11 +93,11 @@ struct BackupCommand: ParsableCommand {
             return stream.finish()
         }
         let file = SnapshotFile(path: path + ".partial")
-        try await client.receiveSnapshot { try file.take($0) }
-        tell(bytes: try file.finish(as: path), actor: nil)
+        try await client.receiveSnapshot { try file.append($0) }
+        printResult(bytes: try file.finish(as: path), actor: nil)
     }
 
-    private func tell(bytes: Int64, actor: ActorID?) {
+    private func printResult(bytes: Int64, actor: ActorID?) {
         if format.dialect == .corrosion {
             return CommandLog.main.write(.info, "Successfully cleaned for restoration and backed up database to \(path)")
         }
@@ -161,7 +161,7 @@ struct RestoreCommand: ParsableCommand {
         do {
             let result = try restore(to: database, as: identity)
             ProgressLine.clear()
-            tell(result, of: database)
+            printResult(result, of: database)
             if let warning = Self.warning(of: database, configuration.database.store) { Output.error(warning) }
             if let warning = RegistrationNotes.afterRestore(of: database) { Output.error(warning) }
         } catch BackupError.sameFile where format.dialect == .corrosion && identity == .fresh {
@@ -175,7 +175,7 @@ struct RestoreCommand: ParsableCommand {
 }
 
 extension RestoreCommand {
-    fileprivate func tell(_ result: Backup.Restoration, of database: String) {
+    fileprivate func printResult(_ result: Backup.Restoration, of database: String) {
         if format.dialect == .corrosion {
             return CommandLog.main.write(.info, "successfully restored! old size: \(result.bytesBefore ?? 0), new size: \(result.bytes)")
         }
@@ -220,7 +220,7 @@ extension RestoreCommand {
             throw Failure("\(received): restore uses this path for a temporary file: rename the backup first")
         }
         let file = SnapshotFile(path: received)
-        try file.takeAll(from: descriptor)
+        try file.appendAll(from: descriptor)
         return try withExtendedLifetime(file) { try Backup.restore(received, to: database, as: identity, progressed: progress.show) }
     }
 }
@@ -239,7 +239,7 @@ struct ProgressLine {
 
     /// Replaces the previous line.
     static func show(_ text: String) {
-        if isTerminal { Output.progress("\r\u{1B}[K\(VisibleText.shown(text))") }
+        if isTerminal { Output.progress("\r\u{1B}[K\(VisibleText.escaped(text))") }
     }
 
     static func clear() {

@@ -14,7 +14,7 @@ struct ClusterRejoin: ParsableCommand {
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
 
-    func run() async throws { try await AdminAnswer(to: .rejoin, global).tell() }
+    func run() async throws { try await AdminAnswer(to: .rejoin, global).printResult() }
 }
 
 struct ClusterSetID: ParsableCommand {
@@ -27,7 +27,7 @@ struct ClusterSetID: ParsableCommand {
     @Argument(help: "From 0 to 65535.")
     var clusterId: UInt16
 
-    func run() async throws { try await AdminAnswer(to: .setClusterID(clusterId), global).tell() }
+    func run() async throws { try await AdminAnswer(to: .setClusterID(clusterId), global).printResult() }
 }
 
 struct ClusterAudit: ParsableCommand {

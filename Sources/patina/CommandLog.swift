@@ -16,7 +16,7 @@ struct CommandLog {
     static let tls = CommandLog(target: "corrosion::command::tls")
 
     /// Reports what a command did: logs `lines` when called as `corrosion`, and otherwise prints `text` on standard error.
-    func say(_ lines: String..., otherwise text: String) {
+    func report(_ lines: String..., otherwise text: String) {
         guard Dialect.current == .corrosion else { return Output.error(text) }
         for line in lines { write(.info, line) }
     }
@@ -33,8 +33,8 @@ struct CommandLog {
             case .warning: 33
             case .error, .critical: 31
             }
-        var line = "\(Self.styled(name, color)) \(Self.styled(target, 2))\(Self.styled(":", 2)) \(Self.shown(message))"
-        for (key, value) in fields { line += " \(Self.styled(key, 3))\(Self.styled("=", 2))\(Self.shown(value))" }
+        var line = "\(Self.styled(name, color)) \(Self.styled(target, 2))\(Self.styled(":", 2)) \(Self.escaped(message))"
+        for (key, value) in fields { line += " \(Self.styled(key, 3))\(Self.styled("=", 2))\(Self.escaped(value))" }
         Output.styled(line)
         Output.flush()
     }
@@ -52,5 +52,5 @@ struct CommandLog {
 
     private static func styled(_ text: String, _ code: Int) -> String { usesColors ? "\u{1B}[\(code)m\(text)\u{1B}[0m" : text }
 
-    private static func shown(_ text: String) -> String { VisibleText.shown(text, as: .json, keepsLines: true) }
+    private static func escaped(_ text: String) -> String { VisibleText.escaped(text, as: .json, keepsLines: true) }
 }

@@ -20,7 +20,7 @@ struct ConsulSync: ParsableCommand {
             """)
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
-    @OptionGroup(title: "Authentication options", isInUsage: false) var shown: ShownTokenOptions
+    @OptionGroup(title: "Authentication options", isInUsage: false) var authentication: BearerTokenOptions
 
     func run() async throws {
         let configuration = try global.configuration()
@@ -33,8 +33,8 @@ struct ConsulSync: ParsableCommand {
         CommandLog.consul.write(.info, "Setting up corrosion for consul sync")
         let bridge: ConsulBridge
         do {
-            bridge = try configuration.consulBridge(try global.client(shown)) {
-                Dialect.current == .corrosion ? Self.log($0) : Self.say($0)
+            bridge = try configuration.consulBridge(try global.client(authentication)) {
+                Dialect.current == .corrosion ? Self.log($0) : Self.printEvent($0)
             }
         } catch let error as AgentError {
             throw Failure("\(error)")
@@ -43,7 +43,7 @@ struct ConsulSync: ParsableCommand {
         await bridge.run()
     }
 
-    private static func say(_ event: ConsulEvent) {
+    private static func printEvent(_ event: ConsulEvent) {
         switch event {
         case .copied(let rows): Output.error("copied \(rows) rows")
         case .failed(let reason): Output.error("\(reason)\n(the rows are unchanged; retrying)")

@@ -54,8 +54,8 @@ struct DbLock: ParsableCommand {
         }
         for number in [SIGTERM, SIGHUP, SIGINT] {
             // A signal that the caller ignores, as `nohup` does, stays ignored in both processes.
-            let former = signal(number, SIG_IGN)
-            if unsafeBitCast(former, to: Int.self) != unsafeBitCast(SIG_IGN, to: Int.self) { signal(number, passOn) }
+            let previous = signal(number, SIG_IGN)
+            if unsafeBitCast(previous, to: Int.self) != unsafeBitCast(SIG_IGN, to: Int.self) { signal(number, passOn) }
         }
         signal(SIGCHLD, SIG_DFL)
         let arguments = words.map { strdup($0) } + [nil]

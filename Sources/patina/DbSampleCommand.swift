@@ -34,6 +34,6 @@ struct DbSampleChanges: ParsableCommand {
             throw Failure("\(error)")
         }
         let sentence = "wrote \(count) change samples to \(out)"
-        CommandLog.main.say(sentence, otherwise: sentence)
+        CommandLog.main.report(sentence, otherwise: sentence)
     }
 }

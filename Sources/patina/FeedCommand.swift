@@ -14,7 +14,7 @@ struct FeedCommand: ParsableCommand {
             """)
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
-    @OptionGroup(title: "Authentication options", isInUsage: false) var shown: ShownTokenOptions
+    @OptionGroup(title: "Authentication options", isInUsage: false) var authentication: BearerTokenOptions
 
     @Option(help: ArgumentHelp("Start after the change with this ID, instead of now.", valueName: "id"))
     var after: UInt64?
@@ -27,7 +27,7 @@ struct FeedCommand: ParsableCommand {
     private static let columns = ["id", "commit", "table", "type", "key", "old", "new", "actor", "version"]
 
     func run() throws {
-        let client = try global.client(shown)
+        let client = try global.client(authentication)
         // A table would buffer rows indefinitely, so a terminal gets JSON too.
         var printer = format.csv ? format.form.map { RowPrinter($0, columns: Self.columns) } : nil
         var last = after

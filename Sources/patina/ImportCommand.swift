@@ -43,13 +43,13 @@ struct ImportCorrosion: ParsableCommand {
         let lacksConfiguration = isDefault && global.lacksConfiguration
         let configured = lacksConfiguration && (dryRun || global.dbPath != nil) ? nil : try global.configuration().database
         let database = configured?.path ?? global.dbPath
-        let isTold = !dryRun && !format.isChosen
+        let logsProgress = !dryRun && !format.isChosen
         let survey: CorrosionSurvey
         do {
             let settings = ImportSettings(
                 schema: try SchemaFiles.load(configured?.schemaPaths ?? []), allowsDestruction: configured?.allowDestructiveSchema ?? false
             ) { sentence in
-                guard isTold else { return ProgressLine.show(sentence) }
+                guard logsProgress else { return ProgressLine.show(sentence) }
                 Output.record(sentence)
                 Output.flush()
             }

@@ -40,10 +40,10 @@ struct InitCluster: ParsableCommand {
     func run() throws {
         let address = try Address(ofMember: address)
         let setup = try host.setup(global, at: address)
-        try setup.found(at: address).tell()
+        try setup.found(at: address).printResult()
         let option = global.namesConfiguration ? " --config \(HostSetup.shellWord(global.configurationPath))" : ""
         Output.error("Invite each other host with\n    patina init invite ITS_ADDRESS\(option)")
-        Output.error("Invitations need \(setup.authorityKeyFile). Other hosts do not need this key; keep a copy in a safe place.")
+        Output.error("Invitations need \(setup.caKeyFile). Other hosts do not need this key; keep a copy in a safe place.")
     }
 }
 
@@ -72,7 +72,7 @@ struct InitInvite: ParsableCommand {
         guard global.namesConfiguration || !global.lacksConfiguration else {
             throw Failure("this host is not in a cluster: create invitations on the host where `patina init cluster` ran")
         }
-        let invitation = try Invitation(for: Address(ofMember: address), by: global.configuration(), authorityKey: caKey)
+        let invitation = try Invitation(for: Address(ofMember: address), by: global.configuration(), caKey: caKey)
         Output.line(invitation.text)
         var output = stat()
         if fstat(STDOUT_FILENO, &output) == 0, output.st_mode & S_IFMT == S_IFREG, output.st_mode & S_IROTH != 0 {
@@ -92,7 +92,7 @@ struct InitJoin: ParsableCommand {
 
     func run() throws {
         let invitation = try Invitation.fromInput()
-        try host.setup(global, at: invitation.address).join(by: invitation).tell()
+        try host.setup(global, at: invitation.address).join(by: invitation).printResult()
     }
 }
 
@@ -151,7 +151,7 @@ struct HostOptions: ParsableArguments {
 }
 
 extension HostSetup.Outcome {
-    fileprivate func tell() {
+    fileprivate func printResult() {
         for note in notes { Output.error(note) }
         Output.error("\nStart the agent with\n    \(start)")
     }

@@ -69,7 +69,7 @@ struct LiveRunCommand: ParsableCommand {
         }
         format.print(report: outcome.json) { for line in SimulationSummary.lines(outcome.report) { Output.line(line) } }
         Output.flush()
-        for shortcoming in outcome.shortcomings { Output.error(shortcoming) }
+        for unusableReason in outcome.unusableReasons { Output.error(unusableReason) }
         if let kept = outcome.kept { Output.error("the agents' files are in \(kept)") }
         if outcome.exitCode != 0 { throw ExitCode(outcome.exitCode) }
     }

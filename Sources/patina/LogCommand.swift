@@ -16,7 +16,7 @@ struct LogSetCommand: ParsableCommand {
     @Argument(help: "A level (trace, debug, info, warn, error, off), with optional overrides per component: info,patina.http=debug.")
     var filter: String
 
-    func run() async throws { try await AdminAnswer(to: .setLogFilter(filter), global).tell() }
+    func run() async throws { try await AdminAnswer(to: .setLogFilter(filter), global).printResult() }
 }
 
 struct LogResetCommand: ParsableCommand {
@@ -24,5 +24,5 @@ struct LogResetCommand: ParsableCommand {
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
 
-    func run() async throws { try await AdminAnswer(to: .resetLogFilter, global).tell() }
+    func run() async throws { try await AdminAnswer(to: .resetLogFilter, global).printResult() }
 }

@@ -15,11 +15,11 @@ enum Main {
         InheritedState.reset()
         Scheduling.prepareIfLiveAgent()
         let isCorrosion = Dialect.current == .corrosion
-        let manner: Manner = isCorrosion ? .clap(name: "corrosion", version: "corrosion \(Version.corrosion)") : .own
+        let style: ParsingStyle = isCorrosion ? .clap(name: "corrosion", version: "corrosion \(Version.corrosion)") : .own
         let heading = isCorrosion ? "" : "error: "
         do {
             if CommandLine.arguments.isEmpty { throw Failure("the program cannot read its arguments: mount /proc") }
-            switch try Patina.parse(Array(CommandLine.arguments.dropFirst()), manner: manner) {
+            switch try Patina.parse(Array(CommandLine.arguments.dropFirst()), style: style) {
             case .run(let command): try await command.run()
             case .show(let text): Output.line(text)
             }

@@ -18,11 +18,11 @@ enum Output {
     }
 
     /// Prints tab-separated cells on one line, escaping any tabs and newlines in them.
-    static func record(_ cells: String...) { line(cells.map { VisibleText.shown($0) }.joined(separator: "\t")) }
+    static func record(_ cells: String...) { line(cells.map { VisibleText.escaped($0) }.joined(separator: "\t")) }
 
     /// Prints raw data. On a terminal it is flushed immediately, with control characters escaped.
     static func bytes(_ data: [UInt8]) {
-        append(isTerminal ? Array(shown(String(decoding: data, as: UTF8.self)).utf8) : data)
+        append(isTerminal ? Array(escaped(String(decoding: data, as: UTF8.self)).utf8) : data)
     }
 
     /// Prints a line with colour codes. The caller must escape untrusted text in it.
@@ -45,12 +45,12 @@ enum Output {
         if !write(pending, to: STDOUT_FILENO) { exit(1) }
     }
 
-    private static func shown(_ text: String) -> String { VisibleText.shown(text, as: .json, keepsLines: true) }
+    private static func escaped(_ text: String) -> String { VisibleText.escaped(text, as: .json, keepsLines: true) }
 
     /// Prints a message on standard error.
     static func error(_ text: String) {
         flush()
-        progress((hasErrorTerminal ? shown(text) : text) + "\n")
+        progress((hasErrorTerminal ? escaped(text) : text) + "\n")
     }
 
     /// Prints text on standard error without a newline, ignoring write errors.

@@ -53,7 +53,7 @@ extension FormatOptions {
         defer { Output.flush() }
         guard !isChosen else { return print(Listing(records: entries, columns: ["id"]), json: answer.indentedText + "\n") {} }
         if entries.isEmpty { Output.line("nothing is quarantined") }
-        for entry in entries { Output.line(VisibleText.shown(line(entry))) }
+        for entry in entries { Output.line(VisibleText.escaped(line(entry))) }
     }
 }
 

@@ -16,7 +16,7 @@ struct Query: ParsableCommand {
             """)
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
-    @OptionGroup(title: "Authentication options", isInUsage: false) var shown: ShownTokenOptions
+    @OptionGroup(title: "Authentication options", isInUsage: false) var authentication: BearerTokenOptions
     @OptionGroup var statement: StatementOptions
 
     @Flag(help: "Print the column names first.")
@@ -25,7 +25,7 @@ struct Query: ParsableCommand {
     @OptionGroup(isInUsage: false) var format: FormatOptions
 
     func run() throws {
-        let client = try global.client(shown)
+        let client = try global.client(authentication)
         let clock = ContinuousClock()
         let began = clock.now
         do {
@@ -61,12 +61,12 @@ struct Execute: ParsableCommand {
             """)
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
-    @OptionGroup(title: "Authentication options", isInUsage: false) var shown: ShownTokenOptions
+    @OptionGroup(title: "Authentication options", isInUsage: false) var authentication: BearerTokenOptions
     @OptionGroup var statement: StatementOptions
     @OptionGroup(isInUsage: false) var format: FormatOptions
 
     func run() throws {
-        let client = try global.client(shown)
+        let client = try global.client(authentication)
         let clock = ContinuousClock()
         let began = clock.now
         let reply: TransactionReply
@@ -147,8 +147,8 @@ struct StatementOptions: ParsableArguments {
 
 extension GlobalOptions {
     /// A client for the selected agent. The configuration supplies the address, token and TLS settings that the options omit.
-    func client(_ shown: ShownTokenOptions? = nil) throws -> AgentClient {
-        let token = try shown?.value()
+    func client(_ authentication: BearerTokenOptions? = nil) throws -> AgentClient {
+        let token = try authentication?.value()
         do {
             if let apiAddr {
                 let api = (try? AgentConfiguration.load(file: configurationPath, for: .command))?.api

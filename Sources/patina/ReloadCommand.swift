@@ -17,7 +17,7 @@ struct Reload: ParsableCommand {
     var allowDestructive = false
 
     func run() async throws {
-        try await AdminAnswer(to: .reload(allowDestructive: allowDestructive), global).tellOfReload(
+        try await AdminAnswer(to: .reload(allowDestructive: allowDestructive), global).reportReload(
             failure: "Failed to reload schema", success: "Successfully reloaded Corrosion's schema from configured paths!")
     }
 }
@@ -29,7 +29,7 @@ struct ReloadDictionaries: ParsableCommand {
     @OptionGroup(title: "Global options") var global: GlobalOptions
 
     func run() async throws {
-        try await AdminAnswer(to: .reloadDictionaries, global).tellOfReload(
+        try await AdminAnswer(to: .reloadDictionaries, global).reportReload(
             failure: "Failed to reload compression dictionaries",
             success: "Successfully reloaded zstd compression dictionaries from configured dict_dir!")
     }
@@ -37,9 +37,9 @@ struct ReloadDictionaries: ParsableCommand {
 
 extension AdminAnswer {
     /// Prints the response, followed by the log line that Corrosion adds after a reload.
-    fileprivate func tellOfReload(failure heading: String, success: String) throws {
+    fileprivate func reportReload(failure heading: String, success: String) throws {
         do {
-            try tell()
+            try printResult()
         } catch let failure as Failure where Dialect.current == .corrosion {
             CommandLog.reload.write(.error, "\(heading): \(failure.message)")
             throw Failure("\(heading): \(failure.message)")

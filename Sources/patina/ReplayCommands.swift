@@ -41,7 +41,7 @@ struct SimShrink: ParsableCommand {
         command.seed = seed
         command.overrides = overrides.settings
         command.draws = drawOption.draws
-        command.mutant = try mutant.map(SimRun.mistake)
+        command.mutant = try mutant.map(SimRun.parseMutant)
         command.runs = runs
         command.jobs = jobs ?? Processors.usable
         command.executable = Environment.executable
@@ -134,7 +134,7 @@ struct SimReplay: ParsableCommand {
         command.until = until
         command.node = node
         command.against = against
-        command.mutant = try mutant.map(SimRun.mistake)
+        command.mutant = try mutant.map(SimRun.parseMutant)
         let outcome: ReplayCommand.Outcome
         do {
             outcome = try command.run()

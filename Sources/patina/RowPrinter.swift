@@ -83,8 +83,8 @@ struct RowPrinter {
     private mutating func printPage() {
         defer { (page, waitingBytes, hasPrinted) = ([], 0, true) }
         if hasPrinted { Output.line("") }
-        let titles = columns.map { VisibleText.shown($0) }
-        let rows = page.map { $0.map { VisibleText.shown($0.cellText) } }
+        let titles = columns.map { VisibleText.escaped($0) }
+        let rows = page.map { $0.map { VisibleText.escaped($0.cellText) } }
         var table = TextTable(
             columns: titles.indices.map { column in
                 let isNumeric = page.allSatisfy { $0[column].isNull || $0[column].number != nil }

@@ -180,7 +180,7 @@ struct ServiceList: ParsableCommand {
         discussion: "Each line is one instance: name, health, host, address, port and tags.")
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
-    @OptionGroup(title: "Authentication options", isInUsage: false) var shown: ShownTokenOptions
+    @OptionGroup(title: "Authentication options", isInUsage: false) var authentication: BearerTokenOptions
     @OptionGroup var format: FormatOptions
 
     @Argument(help: ArgumentHelp("List only services with these names.", valueName: "name"))
@@ -201,7 +201,7 @@ struct ServiceList: ParsableCommand {
     func run() throws {
         do {
             let wanted = JSONValue.array(names.map { .string($0) }).json()
-            let rows = try global.client(shown).rows(of: Statement(Self.query, .positional([.text(wanted)])), timeout: nil)
+            let rows = try global.client(authentication).rows(of: Statement(Self.query, .positional([.text(wanted)])), timeout: nil)
             var printer = format.form.map { RowPrinter($0, columns: ["name", "health", "host", "address", "port", "tags"]) }
             defer { printer?.finish() }
             while let row = try rows.next() {

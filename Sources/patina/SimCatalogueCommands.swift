@@ -137,6 +137,6 @@ struct SimMutants: ParsableCommand {
     private static func sentence(_ cells: [String]) -> String {
         let (seed, found) = (cells[cells.count - 2], cells[cells.count - 1])
         let end = UInt64(seed) == nil ? "SURVIVES, \(seed) seeds fails" : "dies at seed \(seed) of \(found)"
-        return VisibleText.shown("\(cells[0]) in \(cells[1]): \(end)")
+        return VisibleText.escaped("\(cells[0]) in \(cells[1]): \(end)")
     }
 }

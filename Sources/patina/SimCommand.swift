@@ -42,7 +42,7 @@ struct SimRun: ParsableCommand {
     var out: String?
 
     /// The mutant with this name.
-    static func mistake(_ name: String) throws -> Mutant {
+    static func parseMutant(_ name: String) throws -> Mutant {
         guard let mutant = Mutant(rawValue: name) else {
             throw Failure("there is no mutant \"\(name)\"; \"patina sim mutants\" lists them", code: 2)
         }
@@ -52,10 +52,10 @@ struct SimRun: ParsableCommand {
     func run() throws {
         let report: SimulationReport
         let (settings, draws) = (scenario.settings, drawOption.draws)
-        let mistake = try mutant.map(Self.mistake)
+        let chosenMutant = try mutant.map(Self.parseMutant)
         do {
             report = try SimulationCommand.run(
-                file: scenario.file, seed: seedOption.seed, overrides: settings, draws: draws, mutant: mistake, out: out)
+                file: scenario.file, seed: seedOption.seed, overrides: settings, draws: draws, mutant: chosenMutant, out: out)
         } catch {
             throw Failure("\(error)", code: 2)
         }

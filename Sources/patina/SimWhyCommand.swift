@@ -57,7 +57,7 @@ struct SimWhy: ParsableCommand {
         var command = WhyCommand(file: scenario.file, seed: seedOption.seed)
         command.overrides = scenario.settings
         command.draws = drawOption.draws
-        command.mutant = try mutant.map(SimRun.mistake)
+        command.mutant = try mutant.map(SimRun.parseMutant)
         command.check = check
         command.budget = budget
         command.jobs = jobs ?? Processors.usable
@@ -66,7 +66,7 @@ struct SimWhy: ParsableCommand {
         let ticker = Ticker()
         let answer: WhyCommand.Answer
         do throws(ScenarioError) {
-            if let misdeeds, let mutant = command.mutant { return try judge(misdeeds, of: mutant) }
+            if let misdeeds, let mutant = command.mutant { return try printGroundTruth(misdeeds, of: mutant) }
             if lapse {
                 Output.line(try command.violation() ?? "none")
                 return Output.flush()
@@ -90,7 +90,7 @@ struct SimWhy: ParsableCommand {
         }
     }
 
-    private func judge(_ steps: String, of mutant: Mutant) throws(ScenarioError) {
+    private func printGroundTruth(_ steps: String, of mutant: Mutant) throws(ScenarioError) {
         let loaded = try Scenario.load(path: scenario.file, overrides: scenario.settings)
         let truth = MutantGroundTruth(scenario: loaded, seed: seedOption.seed ?? loaded.seeds.first, mutant: mutant)
         for step in steps.split(separator: ",") { Output.line("\(truth.happened(at: Int(step) ?? 0))") }

@@ -45,9 +45,9 @@ enum SimulationSummary {
 
         let failed = report.checks.filter { !$0.valid }
         if failed.isEmpty {
-            let judged = report.checks.count(where: \.isJudged)
-            let left = report.checks.count - judged
-            lines.append("\(judged) checks passed" + (left == 0 ? "" : ", \(left) were not evaluated"))
+            let evaluated = report.checks.count(where: \.isJudged)
+            let left = report.checks.count - evaluated
+            lines.append("\(evaluated) checks passed" + (left == 0 ? "" : ", \(left) were not evaluated"))
         } else {
             lines.append("\(failed.count) of \(report.checks.count) checks failed: \(failed.map(\.name).joined(separator: ", "))")
         }

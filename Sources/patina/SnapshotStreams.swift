@@ -30,7 +30,7 @@ final class SnapshotFile: Sendable {
 
     init(path: String) { self.path = path }
 
-    func take(_ piece: [UInt8]) throws {
+    func append(_ piece: [UInt8]) throws {
         try state.withLock { state in
             var rest = piece[...]
             if state.sink == nil {
@@ -72,12 +72,12 @@ extension SnapshotFile {
     }
 
     /// Reads a whole stream, compressed or not, from a file or a pipe.
-    func takeAll(from descriptor: Int32) throws {
+    func appendAll(from descriptor: Int32) throws {
         var piece = try Self.piece(of: descriptor)
         let decompressor = StreamDecompressor.recognizes(piece) ? StreamDecompressor() : nil
         while !piece.isEmpty {
             do {
-                if let decompressor { try decompressor.decompress(piece, take) } else { try take(piece) }
+                if let decompressor { try decompressor.decompress(piece, append) } else { try take(piece) }
             } catch let error as MalformedInput {
                 throw BackupError.damaged(reason: error.reason)
             } catch let limit as StreamDecompressor.OverLimit {

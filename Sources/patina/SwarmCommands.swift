@@ -71,7 +71,7 @@ struct SimSwarm: ParsableCommand {
         command.executable = Environment.executable
         command.directory = out
         command.isGuided = guided
-        command.mutant = try mutant.map(SimRun.mistake)
+        command.mutant = try mutant.map(SimRun.parseMutant)
         let ticker = Ticker()
         let report: SwarmReport
         do {
@@ -157,7 +157,7 @@ enum SwarmSummary {
             }
         }
         guard report.valid, report.isCovered else { throw ExitCode(1) }
-        if report.runs > 0, report.runsUnjudged == report.runs { throw Failure("no check could be evaluated with any seed", code: 2) }
+        if report.runs > 0, report.unevaluatedRuns == report.runs { throw Failure("no check could be evaluated with any seed", code: 2) }
     }
 
     private static func lines(_ report: SwarmReport) -> [String] {
@@ -180,7 +180,7 @@ enum SwarmSummary {
             for strikes in report.chaos { table.add([strikes.point, "\(strikes.on)", "\(strikes.seeds)", "\(strikes.count)"]) }
             lines += table.lines() + [""]
         }
-        for each in report.unjudged {
+        for each in report.unevaluated {
             lines.append("\(each.seeds) of \(report.runs) seeds did not evaluate \(each.check); seed \(each.seed): \(each.detail)")
         }
         for failure in report.failures.prefix(failuresShown) {

@@ -62,7 +62,7 @@ struct SyncReconcileCommand: ParsableCommand {
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
 
-    func run() async throws { try await AdminAnswer(to: .reconcileGaps, global).tell() }
+    func run() async throws { try await AdminAnswer(to: .reconcileGaps, global).printResult() }
 }
 
 struct SyncBufferedCommand: ParsableCommand {
@@ -80,7 +80,7 @@ struct SyncBufferedCommand: ParsableCommand {
     var chunkSize: UInt64 = 1_000
 
     func run() async throws {
-        try await AdminAnswer(to: .processBufferedChanges(actor: named.actorId, version: named.number, chunkSize: chunkSize), global).tell()
+        try await AdminAnswer(to: .processBufferedChanges(actor: named.actorId, version: named.number, chunkSize: chunkSize), global).printResult()
     }
 }
 

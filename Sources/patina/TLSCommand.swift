@@ -14,15 +14,15 @@ struct TLS: ParsableCommand {
             When called as corrosion, these commands behave like Corrosion's: they overwrite existing files, and the umask decides who \
             can read new keys.
             """,
-        subcommands: [TLSAuthority.self, TLSServer.self, TLSClient.self, TLSProgram.self])
+        subcommands: [CACommand.self, TLSServer.self, TLSClient.self, TLSProgram.self])
 }
 
-struct TLSAuthority: ParsableCommand {
+struct CACommand: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "ca", abstract: "Generate the cluster's certificate authority (CA).", subcommands: [TLSAuthorityGenerate.self])
+        commandName: "ca", abstract: "Generate the cluster's certificate authority (CA).", subcommands: [CAGenerateCommand.self])
 }
 
-struct TLSAuthorityGenerate: ParsableCommand {
+struct CAGenerateCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "generate", abstract: "Write ca_cert.pem and ca_key.pem for a new CA, valid for five years.",
         discussion: "Do not keep ca_key.pem on the cluster's hosts: anyone who has it can join.")
@@ -30,9 +30,9 @@ struct TLSAuthorityGenerate: ParsableCommand {
     @OptionGroup var files: CertificateFileOptions
 
     func run() throws {
-        let (certificate, key) = try files.generate(.authority, Certificates.authorityCertificateFile, Certificates.authorityKeyFile)
+        let (certificate, key) = try files.generate(.ca, Certificates.caCertificateFile, Certificates.caKeyFile)
         let place = certificate.hasPrefix("/") ? "" : "\(Environment.workingDirectory)/"
-        CommandLog.tls.say(
+        CommandLog.tls.report(
             "Wrote CA cert to \(place)\(certificate)", "Wrote CA key to \(place)\(key)", otherwise: "wrote \(certificate) and \(key)")
     }
 }
@@ -54,7 +54,7 @@ struct TLSServerGenerate: ParsableCommand {
     var address: String
 
     @OptionGroup(isInUsage: false) var further: FurtherNames
-    @OptionGroup var authority: AuthorityOptions
+    @OptionGroup var ca: CAOptions
     @OptionGroup var files: CertificateFileOptions
 
     private var hosts: [String] { [address] + further.names }
@@ -69,10 +69,10 @@ struct TLSServerGenerate: ParsableCommand {
     }
 
     func run() throws {
-        let signer = try authority.pair(of: "server", arguments: " <IP>")
+        let signer = try ca.pair(of: "server", arguments: " <IP>")
         let (certificate, key) = try files.generate(
             .server(hosts: hosts, by: signer), Certificates.serverCertificateFile, Certificates.serverKeyFile)
-        CommandLog.tls.say(
+        CommandLog.tls.report(
             "Wrote server certificate to \(certificate)", "Wrote server key to \(key)",
             otherwise: "wrote \(certificate) and \(key) for \(hosts.joined(separator: ", "))")
     }
@@ -92,14 +92,14 @@ struct TLSClientGenerate: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "generate", abstract: "Write client_cert.pem and client_key.pem for one agent, valid for a year.")
 
-    @OptionGroup var authority: AuthorityOptions
+    @OptionGroup var ca: CAOptions
     @OptionGroup var files: CertificateFileOptions
 
     func run() throws {
         let (certificate, key) = try files.generate(
-            .client(by: authority.pair(of: "client")), Certificates.clientCertificateFile, Certificates.clientKeyFile)
+            .client(by: ca.pair(of: "client")), Certificates.clientCertificateFile, Certificates.clientKeyFile)
         // Corrosion prints a file name here that differs from the file it writes.
-        CommandLog.tls.say(
+        CommandLog.tls.report(
             "Wrote client certificate to \(files.out == nil ? "./client-cert.pem" : certificate)", "Wrote client key to \(key)",
             otherwise: "wrote \(certificate) and \(key)")
     }
@@ -117,27 +117,27 @@ struct TLSProgramGenerate: ParsableCommand {
         abstract: "Write api_client_cert.pem and api_client_key.pem for an application, valid for a year.",
         discussion: "Unlike a certificate from `patina tls client generate`, this one cannot be used to join the cluster.")
 
-    @OptionGroup var authority: AuthorityOptions
+    @OptionGroup var ca: CAOptions
     @OptionGroup var files: CertificateFileOptions
 
     func run() throws {
         // Corrosion has no such command, so no script depends on its behaviour here.
         let (certificate, key) = try files.generate(
-            .program(by: authority.pair), Certificates.programCertificateFile, Certificates.programKeyFile, dialect: .patina)
+            .program(by: ca.pair), Certificates.programCertificateFile, Certificates.programKeyFile, dialect: .patina)
         Output.error("wrote \(certificate) and \(key)")
     }
 }
 
 /// The options that locate the signing CA's certificate and key.
-struct AuthorityOptions: ParsableArguments {
-    @Option(help: ArgumentHelp("The CA's private key." + usually(Certificates.authorityKeyFile), valueName: "path"))
+struct CAOptions: ParsableArguments {
+    @Option(help: ArgumentHelp("The CA's private key." + usually(Certificates.caKeyFile), valueName: "path"))
     var caKey: String?
 
-    @Option(help: ArgumentHelp("The CA's certificate." + usually(Certificates.authorityCertificateFile), valueName: "path"))
+    @Option(help: ArgumentHelp("The CA's certificate." + usually(Certificates.caCertificateFile), valueName: "path"))
     var caCert: String?
 
     var pair: AgentConfiguration.KeyPair {
-        .init(certificate: caCert ?? Certificates.authorityCertificateFile, key: caKey ?? Certificates.authorityKeyFile)
+        .init(certificate: caCert ?? Certificates.caCertificateFile, key: caKey ?? Certificates.caKeyFile)
     }
 
     /// For commands that Corrosion also has: when called as `corrosion`, both options are required.

@@ -31,7 +31,7 @@ struct TablePauseCommand: ParsableCommand {
     @Argument(help: ArgumentHelp("A replicated table.", valueName: "name"))
     var name: String
 
-    func run() async throws { try options.tell(try await global.ask(.pause(name, wait: options.wait))) }
+    func run() async throws { try options.printResult(try await global.ask(.pause(name, wait: options.wait))) }
 }
 
 struct TableResumeCommand: ParsableCommand {
@@ -51,7 +51,7 @@ struct TableResumeCommand: ParsableCommand {
     @Argument(help: ArgumentHelp("A paused table.", valueName: "name"))
     var name: String
 
-    func run() async throws { try options.tell(try await global.ask(.resume(name, wait: options.wait))) }
+    func run() async throws { try options.printResult(try await global.ask(.resume(name, wait: options.wait))) }
 }
 
 struct TableListCommand: ParsableCommand {
@@ -72,7 +72,7 @@ struct TableListCommand: ParsableCommand {
             ("table", .left), ("state", .left), ("since", .left), ("by", .left), ("waiting", .right), ("bytes", .right),
         ])
         for table in answer["tables"]?.array ?? [] {
-            let texts = ["name", "state", "since", "by"].map { VisibleText.shown(table[$0]?.string ?? "") }
+            let texts = ["name", "state", "since", "by"].map { VisibleText.escaped(table[$0]?.string ?? "") }
             let more = table["more_at_writers"] == .boolean(true) ? "over " : ""
             let numbers = ["waiting_transactions", "waiting_bytes"].map { "\(more)\(table[$0]?.integer ?? 0)" }
             list.add(texts + (table["state"] == .string("flowing") ? [] : numbers))
@@ -95,7 +95,7 @@ struct TableSwitchOptions: ParsableArguments {
     }
 
     /// Prints the result, and fails if a live member may not have applied the command.
-    fileprivate func tell(_ answer: JSONValue) throws {
+    fileprivate func printResult(_ answer: JSONValue) throws {
         let isPaused = answer["paused"] == .boolean(true)
         let table = answer["table"]?.string ?? ""
         func members(_ key: String) -> [JSONValue] { answer[key]?.array ?? [] }
@@ -111,7 +111,7 @@ struct TableSwitchOptions: ParsableArguments {
                 ("unable", "runs a build that cannot pause tables, so it keeps applying all changes"),
             ] {
                 for member in members(key) {
-                    let host = member["host"]?.string.map { " (\(VisibleText.shown($0)))" } ?? ""
+                    let host = member["host"]?.string.map { " (\(VisibleText.escaped($0)))" } ?? ""
                     Output.line("\(member["address"]?.string ?? "")\(host) \(words)")
                 }
             }

@@ -16,7 +16,7 @@ struct TemplateCommand: ParsableCommand {
             """)
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
-    @OptionGroup(title: "Authentication options", isInUsage: false) var shown: ShownTokenOptions
+    @OptionGroup(title: "Authentication options", isInUsage: false) var authentication: BearerTokenOptions
 
     @Argument(help: ArgumentHelp("SOURCE:DESTINATION, optionally followed by :COMMAND.", valueName: "template"))
     var templates: [String] = []
@@ -50,7 +50,7 @@ struct TemplateCommand: ParsableCommand {
         if rules.isEmpty { return }
         if check { return try each(rules) { rule throws(TemplateError) in try rule.check() } }
         for sentence in TemplateRule.sharedDestinations(of: rules) { Output.error("warning: \(sentence)") }
-        let client = try global.client(shown)
+        let client = try global.client(authentication)
         // A destination may be a pipe whose reader exits.
         signal(SIGPIPE, SIG_IGN)
         let print = { (line: String) in Output.line(line) }

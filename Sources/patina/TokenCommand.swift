@@ -55,7 +55,7 @@ struct TokenCreateCommand: ParsableCommand {
     private var grant: TokenGrant { TokenGrant(name, read: read, write: write, follow: follow, administers: administer) }
 
     func validate() throws {
-        if let mistake = grant.problem { throw ValidationError(mistake + ".") }
+        if let problem = grant.problem { throw ValidationError(problem + ".") }
     }
 
     func run() async throws {
@@ -184,7 +184,7 @@ struct TokenFileOptions: ParsableArguments {
 }
 
 /// The options that supply the bearer token for the HTTP API.
-struct ShownTokenOptions: ParsableArguments {
+struct BearerTokenOptions: ParsableArguments {
     @Option(help: ArgumentHelp("Authenticate with the token in this file instead of the one in the configuration.", valueName: "path"))
     var tokenFile: String?
 

@@ -27,7 +27,7 @@ struct APILocationTests {
         let secure = try Self.configuration(
             "addr = '127.0.0.1:1'\ntls = { cert_file = 'a', key_file = 'b', ca_file = 'c', verify_client = true }")
         var expected = AgentConfiguration.TLS(server: .init(certificate: "a", key: "b"))
-        (expected.authority, expected.verifiesClients) = ("c", true)
+        (expected.ca, expected.verifiesClients) = ("c", true)
         #expect(secure.api.tls == expected && secure.warnings.isEmpty)
         for (api, key) in [
             ("", "api.bind_addr"), ("bind_addr = '127.0.0.1:1'\n[api.tls]", "api.tls.cert_file"),
@@ -53,13 +53,13 @@ struct APILocationTests {
 
     /// A server's certificate for this host, and its authority's.
     private static func makeCertificates(_ directory: String, validity: Duration? = nil) throws -> AgentConfiguration.TLS {
-        let authority = AgentConfiguration.KeyPair(certificate: "\(directory)/ca.pem", key: "\(directory)/ca.key")
-        try Certificates.generateAuthority(certificate: authority.certificate, key: authority.key, force: true)
+        let ca = AgentConfiguration.KeyPair(certificate: "\(directory)/ca.pem", key: "\(directory)/ca.key")
+        try Certificates.generateCA(certificate: ca.certificate, key: ca.key, force: true)
         try Certificates.generateServer(
-            hosts: ["127.0.0.1"], authority: authority, certificate: "\(directory)/s.pem", key: "\(directory)/s.key", validity: validity,
+            hosts: ["127.0.0.1"], ca: ca, certificate: "\(directory)/s.pem", key: "\(directory)/s.key", validity: validity,
             force: true)
         var tls = AgentConfiguration.TLS(server: .init(certificate: "\(directory)/s.pem", key: "\(directory)/s.key"))
-        tls.authority = authority.certificate
+        tls.ca = ca.certificate
         return tls
     }
 
@@ -109,7 +109,7 @@ struct APILocationTests {
             let tls = try Self.makeCertificates(directory, validity: .seconds(5 * 86_400))
             let renewals = Mutex(0)
             let keeper = CertificateMonitor(
-                nil, .mutual(server: tls.server, authority: try #require(tls.authority), client: tls.server),
+                nil, .mutual(server: tls.server, ca: try #require(tls.ca), client: tls.server),
                 logger: quietLog.logger(label: "test")
             ) {
                 renewals.withLock { $0 += 1 }
@@ -137,16 +137,16 @@ struct APILocationTests {
             let tls = try Self.makeCertificates(directory)
             let old = AgentConfiguration.KeyPair(certificate: "\(directory)/old.pem", key: "\(directory)/old.key")
             try Certificates.generateProgram(
-                authority: .init(certificate: "\(directory)/ca.pem", key: "\(directory)/ca.key"), certificate: old.certificate, key: old.key
+                ca: .init(certificate: "\(directory)/ca.pem", key: "\(directory)/ca.key"), certificate: old.certificate, key: old.key
             )
             let records = Mutex<[Logger.Record]>([])
             let logger = Logger(label: "test") { record in records.withLock { $0.append(record) } }
-            let authority = try #require(tls.authority)
+            let ca = try #require(tls.ca)
             for (security, commands) in [
-                (.mutual(server: tls.server, authority: authority, client: tls.server), []),
-                (.mutual(server: tls.server, authority: authority, client: old), ["patina tls client generate"]),
-                (.mutual(server: old, authority: authority, client: old), ["patina tls server generate"]),
-                (.server(old, authority: nil), []),
+                (.mutual(server: tls.server, ca: ca, client: tls.server), []),
+                (.mutual(server: tls.server, ca: ca, client: old), ["patina tls client generate"]),
+                (.mutual(server: old, ca: ca, client: old), ["patina tls server generate"]),
+                (.server(old, ca: nil), []),
             ] as [(AgentConfiguration.Security, [String])] {
                 records.withLock { $0 = [] }
                 let keeper = CertificateMonitor(nil, security, logger: logger)
@@ -203,7 +203,7 @@ struct APILocationTests {
             let logger = Logger(label: "test") { record in records.withLock { $0.append(record) } }
             let pair = TLSKeyFiles(certificate: tls.server.certificate, key: tls.server.key)
             let keeper = CertificateMonitor(
-                try ServerIdentity(.init(server: pair)), .server(tls.server, authority: nil), logger: logger)
+                try ServerIdentity(.init(server: pair)), .server(tls.server, ca: nil), logger: logger)
             let day = 86_400
             let end = try X509Certificate(pem: try Files.read(tls.server.certificate)).expiration
             for moment in [end - 15 * day, end - 13 * day, end - 13 * day + 3_600, end + 1] { keeper.check(at: moment) }

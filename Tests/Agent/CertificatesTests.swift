@@ -38,12 +38,12 @@ struct CertificatesTests {
     private func withFiles(_ body: (_ path: (String) -> String) async throws -> Void) async throws {
         try await withTemporaryDirectory { directory in
             let path = { (name: String) in "\(directory)/\(name)" }
-            let authority = AgentConfiguration.KeyPair(certificate: path("ca_cert.pem"), key: path("ca_key.pem"))
-            try Certificates.generateAuthority(certificate: authority.certificate, key: authority.key)
+            let ca = AgentConfiguration.KeyPair(certificate: path("ca_cert.pem"), key: path("ca_key.pem"))
+            try Certificates.generateCA(certificate: ca.certificate, key: ca.key)
             try Certificates.generateServer(
-                hosts: ["127.0.0.1", "2001:db8::1", "node.internal"], authority: authority, certificate: path("server_cert.pem"),
+                hosts: ["127.0.0.1", "2001:db8::1", "node.internal"], ca: ca, certificate: path("server_cert.pem"),
                 key: path("server_key.pem"))
-            try Certificates.generateClient(authority: authority, certificate: path("client_cert.pem"), key: path("client_key.pem"))
+            try Certificates.generateClient(ca: ca, certificate: path("client_cert.pem"), key: path("client_key.pem"))
             try await body(path)
         }
     }
@@ -58,7 +58,7 @@ struct CertificatesTests {
             #expect(try await !isTrusted(server, by: root, "-verify_ip", "127.0.0.2"))
             #expect(try await isTrusted(client, by: root, "-purpose", "sslclient"))
             #expect(try await !isTrusted(client, by: root, "-purpose", "sslserver"))
-            try Certificates.generateAuthority(certificate: path("other_cert.pem"), key: path("other_key.pem"))
+            try Certificates.generateCA(certificate: path("other_cert.pem"), key: path("other_key.pem"))
             #expect(try await !isTrusted(server, by: path("other_cert.pem")))
             #expect(try await !isTrusted(client, by: server))
         }
@@ -69,7 +69,7 @@ struct CertificatesTests {
         try await withFiles { path in
             let end = Date(timeIntervalSinceNow: -3_600)
             try Certificates.generateClient(
-                authority: .init(certificate: path("ca_cert.pem"), key: path("ca_key.pem")), certificate: path("old_cert.pem"),
+                ca: .init(certificate: path("ca_cert.pem"), key: path("ca_key.pem")), certificate: path("old_cert.pem"),
                 key: path("old_key.pem"), validity: .seconds(-3_600))
             let dates = try await openssl("x509", "-in", path("old_cert.pem"), "-noout", "-dates").map(date)
             try #require(dates.count == 2)
@@ -121,7 +121,7 @@ struct CertificatesTests {
     func programs() async throws {
         try await withFiles { path in
             try Certificates.generateProgram(
-                authority: .init(certificate: path("ca_cert.pem"), key: path("ca_key.pem")), certificate: path("app.pem"),
+                ca: .init(certificate: path("ca_cert.pem"), key: path("ca_key.pem")), certificate: path("app.pem"),
                 key: path("app.key"))
             #expect(try await isTrusted(path("app.pem"), by: path("ca_cert.pem"), "-purpose", "sslclient"))
             #expect(try await !isTrusted(path("app.pem"), by: path("ca_cert.pem"), "-purpose", "sslserver"))
@@ -151,22 +151,22 @@ struct CertificatesTests {
     @Test("certificates: nothing is overwritten unless it is asked for")
     func overwriting() async throws {
         try await withFiles { path in
-            let authority = AgentConfiguration.KeyPair(certificate: path("ca_cert.pem"), key: path("ca_key.pem"))
-            let before = try String(contentsOfFile: authority.key, encoding: .utf8)
-            #expect(throws: CertificateError.exists(path: authority.certificate)) {
-                try Certificates.generateAuthority(certificate: authority.certificate, key: authority.key)
+            let ca = AgentConfiguration.KeyPair(certificate: path("ca_cert.pem"), key: path("ca_key.pem"))
+            let before = try String(contentsOfFile: ca.key, encoding: .utf8)
+            #expect(throws: CertificateError.exists(path: ca.certificate)) {
+                try Certificates.generateCA(certificate: ca.certificate, key: ca.key)
             }
             // One of the two is enough, and the other is not written either.
-            #expect(throws: CertificateError.exists(path: authority.key)) {
-                try Certificates.generateAuthority(certificate: path("new.pem"), key: authority.key)
+            #expect(throws: CertificateError.exists(path: ca.key)) {
+                try Certificates.generateCA(certificate: path("new.pem"), key: ca.key)
             }
             #expect(!FileManager.default.fileExists(atPath: path("new.pem")))
-            #expect(try String(contentsOfFile: authority.key, encoding: .utf8) == before)
+            #expect(try String(contentsOfFile: ca.key, encoding: .utf8) == before)
 
             try Certificates.generateClient(
-                authority: authority, certificate: path("client_cert.pem"), key: path("client_key.pem"), force: true)
+                ca: ca, certificate: path("client_cert.pem"), key: path("client_key.pem"), force: true)
             #expect(try mode(path("client_key.pem")) == 0o600)
-            #expect(try await isTrusted(path("client_cert.pem"), by: authority.certificate))
+            #expect(try await isTrusted(path("client_cert.pem"), by: ca.certificate))
             #expect(try FileManager.default.contentsOfDirectory(atPath: path("")).allSatisfy { !$0.hasSuffix(".new") })
         }
     }
@@ -177,7 +177,7 @@ struct CertificatesTests {
             func generate(_ certificate: String, _ key: String, _ hosts: [String] = ["127.0.0.1"]) -> String {
                 do {
                     try Certificates.generateServer(
-                        hosts: hosts, authority: .init(certificate: path(certificate), key: path(key)), certificate: path("x.pem"),
+                        hosts: hosts, ca: .init(certificate: path(certificate), key: path(key)), certificate: path("x.pem"),
                         key: path("x.key"))
                     return "made"
                 } catch {

@@ -111,7 +111,7 @@ struct ConfigurationTests {
         #expect(configuration.gossip.disableSegmentationOffload)
         let server = AgentConfiguration.KeyPair(certificate: "s.pem", key: "s.key")
         let client = AgentConfiguration.KeyPair(certificate: "c.pem", key: "c.key")
-        #expect(configuration.gossip.security == .mutual(server: server, authority: "ca.pem", client: client))
+        #expect(configuration.gossip.security == .mutual(server: server, ca: "ca.pem", client: client))
         #expect(configuration.admin.socketPath == "/run/patina.sock")
         #expect(configuration.log.format == .json && !configuration.log.colors)
         #expect(configuration.warnings.isEmpty)
@@ -177,14 +177,14 @@ struct ConfigurationTests {
         ("plaintext = true", nil),
         ("", "gossip has neither TLS nor plaintext: add [gossip.tls] with cert_file, key_file and ca_file, "),
         (files, "unknown key gossip.cert_file, which looks like a security setting: did you mean gossip.tls.cert_file?"),
-        ("plaintext = true\n[gossip.tls]\n\(files)\n\(authority)", "gossip.plaintext = true contradicts [gossip.tls]; remove one of them"),
-        ("[gossip.tls]\n\(files)\n\(authority)", nil),
+        ("plaintext = true\n[gossip.tls]\n\(files)\n\(ca)", "gossip.plaintext = true contradicts [gossip.tls]; remove one of them"),
+        ("[gossip.tls]\n\(files)\n\(ca)", nil),
         ("[gossip.tls]\n\(files)\ninsecure = true", nil),
         ("[gossip.tls]\n\(files)", "[gossip.tls] has no ca_file to verify peers with: add it, or set insecure = true to skip verification"),
         ("[gossip.tls]\nkey_file = 'b'", "the required key gossip.tls.cert_file is missing; add it under [gossip.tls], for example: "),
-        ("[gossip.tls]\n\(files)\n\(authority)\n[gossip.tls.client]\n\(files)", nil),
+        ("[gossip.tls]\n\(files)\n\(ca)\n[gossip.tls.client]\n\(files)", nil),
         (
-            "[gossip.tls]\n\(files)\n\(authority)\n[gossip.tls.client]\ncert_file = 'd'",
+            "[gossip.tls]\n\(files)\n\(ca)\n[gossip.tls.client]\ncert_file = 'd'",
             "the required key gossip.tls.client.key_file is missing; add it under [gossip.tls.client], for example: "
         ),
         (
@@ -193,7 +193,7 @@ struct ConfigurationTests {
         ),
     ]
     private static let files = "cert_file = 'a'\nkey_file = 'b'"
-    private static let authority = "ca_file = 'c'"
+    private static let ca = "ca_file = 'c'"
 
     @Test("configuration: the rules of TLS", arguments: securityRules.indices)
     func security(index: Int) {
@@ -411,7 +411,7 @@ struct ConfigurationTests {
                 "DB__PATH": "/a.db", "API__BIND_ADDR": "[::1]:1", "GOSSIP__BIND_ADDR": "127.0.0.1:2", "GOSSIP__TLS__CERT_FILE": "c",
                 "GOSSIP__TLS__KEY_FILE": "k", "GOSSIP__TLS__INSECURE": "true",
             ])
-        #expect(configuration.gossip.security == .server(.init(certificate: "c", key: "k"), authority: nil))
+        #expect(configuration.gossip.security == .server(.init(certificate: "c", key: "k"), ca: nil))
     }
 
     @Test("configuration: a bad value from the environment names the variable")

@@ -134,13 +134,13 @@ struct LiveAgentTests {
     @Test("live: what is written at one agent is read at another, over mutual TLS")
     func twoAgents() async throws {
         try await withTemporaryDirectory { directory in
-            let authority = AgentConfiguration.KeyPair(certificate: "\(directory)/ca.pem", key: "\(directory)/ca.key")
+            let ca = AgentConfiguration.KeyPair(certificate: "\(directory)/ca.pem", key: "\(directory)/ca.key")
             let server = AgentConfiguration.KeyPair(certificate: "\(directory)/s.pem", key: "\(directory)/s.key")
             let client = AgentConfiguration.KeyPair(certificate: "\(directory)/c.pem", key: "\(directory)/c.key")
-            try Certificates.generateAuthority(certificate: authority.certificate, key: authority.key)
-            try Certificates.generateServer(hosts: ["127.0.0.1"], authority: authority, certificate: server.certificate, key: server.key)
-            try Certificates.generateClient(authority: authority, certificate: client.certificate, key: client.key)
-            let security = AgentConfiguration.Security.mutual(server: server, authority: authority.certificate, client: client)
+            try Certificates.generateCA(certificate: ca.certificate, key: ca.key)
+            try Certificates.generateServer(hosts: ["127.0.0.1"], ca: ca, certificate: server.certificate, key: server.key)
+            try Certificates.generateClient(ca: ca, certificate: client.certificate, key: client.key)
+            let security = AgentConfiguration.Security.mutual(server: server, ca: ca.certificate, client: client)
             let first = try configuration(directory, name: "a", security: security)
             try await withAgent(first) { addresses in
                 var second = try configuration(directory, name: "b", security: security)
@@ -180,7 +180,7 @@ struct LiveAgentTests {
             #expect(bad.hasPrefix("db.schema_paths: \(directory)/bad.sql:"))
 
             var certificates = try configuration(directory)
-            certificates.gossip.security = .server(.init(certificate: "\(directory)/no.pem", key: "\(directory)/no.key"), authority: nil)
+            certificates.gossip.security = .server(.init(certificate: "\(directory)/no.pem", key: "\(directory)/no.key"), ca: nil)
             let unreadable = await failure(certificates)
             #expect(unreadable.hasPrefix("gossip.tls: \(directory)/no.pem: "))
 

@@ -163,7 +163,7 @@ import Testing
             ("authorization.bearer = 's'", "token = 't'", true), ("authorization.bearer = 's'", "tables = true", true),
             ("tokens_file = 't.toml'", "", false),
         ])
-    func tables(api: String, metrics: String, isTold: Bool) throws {
-        #expect(try parse("\(api)\n[telemetry.prometheus]\naddr = '0.0.0.0:9090'\n\(metrics)").exportsTableMetrics == isTold)
+    func tables(api: String, metrics: String, logsProgress: Bool) throws {
+        #expect(try parse("\(api)\n[telemetry.prometheus]\naddr = '0.0.0.0:9090'\n\(metrics)").exportsTableMetrics == logsProgress)
     }
 }

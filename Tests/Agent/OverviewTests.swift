@@ -26,7 +26,7 @@ import Testing
         var report = HostReport(
             MemberReport(Member(record: record, incarnation: 0, state: state, roundTrip: .milliseconds(12), attributes: attributes)))
         var condition = NodeHealth()
-        (condition.build, condition.freeBytes, report.toldAt) = ("0.1.0", 40 << 30, now)
+        (condition.build, condition.freeBytes, report.reportedAt) = ("0.1.0", 40 << 30, now)
         change(&condition)
         (report.condition, report.isSelf, report.member.since, report.lastHeard) = (condition, number == 1, now - 300_000, now - 310_000)
         return report
@@ -85,7 +85,7 @@ import Testing
             return StatusText(view, width: nil, showsAll: false).lines.filter { $0.contains("snapshot") }
         }
         #expect(told() == [])
-        status.copy = IncomingSnapshot(giver: Address(ipv4: 0x0A00_0002, port: 4_001), databaseBytes: 4 << 30, bytes: 300 << 20)
+        status.copy = IncomingSnapshot(sender: Address(ipv4: 0x0A00_0002, port: 4_001), databaseBytes: 4 << 30, bytes: 300 << 20)
         #expect(told() == ["This host is receiving a snapshot from host-2: 300 MiB so far, of a database of 4.0 GiB."])
         status.copy?.isInstalling = true
         #expect(told() == ["This host is installing a snapshot from host-2 (300 MiB). Local transactions wait until that is done."])
@@ -181,7 +181,7 @@ import Testing
             ($0.build, $0.behind, $0.missingVersions, $0.freeBytes) = (evil, .seconds(Int64.max), .max, .max)
             $0.healthProblems = [HealthProblem(.other, evil, since: .max), HealthProblem(.behind, evil, since: .min)]
         }
-        host.toldAt = .min
+        host.reportedAt = .min
         for (others, showsAll) in [(0, false), (0, true), (40, false)] {
             let view = Self.overview([Self.host(1), host] + (0..<others).map { Self.host($0 + 3) })
             let text = StatusText(view, width: 80, showsAll: showsAll).lines.joined()

@@ -78,10 +78,10 @@ struct SecurityWarningTests {
         let other = AgentConfiguration.KeyPair(certificate: "d", key: "e")
         let client = "client = { cert_file = 'd', key_file = 'e' }"
         for (lines, expected) in [
-            ("", .mutual(server: own, authority: "c", client: own)), (client, .mutual(server: own, authority: "c", client: other)),
-            ("insecure = true", .mutual(server: own, authority: "c", client: own)),
-            ("verify_client = true", .mutual(server: own, authority: "c", client: own)),
-            ("verify_client = false", .server(own, authority: "c")),
+            ("", .mutual(server: own, ca: "c", client: own)), (client, .mutual(server: own, ca: "c", client: other)),
+            ("insecure = true", .mutual(server: own, ca: "c", client: own)),
+            ("verify_client = true", .mutual(server: own, ca: "c", client: own)),
+            ("verify_client = false", .server(own, ca: "c")),
         ] as [(String, AgentConfiguration.Security)] {
             #expect(try parse(gossip: "[gossip.tls]\n\(Self.tls)\n\(lines)").gossip.security == expected, "\(lines)")
         }

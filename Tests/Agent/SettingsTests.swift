@@ -39,6 +39,6 @@ import Testing
         let configuration = try AgentConfiguration.parse(lines.joined(separator: "\n"), file: "sample.toml")
         #expect(configuration.warnings == [])
         #expect(configuration.gossip.region == "ams")
-        #expect(configuration.api.tls?.authority == "/etc/patina/ca_cert.pem")
+        #expect(configuration.api.tls?.ca == "/etc/patina/ca_cert.pem")
     }
 }

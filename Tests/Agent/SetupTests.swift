@@ -8,11 +8,11 @@ struct SetupTests {
     private static let address = Address(ipv4: 0x0A00_0002, port: 4_001)
 
     private func invitation() throws -> Invitation {
-        let authority = try Certificates.makeAuthority()
-        let signer = try Certificates.Signer(authority, of: .init(certificate: "certificate", key: "key"))
+        let ca = try Certificates.makeCA()
+        let signer = try Certificates.Signer(ca, of: .init(certificate: "certificate", key: "key"))
         return Invitation(
             address: Self.address, bootstrap: ["10.0.0.1:4001", "seed.internal"],
-            member: try Certificates.makeMember(at: Self.address, by: signer), authorities: authority.certificate)
+            member: try Certificates.makeMember(at: Self.address, by: signer), caCertificates: ca.certificate)
     }
 
     private func refusal(_ text: String, now: Int = 0) -> String {
@@ -37,12 +37,12 @@ struct SetupTests {
     @Test("invitations: parts that do not belong together, an ended certificate and a later format are named")
     func mixed() throws {
         let (one, other) = (try invitation(), try invitation())
-        func text(key: [UInt8], authorities: [UInt8]) -> String {
+        func text(key: [UInt8], caCertificates: [UInt8]) -> String {
             let member = Certificates.Issued(certificate: one.member.certificate, key: key)
-            return Invitation(address: one.address, bootstrap: [], member: member, authorities: authorities).text
+            return Invitation(address: one.address, bootstrap: [], member: member, caCertificates: caCertificates).text
         }
-        #expect(refusal(text(key: other.member.key, authorities: one.authorities)).contains("its key"))
-        #expect(refusal(text(key: one.member.key, authorities: other.authorities)).contains("is not signed by"))
+        #expect(refusal(text(key: other.member.key, caCertificates: one.caCertificates)).contains("its key"))
+        #expect(refusal(text(key: one.member.key, caCertificates: other.caCertificates)).contains("is not signed by"))
         #expect(refusal(one.text.replacing("address 10.0.0.2", with: "address 10.0.0.3")).contains("not for 10.0.0.3"))
         #expect(refusal(one.text.replacing("10.0.0.2:4001", with: "10.0.0.2:0")).contains("no address"))
         #expect(refusal(one.text.replacing("\n", with: " ")).contains("joined"))
@@ -52,7 +52,7 @@ struct SetupTests {
 
     @Test("authorities: of two certificates in one file, that of the key signs")
     func twoAuthorities() throws {
-        let (old, new) = (try Certificates.makeAuthority(), try Certificates.makeAuthority())
+        let (old, new) = (try Certificates.makeCA(), try Certificates.makeCA())
         let both = Certificates.Issued(certificate: old.certificate + new.certificate, key: new.key)
         let signer = try Certificates.Signer(both, of: .init(certificate: "certificate", key: "key"))
         let member = try X509Certificate(pem: Certificates.makeMember(at: Self.address, by: signer).certificate)
@@ -75,7 +75,7 @@ struct SetupTests {
             """
         let changed = try AgentConfiguration.parse(try #require(member.text(changing: former)), file: "config.toml")
         #expect(changed.gossip.bind == Self.address && changed.gossip.bootstrap == ["10.0.0.1:4001"] && changed.gossip.region == "ams")
-        #expect(changed.gossip.security == .mutual(server: member.member, authority: "/a \"b\"/ca_cert.pem", client: member.member))
+        #expect(changed.gossip.security == .mutual(server: member.member, ca: "/a \"b\"/ca_cert.pem", client: member.member))
         #expect(changed.api.bind == [Address(ipv4: 0x7F00_0001, port: 8_080)])
         #expect(member.text(changing: "gossip = { addr = \"127.0.0.1:4001\", plaintext = true }") == nil)
     }

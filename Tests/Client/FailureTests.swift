@@ -117,10 +117,10 @@ struct FailureTests {
 
     private func untrusted(_ statements: [Statement]) async throws -> String {
         try await withTemporaryDirectory { directory in
-            let authority = AgentConfiguration.KeyPair(certificate: "\(directory)/ca.pem", key: "\(directory)/ca.key")
+            let ca = AgentConfiguration.KeyPair(certificate: "\(directory)/ca.pem", key: "\(directory)/ca.key")
             let files = TLSKeyFiles(certificate: "\(directory)/own.pem", key: "\(directory)/own.key")
-            try Certificates.generateAuthority(certificate: authority.certificate, key: authority.key)
-            try Certificates.generateServer(hosts: ["127.0.0.1"], authority: authority, certificate: files.certificate, key: files.key)
+            try Certificates.generateCA(certificate: ca.certificate, key: ca.key)
+            try Certificates.generateServer(hosts: ["127.0.0.1"], ca: ca, certificate: files.certificate, key: files.key)
             let server = WebServer(handler: Nobody(), identity: try ServerIdentity(.init(server: files)), loop: .shared, logger: .silent)
             var client = try AgentClient("https://\(try server.start(on: loopback))")
             // Who waits for another attempt is cancelled.

@@ -85,13 +85,13 @@ import Testing
     func secure() async throws {
         try await withTemporaryDirectory { directory in
             let names = ["ca", "server"].map { ("\(directory)/\($0).pem", "\(directory)/\($0).key") }
-            let authority = AgentConfiguration.KeyPair(certificate: names[0].0, key: names[0].1)
-            try Certificates.generateAuthority(certificate: authority.certificate, key: authority.key)
-            try Certificates.generateServer(hosts: ["127.0.0.1"], authority: authority, certificate: names[1].0, key: names[1].1)
+            let ca = AgentConfiguration.KeyPair(certificate: names[0].0, key: names[0].1)
+            try Certificates.generateCA(certificate: ca.certificate, key: ca.key)
+            try Certificates.generateServer(hosts: ["127.0.0.1"], ca: ca, certificate: names[1].0, key: names[1].1)
             let identity = try ServerIdentity(.init(server: TLSKeyFiles(certificate: names[1].0, key: names[1].1)))
             try await withServer(identity) { server in
                 let url = "https://\(try server.start(on: loopback))"
-                let members = try await AgentClient(url, tls: TLSOptions(authority: authority.certificate)).health().members
+                let members = try await AgentClient(url, tls: TLSOptions(authority: ca.certificate)).health().members
                 #expect(members == 3)
                 do {
                     _ = try await AgentClient(url).health()

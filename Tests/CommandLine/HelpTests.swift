@@ -53,8 +53,8 @@ import Testing
 
     @Test("help: subcommands are listed under their titles, except with clap's rules")
     func sections() throws {
-        func help(_ manner: Manner) throws -> String {
-            guard case .show(let text) = try Sectioned.parse(["--help"], columns: 80, manner: manner) else { return "" }
+        func help(_ style: ParsingStyle) throws -> String {
+            guard case .show(let text) = try Sectioned.parse(["--help"], columns: 80, style: style) else { return "" }
             return text
         }
         let (start, reset) = ("  start                   Start.\n", "  reset                   Reset.\n")

@@ -105,7 +105,7 @@ import Testing
     func clap() throws {
         func outcome(_ words: String...) -> String {
             do {
-                switch try Sample.parse(words, columns: 80, manner: .clap(name: "other", version: "other 9")) {
+                switch try Sample.parse(words, columns: 80, style: .clap(name: "other", version: "other 9")) {
                 case .show(let text): return text
                 case .run(let command): return (command as? Fetch).map { "\($0.count) \($0.global.configurationPath)" } ?? "runs"
                 }

@@ -103,7 +103,7 @@ import Testing
             let idle = open("/dev/null", O_RDONLY | O_CLOEXEC)
             var asked = 0
             acceptor.ceiling = idle + 1
-            acceptor.makeRoom = {
+            acceptor.makeSpace = {
                 asked += 1
                 // The first time, the number is in use again before the connection gets it.
                 return asked == 1 || (asked == 2 && close(idle) == 0)

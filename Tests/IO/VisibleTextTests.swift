@@ -11,10 +11,10 @@ import Testing
             ("\u{9B}31m\u{85}", "\\u{9b}31m\\u{85}"),
             ("a\u{202E}b\u{2066}\u{2028}", "a\\u{202e}b\\u{2066}\\u{2028}"), ("a\tb\nc\r\nd\re", "a\\u{9}b\\u{a}c\\u{d}\\u{a}d\\u{d}e"),
         ])
-    func visible(text: String, shown: String) { #expect(VisibleText.shown(text) == shown) }
+    func visible(text: String, shown: String) { #expect(VisibleText.escaped(text) == shown) }
 
     @Test("visible text: lines may stay, and JSON stays JSON")
     func forms() {
-        #expect(VisibleText.shown("a\tb\nc\r\nd\re\u{1B}", as: .json, keepsLines: true) == "a\tb\nc\r\nd\\u000de\\u001b")
+        #expect(VisibleText.escaped("a\tb\nc\r\nd\re\u{1B}", as: .json, keepsLines: true) == "a\tb\nc\r\nd\\u000de\\u001b")
     }
 }

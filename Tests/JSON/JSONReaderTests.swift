@@ -70,11 +70,11 @@ struct JSONReaderTests {
         let wanted = JSONValue.members(("größe", .array([.integer(1), .string("😀")])))
         for bytes in [Array((mark + text).utf8)] + [true, false].map({ Self.utf16(mark + text, isLittleEndian: $0) }) {
             #expect(try JSONValue(json: bytes) == wanted)
-            #expect(JSONReader.mistake(in: bytes) == nil)
+            #expect(JSONReader.syntaxError(in: bytes) == nil)
             #expect(try StatementDecoder.statements(Self.utf16(mark + "[\"SELECT 1\"]", isLittleEndian: true)) == [Statement("SELECT 1")])
         }
         // Where a mistake is does not depend on it.
-        let mistakes = [Array((mark + "[1,tru]").utf8), Self.utf16(mark + "[1,tru]", isLittleEndian: true)].map(JSONReader.mistake)
+        let mistakes = [Array((mark + "[1,tru]").utf8), Self.utf16(mark + "[1,tru]", isLittleEndian: true)].map(JSONReader.syntaxError)
         #expect(mistakes.map { $0?.column } == [4, 4])
     }
 
@@ -84,7 +84,7 @@ struct JSONReaderTests {
         let odd = Self.utf16("[1]", isLittleEndian: true) + [0]
         let long = Self.utf16("\"" + String(repeating: "a", count: 2 << 20) + "\"", isLittleEndian: false)
         for bytes in [half, odd, long] {
-            #expect(JSONReader.mistake(in: bytes)?.reason.contains("save it as UTF-8") == true, "\(bytes.prefix(8))")
+            #expect(JSONReader.syntaxError(in: bytes)?.reason.contains("save it as UTF-8") == true, "\(bytes.prefix(8))")
         }
     }
 

@@ -176,22 +176,22 @@ import Testing
     }
 
     @Test("live verdict: a machine that was late, or dropped something, is named; one that was not is not")
-    func shortcomings() {
+    func unusableReasons() {
         var report = RelayReport()
         for _ in 0..<98 { report.delayError.record(.microseconds(300)) }
-        #expect(report.shortcomings(.milliseconds(1)) == [])
+        #expect(report.unusableReasons(.milliseconds(1)) == [])
         for _ in 0..<2 { report.delayError.record(.milliseconds(3)) }
-        #expect(report.shortcomings(.milliseconds(1)).count == 1)
-        #expect(report.shortcomings(.milliseconds(4)) == [])
+        #expect(report.unusableReasons(.milliseconds(1)).count == 1)
+        #expect(report.unusableReasons(.milliseconds(4)) == [])
         // Without a bound the judge decides, and with one the bound does.
-        #expect(report.shortcomings(nil) == [])
-        #expect(report.shortcomings(nil, judged: ["late"]) == ["the machine could not keep up: late"])
-        #expect(report.shortcomings(.milliseconds(4), judged: ["late"]) == [])
+        #expect(report.unusableReasons(nil) == [])
+        #expect(report.unusableReasons(nil, effects: ["late"]) == ["the machine could not keep up: late"])
+        #expect(report.unusableReasons(.milliseconds(4), effects: ["late"]) == [])
         report.socketDrops = 5
         report.overflow = 6
         report.refused = 7
-        let reasons = report.shortcomings(.milliseconds(4))
-        #expect(reasons.count == 3 && report.shortcomings(nil) == reasons)
+        let reasons = report.unusableReasons(.milliseconds(4))
+        #expect(reasons.count == 3 && report.unusableReasons(nil) == reasons)
         for number in ["5", "6", "7"] { #expect(reasons.contains { $0.contains("\(number) datagrams") }) }
     }
 }

@@ -133,7 +133,7 @@ import Testing
     }
 
     @Test("own rows: a host that has a new name takes back what stands under the old one, unless another host has that now")
-    func formerNames() async throws {
+    func previousNames() async throws {
         try await withDefinitions { path in
             let first = try RegisteredHost(path: path, host: "old")
             await first.registry.open()

@@ -261,9 +261,9 @@ import Testing
 
     @Test("checker metric: bounds on both sides")
     func metric() {
-        #expect(MetricBound.judge(5, atMost: 5_000, atLeast: 5_000).valid)
-        #expect(!MetricBound.judge(5.001, atMost: 5_000, atLeast: nil).valid)
-        #expect(!MetricBound.judge(4.999, atMost: nil, atLeast: 5_000).valid)
-        #expect(MetricBound.judge(4.999, atMost: nil, atLeast: 5_000).detail == "4.999 is less than 5.0")
+        #expect(MetricBound.evaluate(5, atMost: 5_000, atLeast: 5_000).valid)
+        #expect(!MetricBound.evaluate(5.001, atMost: 5_000, atLeast: nil).valid)
+        #expect(!MetricBound.evaluate(4.999, atMost: nil, atLeast: 5_000).valid)
+        #expect(MetricBound.evaluate(4.999, atMost: nil, atLeast: 5_000).detail == "4.999 is less than 5.0")
     }
 }

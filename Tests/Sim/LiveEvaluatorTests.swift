@@ -50,10 +50,10 @@ import Testing
         var evidence = LiveEvidence(scenario: simulation.scenario, seed: 3, faults: simulation.faults, zero: .zero)
         let crash = try #require(simulation.faults.occurrences.first { $0.action is CrashAction })
         for log in logs.take() {
-            let number = evidence.lives.count { $0.node == log.host } + 1
+            let number = evidence.processes.count { $0.node == log.host } + 1
             let isKilled = log.host == 1 && number == 1
-            evidence.lives.append(
-                LiveEvidence.Life(node: log.host, number: number, log: .bytes(log.bytes), ended: isKilled ? crash.start : nil))
+            evidence.processes.append(
+                LiveEvidence.AgentProcess(node: log.host, number: number, log: .bytes(log.bytes), ended: isKilled ? crash.start : nil))
         }
         evidence.tables = simulation.hosts.map { _ in .rows(simulation.scenario.tables.map { _ in [] }) }
         evidence.verification = simulation.hosts.map { _ in [] }
@@ -61,13 +61,13 @@ import Testing
     }
 
     private static func result(_ name: String, of evidence: LiveEvidence) throws -> SimulationReport.CheckResult {
-        try #require(LiveEvaluator(evidence).judge().report.checks.first { $0.name.hasPrefix(name) })
+        try #require(LiveEvaluator(evidence).evaluate().report.checks.first { $0.name.hasPrefix(name) })
     }
 
     @Test("live judge: recordings of a simulated run give the numbers of that run")
     func sameNumbers() throws {
         let (report, evidence) = try Self.recorded()
-        let verdict = LiveEvaluator(evidence).judge().report
+        let verdict = LiveEvaluator(evidence).evaluate().report
         let groups = ["propagation.", "coverage.", "membership.", "broadcast.", "sync.", "limits.", "faults"]
         let compared = report.metrics.filter { metric in groups.contains { metric.name.hasPrefix($0) } }
         #expect(compared.count > 25)
@@ -81,7 +81,7 @@ import Testing
     @Test("live judge: conditions are true of the same occurrences and latencies as in the simulated run")
     func conditions() throws {
         let (report, evidence) = try Self.recorded()
-        let verdict = LiveEvaluator(evidence).judge().report
+        let verdict = LiveEvaluator(evidence).evaluate().report
         let conditional = report.checks.filter { $0.name.contains("where") }
         #expect(conditional.count == 3)
         for check in conditional { #expect(verdict.checks.first { $0.name == check.name } == check) }
@@ -104,7 +104,7 @@ import Testing
         simulation.startRecording()
         _ = simulation.run()
         let simulated = passages(try #require(simulation.referee.recorder).messages.elements)
-        let recorder = LiveEvaluator(try Self.recorded().evidence).judge().recorder
+        let recorder = LiveEvaluator(try Self.recorded().evidence).evaluate().recorder
         let recorded = passages(recorder.messages.elements)
         #expect(recorded.count > 500)
         #expect(recorded.isSubset(of: simulated), "\(recorded.subtracting(simulated).prefix(3))")
@@ -117,7 +117,7 @@ import Testing
 
     @Test("live judge: a run that is as it should be holds, and says which checks it could not judge")
     func holds() throws {
-        let report = LiveEvaluator(try Self.recorded().evidence).judge().report
+        let report = LiveEvaluator(try Self.recorded().evidence).evaluate().report
         #expect(report.valid, "\(report.checks.filter { !$0.valid })")
         // The evidence has no acknowledged writes.
         #expect(report.checks.filter { !$0.isJudged }.map(\.name) == ["always no-acked-write-lost", "always matches-oracle"])
@@ -127,7 +127,7 @@ import Testing
     @Test("live judge: an acknowledged version that an agent lacks is lost")
     func lostWrite() throws {
         var evidence = try Self.recorded().evidence
-        let actor = try #require(LiveEvaluator(evidence).lives.first).actor
+        let actor = try #require(LiveEvaluator(evidence).processes.first).actor
         evidence.acknowledged.append(LiveEvidence.Acknowledged(node: 0, actor: actor, version: 1_000_000, rows: []))
         let result = try Self.result("always no-acked-write-lost", of: evidence)
         #expect(!result.valid)
@@ -148,7 +148,7 @@ import Testing
     @Test("live judge: a row that nobody deleted must be there, unless nobody knows whether it was written")
     func lostRow() throws {
         var evidence = try Self.recorded().evidence
-        let actor = try #require(LiveEvaluator(evidence).lives.first).actor
+        let actor = try #require(LiveEvaluator(evidence).processes.first).actor
         let row = RowWrite(table: 0, key: 77, number: 5, kind: .upsert(columns: 1))
         evidence.acknowledged.append(LiveEvidence.Acknowledged(node: 0, actor: actor, version: 1, rows: [row]))
         #expect(try Self.result("always no-acked-write-lost", of: evidence).detail.contains("key 77"))
@@ -180,14 +180,14 @@ import Testing
         broken.incidents = ["node:1 exited with code 1"]
         #expect(try !Self.result("agents run", of: broken).valid)
         broken = evidence
-        broken.lives[0].log = .bytes([])
+        broken.processes[0].log = .bytes([])
         #expect(try !Self.result("recordings replay", of: broken).valid)
     }
 
     @Test("live judge: a node that does not do again what it did is found")
     func otherEffects() throws {
         var evidence = try Self.recorded().evidence
-        guard case .bytes(let bytes) = evidence.lives[2].log else {
+        guard case .bytes(let bytes) = evidence.processes[2].log else {
             Issue.record("the third life has no recording")
             return
         }
@@ -211,7 +211,7 @@ import Testing
             _ = writer.append(step.event, now: step.now, effects: effects)
         }
         writer.finish(.shutdown)
-        evidence.lives[2].log = .bytes(writer.take())
+        evidence.processes[2].log = .bytes(writer.take())
         let result = try Self.result("recordings replay", of: evidence)
         #expect(changed && !result.valid)
         #expect(result.detail.contains("node:2"), "\(result.detail)")
@@ -223,10 +223,10 @@ import Testing
         evidence.pauses = [LiveEvidence.Pause(node: 2, from: .zero + .seconds(9), to: .zero + .seconds(10))]
         evidence.network.lost = 3
         evidence.network.firstLoss = .zero + .seconds(1)
-        let judge = LiveEvaluator(evidence)
-        let report = judge.judge().report
+        let evaluator = LiveEvaluator(evidence)
+        let report = evaluator.evaluate().report
         #expect(report.metric("network.datagrams_lost") == 3)
-        #expect(judge.agents[2].lastStalled == .zero + .seconds(10))
-        #expect(judge.recorder.changes.contains { $0.node == 2 && $0.state == .paused })
+        #expect(evaluator.agents[2].lastStalled == .zero + .seconds(10))
+        #expect(evaluator.recorder.changes.contains { $0.node == 2 && $0.state == .paused })
     }
 }

@@ -110,7 +110,7 @@ import Testing
     }
 
     @Test("own SQL: a rule is not evaluated without writes, nor at rest while nodes differ")
-    func unjudged() throws {
+    func unevaluated() throws {
         #expect(try run(Self.harmless).checks[0].detail == "not evaluated: nothing was written")
         let result = try run(Self.insertion + Self.forever + Self.harmless).checks[0]
         #expect(!result.isJudged && result.detail.contains("do not have the same versions"))

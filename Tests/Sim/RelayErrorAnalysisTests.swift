@@ -21,17 +21,17 @@ import Testing
         _ = simulation.run()
         var logs = try #require(simulation.nodeLogs)
         var evidence = LiveEvidence(scenario: simulation.scenario, seed: 3, faults: simulation.faults, zero: .zero)
-        evidence.lives = logs.take().map { LiveEvidence.Life(node: $0.host, number: 1, log: .bytes($0.bytes), ended: nil) }
+        evidence.processes = logs.take().map { LiveEvidence.AgentProcess(node: $0.host, number: 1, log: .bytes($0.bytes), ended: nil) }
         evidence.tables = simulation.hosts.map { _ in nil }
         return evidence
     }
 
     /// As if the relay had passed every message on so late, and so long before its node was handed it.
     private static func late(_ evidence: LiveEvidence, by error: Duration, waiting: Duration = .zero) -> LiveEvidence {
-        let judge = LiveEvaluator(evidence)
-        _ = judge.judge()
+        let evaluator = LiveEvaluator(evidence)
+        _ = evaluator.evaluate()
         var evidence = evidence
-        let arrivals = judge.timings.messages.compactMap { each in each.arrival.map { ($0, each.from, each.to) } }
+        let arrivals = evaluator.timings.messages.compactMap { each in each.arrival.map { ($0, each.from, each.to) } }
         for (at, from, to) in arrivals.sorted(by: <) {
             evidence.passes.record(from: from, to: to, at: Instant(nanoseconds: at) - waiting, error: error)
             evidence.delayError.record(error)
@@ -47,17 +47,17 @@ import Testing
         evidence.scenario = try scenario(checks)
         for _ in 0..<1_000 { evidence.delayError.record(usual) }
         evidence.delayError.record(once)
-        return LiveEvaluator(evidence).judge()
+        return LiveEvaluator(evidence).evaluate()
     }
 
     @Test("live error: what the relay added at each hop is taken out, and the figures as measured stay")
     func corrected() throws {
-        let verdict = LiveEvaluator(Self.late(try Self.recorded(nodes: 8), by: .milliseconds(9))).judge()
+        let verdict = LiveEvaluator(Self.late(try Self.recorded(nodes: 8), by: .milliseconds(9))).evaluate()
         let measured = try #require(verdict.report.metric("propagation.undisturbed.p99_ms"))
         let corrected = try #require(verdict.report.metric("live.corrected.undisturbed.p99_ms"))
         // Two hops at least, of which a millisecond each is left, and the disk.
         #expect(measured > 20 && (2..<6).contains(corrected), "\(measured), \(corrected)")
-        #expect(verdict.shortcomings.contains { $0.contains("propagation.undisturbed.p50_ms") })
+        #expect(verdict.unusableReasons.contains { $0.contains("propagation.undisturbed.p50_ms") })
         let settled = try #require(verdict.metrics.distribution("propagation.settled"))
         #expect(settled.count > 0 && verdict.metrics.distribution("live.corrected.settled")?.count == settled.count)
         #expect(verdict.metrics.distribution("live.corrected.settled")?.buckets != settled.buckets)
@@ -65,8 +65,8 @@ import Testing
 
     @Test("live error: a relay that is more than a millisecond late and changes no answer leaves the run usable")
     func harmless() throws {
-        let verdict = LiveEvaluator(Self.late(try Self.recorded(), by: .microseconds(1_500))).judge()
-        #expect(verdict.shortcomings == [] && verdict.report.valid)
+        let verdict = LiveEvaluator(Self.late(try Self.recorded(), by: .microseconds(1_500))).evaluate()
+        #expect(verdict.unusableReasons == [] && verdict.report.valid)
         let measured = try #require(verdict.report.metric("propagation.undisturbed.p50_ms"))
         #expect(abs(measured - (verdict.report.metric("live.corrected.undisturbed.p50_ms") ?? 0) - 1.5) < 0.2)
     }
@@ -75,14 +75,14 @@ import Testing
     func starved() throws {
         var evidence = try Self.recorded()
         let verdict = try Self.verdict("", of: evidence, usual: .milliseconds(30))
-        #expect(verdict.report.valid && verdict.shortcomings.count == 1)
+        #expect(verdict.report.valid && verdict.unusableReasons.count == 1)
         evidence = Self.late(evidence, by: .zero, waiting: .milliseconds(4))
-        let judge = LiveEvaluator(evidence)
-        #expect(abs((judge.judge().report.metric("live.pickup.p50_ms") ?? 0) - 4) < 0.1)
-        #expect(judge.errorAnalysis.starvation(measured: Histogram(), judge.timings, areProcessorsScarce: true) == [])
-        for _ in 0..<100 { judge.timings.pickups.record(.milliseconds(30)) }
-        #expect(judge.errorAnalysis.starvation(measured: Histogram(), judge.timings, areProcessorsScarce: true).count == 1)
-        #expect(judge.errorAnalysis.starvation(measured: Histogram(), judge.timings, areProcessorsScarce: false) == [])
+        let evaluator = LiveEvaluator(evidence)
+        #expect(abs((evaluator.evaluate().report.metric("live.pickup.p50_ms") ?? 0) - 4) < 0.1)
+        #expect(evaluator.errorAnalysis.starvation(measured: Histogram(), evaluator.timings, areProcessorsScarce: true) == [])
+        for _ in 0..<100 { evaluator.timings.pickups.record(.milliseconds(30)) }
+        #expect(evaluator.errorAnalysis.starvation(measured: Histogram(), evaluator.timings, areProcessorsScarce: true).count == 1)
+        #expect(evaluator.errorAnalysis.starvation(measured: Histogram(), evaluator.timings, areProcessorsScarce: false) == [])
     }
 
     @Test(
@@ -94,7 +94,7 @@ import Testing
         // The median is 10 to 11 ms.
         let check = "[[check]]\nmetric = \"propagation.undisturbed.p50_ms\"\n\(bound)\n"
         let verdict = try Self.verdict(check, of: try Self.recorded(), usual: .milliseconds(1))
-        #expect(verdict.shortcomings.count == (isInDoubt ? 1 : 0))
+        #expect(verdict.unusableReasons.count == (isInDoubt ? 1 : 0))
         #expect(verdict.report.checks.count { $0.name.hasPrefix("metric") } == 1)
     }
 
@@ -105,7 +105,7 @@ import Testing
         for (bound, isInDoubt) in [(9, true), (2, false)] {
             let check = "[[check]]\nmetric = \"propagation.undisturbed.p50_ms\"\nat_most = \(bound)\n"
             let verdict = try Self.verdict(check, of: evidence)
-            let isSaid = verdict.shortcomings.contains { $0.contains("may have decided") }
+            let isSaid = verdict.unusableReasons.contains { $0.contains("may have decided") }
             #expect(!verdict.report.valid && isSaid == isInDoubt, "at most \(bound)")
         }
     }
@@ -115,11 +115,11 @@ import Testing
         let evidence = try Self.recorded()
         let check = "[[check]]\neventually = \"caught-up\"\nafter = \"cut.end\"\nwithin = \"1ms\"\n"
         let punctual = try Self.verdict(check, of: evidence, once: .milliseconds(1))
-        #expect(!punctual.report.valid && punctual.shortcomings == [])
+        #expect(!punctual.report.valid && punctual.unusableReasons == [])
         let late = try Self.verdict(check, of: evidence, once: .seconds(2))
-        #expect(!late.report.valid && late.shortcomings.count == 1 && late.shortcomings[0].contains("eventually caught-up"))
+        #expect(!late.report.valid && late.unusableReasons.count == 1 && late.unusableReasons[0].contains("eventually caught-up"))
         let certain = check + "[[check]]\nmetric = \"propagation.count\"\nat_most = 1\n"
-        #expect(try Self.verdict(certain, of: evidence, once: .seconds(2)).shortcomings == [])
+        #expect(try Self.verdict(certain, of: evidence, once: .seconds(2)).unusableReasons == [])
     }
 
     @Test("live error: a deadline that ends with the run is in doubt when the relay may have taken a tenth of its time")
@@ -142,7 +142,7 @@ import Testing
         let evidence = try Self.recorded()
         let check = "[[check]]\nnever = \"suspected\"\n"
         let punctual = try Self.verdict(check, of: evidence, once: .milliseconds(10))
-        #expect(!punctual.report.valid && punctual.shortcomings == [])
-        #expect(try Self.verdict(check, of: evidence, once: .milliseconds(60)).shortcomings.count == 1)
+        #expect(!punctual.report.valid && punctual.unusableReasons == [])
+        #expect(try Self.verdict(check, of: evidence, once: .milliseconds(60)).unusableReasons.count == 1)
     }
 }

@@ -94,18 +94,18 @@ private func temporaryFile(_ text: String) throws -> String {
     }
 
     @Test("swarm: checks that were not evaluated are counted, with the lowest seed, also over shards")
-    func unjudged() throws {
+    func unevaluated() throws {
         let check = "[[check]]\nmetric = \"propagation.p99_ms\"\nat_most = 5\n"
         let idle = "format = 1\nname = \"idle\"\nabout = \"No write.\"\n[run]\nduration = \"1s\"\n[topology]\nnodes = 2\n" + check
-        for (text, runsUnjudged) in [(idle, UInt64(3)), (idle + "[[check]]\nnever = \"malformed-input\"\n", 0)] {
+        for (text, unevaluatedRuns) in [(idle, UInt64(3)), (idle + "[[check]]\nnever = \"malformed-input\"\n", 0)] {
             var command = SwarmCommand(file: try temporaryFile(text), count: 3, jobs: 1)
             let parts = try [UInt64(2), 1].map { number in
                 command.shard = (number, 2)
                 return try SwarmReport(json: try command.run { _ in }.json)
             }
             let report = try SwarmReport.merge(parts)
-            #expect(report.valid && report.runsUnjudged == runsUnjudged)
-            #expect(report.unjudged.map { [$0.seeds, $0.seed] } == [[3, 1]])
+            #expect(report.valid && report.unevaluatedRuns == unevaluatedRuns)
+            #expect(report.unevaluated.map { [$0.seeds, $0.seed] } == [[3, 1]])
         }
     }
 

@@ -33,7 +33,7 @@ import Testing
         #expect(try runner.failures([(.open, 0, 0), (.open, 0, 1)]) == [false, false])
         let points = [Explanation.Point(step: 0, at: .zero)]
         let explanation = Explanation(
-            scenario: "", seed: 1, check: "", objection: "", witness: nil, candidates: [], open: points, calm: points, faults: [],
+            scenario: "", seed: 1, check: "", checkDetail: "", witness: nil, candidates: [], open: points, calm: points, faults: [],
             cost: runner.cost, reproduction: "")
         #expect(explanation.lines.contains { $0.contains("2 of them were abandoned") })
         #expect(explanation.json.contains("\"futures_given_up\": 2"))

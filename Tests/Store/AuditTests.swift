@@ -121,10 +121,10 @@ import Testing
     }
     // MARK: What a node cannot know
 
-    private func doubts(_ store: Store, about row: AuditedRow) throws -> [AuditUncertainty] {
+    private func uncertainRows(_ store: Store, about row: AuditedRow) throws -> [AuditUncertainty] {
         var question = AuditQuestion(table: try survey(store).table, shape: try survey(store).shape)
         question.keys = [AuditQuestion.Key(key: row.key, needs: row.marks)]
-        return try answer(store, question).doubts.map(\.reason)
+        return try answer(store, question).uncertainRows.map(\.reason)
     }
 
     private func repair(_ store: Store, _ wanted: AuditedRow) throws -> AuditResult {
@@ -147,13 +147,13 @@ import Testing
             }
             let kept = try row(keeper, PackedKey.encode([schema.contains("TEXT PRIMARY") ? .text("1") : .integer(1)]))
             #expect(kept.isThere && kept.cells.count == 2)
-            #expect(try doubts(dropper, about: kept) == [.dropped], "\(narrow)")
-            #expect(try doubts(keeper, about: kept) == [], "\(narrow)")
+            #expect(try uncertainRows(dropper, about: kept) == [.dropped], "\(narrow)")
+            #expect(try uncertainRows(keeper, about: kept) == [], "\(narrow)")
             #expect(try repair(dropper, kept) == .unproven(.dropped), "\(narrow)")
             // What was written since is known there like anywhere else.
             dropper.take(try keeper.run("INSERT INTO t VALUES (3, 'three', 3)").chunks)
             let new = try row(keeper, PackedKey.encode([schema.contains("TEXT PRIMARY") ? .text("3") : .integer(3)]))
-            #expect(try doubts(dropper, about: new) == [])
+            #expect(try uncertainRows(dropper, about: new) == [])
             try writeForeign(dropper, "DELETE FROM t WHERE id = 3")
             #expect(try repair(dropper, new) == .repaired(nil))
             #expect(try dropper.verify() == [])
@@ -175,7 +175,7 @@ import Testing
         }
         let key = PackedKey.encode([.integer(1)])
         #expect(try row(dropper, key).cells.map(\.value).contains(.text("first")))
-        #expect(try doubts(dropper, about: row(keeper, key)) == [.dropped])
+        #expect(try uncertainRows(dropper, about: row(keeper, key)) == [.dropped])
     }
 
     @Test(
@@ -207,13 +207,13 @@ import Testing
         let old = try row(stores[1], PackedKey.encode([.integer(1)]))
         #expect(old.isThere)
         #expect(try row(stores[0], old.key).causalLength == 0, "nothing is known of it")
-        #expect(try doubts(stores[0], about: old) == [.forgotten])
+        #expect(try uncertainRows(stores[0], about: old) == [.forgotten])
         #expect(try repair(stores[0], old) == .unproven(.forgotten))
         // A row that was written after the last deletion that was forgotten can only have been lost.
         stores[1].take(try stores[0].run("INSERT INTO t VALUES (3, 'three', 3)").chunks)
         try writeForeign(stores[0], "DELETE FROM t WHERE id = 3")
         let new = try row(stores[1], PackedKey.encode([.integer(3)]))
-        #expect(try doubts(stores[0], about: new) == [])
+        #expect(try uncertainRows(stores[0], about: new) == [])
         #expect(try repair(stores[0], new) == .repaired(nil))
         // Nor does a row that was inserted anew take anything of its former life.
         try stores[0].run("INSERT INTO t VALUES (1, 'again', 1)")

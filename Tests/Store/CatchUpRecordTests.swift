@@ -114,7 +114,7 @@ import Testing
         let reader = try story.store.makeReader()
         defer { reader.close() }
         guard case .answer(let answer)? = reader.execute(.audit(.examine(question))).auditResult else { throw StoreError.closed }
-        #expect(answer.doubts.map(\.reason) == (age > 50 ? [.forgotten] : []))
+        #expect(answer.uncertainRows.map(\.reason) == (age > 50 ? [.forgotten] : []))
         let absent = AuditedRow(key: key, causalLength: 0, cells: [], sentinel: nil)
         #expect(
             try RowRepairer(replica: story.store.replica).repair("t", present: absent.stamp, row, story.store)

@@ -195,7 +195,7 @@ struct DroppedColumnTests {
             try auditor.row(PackedKey.encode([.text(Array("b".utf8))]), of: AuditedTable(table), withOrigins: true))
         let here = try #require(
             try RowAuditor(clocks: late.clocks).row(there.key, of: AuditedTable(table), withOrigins: true))
-        #expect(try AuditEvidence(table, late.clocks).doubt(about: here, madeOf: there.marks) == nil)
+        #expect(try AuditEvidence(table, late.clocks).uncertainty(about: here, madeOf: there.marks) == nil)
         for store in [dropper, keeper, late, newcomer] { try store.expectSound() }
     }
 

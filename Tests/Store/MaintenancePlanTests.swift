@@ -25,7 +25,7 @@ import Testing
             now = now + .seconds(2)
         }
         plan = MaintenancePlan(configuration, now: start)
-        plan.failed(.upkeep, now: start)
+        plan.failed(.schemaWork, now: start)
         plan.needsUpkeep()
         #expect(plan.earliest == start + .seconds(1))
     }
@@ -76,11 +76,11 @@ import Testing
         var plan = plan()
         plan.needsUpkeep()
         let step7 = plan.next(now: start)
-        #expect(step7 == .upkeep)
-        plan.done(.upkeep, hasMore: true, now: start)
+        #expect(step7 == .schemaWork)
+        plan.done(.schemaWork, hasMore: true, now: start)
         let step8 = plan.next(now: start)
-        #expect(step8 == .upkeep)
-        plan.done(.upkeep, hasMore: false, now: start)
+        #expect(step8 == .schemaWork)
+        plan.done(.schemaWork, hasMore: false, now: start)
         let step9 = plan.next(now: start)
         #expect(step9 == nil)
     }
@@ -90,14 +90,14 @@ import Testing
         var plan = plan()
         plan.needsUpkeep()
         let first = plan.next(now: start)
-        #expect(first == .upkeep)
-        plan.failed(.upkeep, now: start)
+        #expect(first == .schemaWork)
+        plan.failed(.schemaWork, now: start)
         plan.needsUpkeep()
         #expect(plan.earliest == start + .seconds(60))
         let soon = plan.next(now: start + .seconds(59))
         #expect(soon == nil)
         let later = plan.next(now: start + .seconds(60))
-        #expect(later == .upkeep)
+        #expect(later == .schemaWork)
     }
 
     @Test("maintenance plan: a long log is asked for once, and again when it has grown by a quarter")

@@ -168,7 +168,7 @@ struct PauseTests {
         try spy(on: reader)
         reader.take(try origin.run("INSERT INTO t VALUES (1, 'poison'), (2, 'good')").chunks)
         let mend = try origin.run("UPDATE t SET v = 'mended' WHERE id = 1")
-        #expect(refusals(reader, mend.chunks).map(\.cause) == [.noRoomToWait])
+        #expect(refusals(reader, mend.chunks).map(\.cause) == [.deferralLimit])
         #expect(try spread(reader).isOverflown && settle(reader, harness) == [])
         reader.take(try #require(try origin.resume("t")).chunks)
         #expect(try settle(reader, harness) == StoreUpdate(mayAcceptRefused: true).encoded)

@@ -17,9 +17,9 @@ import Testing
         var options = writer.options
         (options.identity, options.limits.waitingVersions) = (harness.actor(2), 0)
         let reader = try Store(.memory(name: "\(harness.name)-reader"), options: options)
-        _ = try reader.applySchema([SchemaFile(path: "s", text: cause == .noRoomToWait ? Self.items : Self.items + Self.jobs)])
+        _ = try reader.applySchema([SchemaFile(path: "s", text: cause == .deferralLimit ? Self.items : Self.items + Self.jobs)])
         let inserted = try writer.run("INSERT INTO jobs VALUES (1, 0)").chunks
-        if cause != .noRoomToWait { reader.take(inserted) }
+        if cause != .deferralLimit { reader.take(inserted) }
         if cause == .forgottenDeletion {
             try reader.run("DELETE FROM jobs")
             harness.clock.nanoseconds += 100_000_000_000
@@ -39,7 +39,7 @@ import Testing
 
     @Test(
         "version groups: a refused version takes the reduced and empty versions with it, and not the independent ones (cause)",
-        arguments: [.noRoomToWait, .forgottenDeletion, .other] as [RefusedChunk.Cause])
+        arguments: [.deferralLimit, .forgottenDeletion, .other] as [RefusedChunk.Cause])
     func withheld(cause: RefusedChunk.Cause) throws {
         let (writer, reader) = try stores(StoreHarness("group-\(cause)"), cause)
         defer { for store in [writer, reader] { store.close() } }

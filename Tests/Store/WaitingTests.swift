@@ -158,7 +158,7 @@ struct WaitingTests {
         #expect(try reader.finishUpkeep() == [])
         let chunks = try (1...5).map { try writer.run("INSERT INTO u VALUES (\($0), 1)").chunks[0] }
         guard case .applied(_, let refused) = reader.perform(.apply(chunks: chunks, empties: [])) else { throw StoreError.closed }
-        #expect(refused.map(\.cause) == [.noRoomToWait, .noRoomToWait, .noRoomToWait])
+        #expect(refused.map(\.cause) == [.deferralLimit, .deferralLimit, .deferralLimit])
         #expect(reader.waitingReason == "unknown table u")
         try apply(reader, Self.new)
         #expect(try reader.upkeep().update.mayAcceptRefused)

@@ -37,26 +37,26 @@ struct SavedTextTests {
         #expect(try SavedText.decode(Array("a\u{FEFF}b".utf8)) == "a\u{FEFF}b")
     }
 
-    private func mistake(_ bytes: [UInt8]) throws -> SavedText.Mistake {
-        try #require(throws: SavedText.Mistake.self) { try SavedText.decode(bytes) }
+    private func decodingError(_ bytes: [UInt8]) throws -> SavedText.DecodingError {
+        try #require(throws: SavedText.DecodingError.self) { try SavedText.decode(bytes) }
     }
 
     @Test("text: what is no text is named with its place and a way out")
     func mistakes() throws {
-        let latin = try mistake(Array("a\r\né M".utf8) + [0xFC] + Array("ller".utf8))
+        let latin = try decodingError(Array("a\r\né M".utf8) + [0xFC] + Array("ller".utf8))
         #expect((latin.line, latin.column) == (2, 4))
         #expect(latin.reason.contains("0xFC") && latin.reason.contains("Windows-1252") && latin.reason.contains("'ü'"))
-        #expect(try mistake([0x93, 0x61, 0x94]).reason.contains("'“'"))
-        #expect(!(try mistake([0x61, 0x81]).reason.contains("Windows-1252")))
+        #expect(try decodingError([0x93, 0x61, 0x94]).reason.contains("'“'"))
+        #expect(!(try decodingError([0x61, 0x81]).reason.contains("Windows-1252")))
         // Cut off within a character.
-        #expect(try mistake([0x61, 0xF0, 0x9F]).column == 2)
-        let zero = try mistake(Array("a\nbc\0d".utf8))
+        #expect(try decodingError([0x61, 0xF0, 0x9F]).column == 2)
+        let zero = try decodingError(Array("a\nbc\0d".utf8))
         #expect((zero.line, zero.column) == (2, 3))
         #expect(zero.reason.contains("NUL"))
-        #expect(try mistake([0xFF, 0xFE, 0, 0, 0x61, 0, 0, 0]).reason.contains("UTF-32"))
+        #expect(try decodingError([0xFF, 0xFE, 0, 0, 0x61, 0, 0, 0]).reason.contains("UTF-32"))
         // Half a surrogate pair, and half a unit.
-        #expect(try mistake([0xFF, 0xFE, 0x61, 0, 0x0A, 0, 0x62, 0, 0x3C, 0xD8]).line == 2)
-        #expect(try mistake([0xFF, 0xFE, 0x61, 0, 0x62]).reason.contains("corrupted"))
+        #expect(try decodingError([0xFF, 0xFE, 0x61, 0, 0x0A, 0, 0x62, 0, 0x3C, 0xD8]).line == 2)
+        #expect(try decodingError([0xFF, 0xFE, 0x61, 0, 0x62]).reason.contains("corrupted"))
     }
 
     @Test("text: whatever the bytes, there is an answer")

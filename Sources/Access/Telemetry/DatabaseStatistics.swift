@@ -54,8 +54,8 @@ package struct DatabaseStatistics: Hashable, Sendable {
     /// Memory used by subscription results.
     package var resultBytes: UInt64 = 0
     /// The number of clients subscribed to a table's updates, and to the feed of all changes.
-    package var tableFollowers = 0
-    package var changeFollowers = 0
+    package var tableSubscribers = 0
+    package var changeSubscribers = 0
 
     package init() {}
 }

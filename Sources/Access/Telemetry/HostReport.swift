@@ -11,7 +11,7 @@ package struct HostReport: Hashable, Sendable {
     /// last problems, and never includes `HealthProblem.Kind.cutOff`.
     package var condition: NodeHealth?
     /// When the report arrived, in milliseconds since 1970 on this node's clock. Members report only when something changes.
-    package var toldAt: Int64?
+    package var reportedAt: Int64?
     /// The member's replication lag over the last two minutes, by origin of the writes; empty if it has not been reported.
     package var lags: [ArrivalLag] = []
     /// Local node only: the writes received since it started, by region.

@@ -2,7 +2,7 @@ import PatinaProtocol
 
 /// The progress of a snapshot transfer that this node is receiving (`docs/internals/snapshot-transfer.md`).
 package struct IncomingSnapshot: Hashable, Sendable {
-    package let giver: Address
+    package let sender: Address
     /// The size of the sender's database. Indexes are not transferred, so the snapshot is usually smaller; its size is not known in
     /// advance.
     package let databaseBytes: UInt64
@@ -11,7 +11,7 @@ package struct IncomingSnapshot: Hashable, Sendable {
     /// The transfer is complete, and local transactions are blocked while the snapshot is installed.
     package var isInstalling = false
 
-    package init(giver: Address, databaseBytes: UInt64, bytes: UInt64) {
-        (self.giver, self.databaseBytes, self.bytes) = (giver, databaseBytes, bytes)
+    package init(sender: Address, databaseBytes: UInt64, bytes: UInt64) {
+        (self.sender, self.databaseBytes, self.bytes) = (sender, databaseBytes, bytes)
     }
 }

@@ -80,10 +80,10 @@ extension AdminService {
 
     func setCluster(_ cluster: UInt16, in dialect: Dialect) async -> [AdminResponse] {
         await administering { node throws(StoreError) in
-            let former = node.cluster
+            let previous = node.cluster
             try await node.setCluster(cluster)
             guard dialect == .patina else { return [.success] }
-            let words = former == cluster ? "this node stays in cluster \(cluster)" : "this node left cluster \(former) for \(cluster)"
+            let words = previous == cluster ? "this node stays in cluster \(cluster)" : "this node left cluster \(previous) for \(cluster)"
             return [.info("\(words); this persists across restarts"), .success]
         }
     }

@@ -107,14 +107,14 @@ extension AdminService {
                 ("ok", .boolean(isConsistent)), ("in_memory_actors", .integer(Int64(known.actors.count))),
                 ("db_actors", .integer(Int64(stored.actors.count))), ("value_mismatch_actors", list(differing)),
                 ("only_in_memory_actors", list(unstored)), ("only_in_db_actors", list(unknown)))
-            let complaint =
+            let message =
                 switch dialect {
                 case .patina:
                     "the in-memory version bookkeeping differs from the database: run `patina sync reconcile-gaps`, or restart the agent"
                 case .corrosion:
                     "bookie mismatch: value_mismatch=\(differing.count), only_in_memory=\(unstored.count), only_in_db=\(unknown.count)"
                 }
-            return [.json(report), isConsistent ? .success : .failure(complaint, code: .commandFailed)]
+            return [.json(report), isConsistent ? .success : .failure(message, code: .commandFailed)]
         }
     }
 

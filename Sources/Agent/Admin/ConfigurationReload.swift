@@ -11,9 +11,9 @@ final class ConfigurationReload: Sendable {
     private let running: AgentConfiguration
     private let external: Mutex<Address?>
     /// Runs after all files have been reloaded.
-    private let follower = Mutex(Follower())
+    private let completion = Mutex(Completion())
 
-    private struct Follower { var work: @Sendable () -> Void = {} }
+    private struct Completion { var work: @Sendable () -> Void = {} }
 
     /// - Parameter file: nil if the configuration did not come from a file.
     init(file: String?, _ configuration: AgentConfiguration, node: any AgentNode) {
@@ -23,10 +23,10 @@ final class ConfigurationReload: Sendable {
         external = Mutex(configuration.gossip.external)
     }
 
-    func afterwards(_ work: @escaping @Sendable () -> Void) { follower.withLock { $0.work = work } }
+    func afterwards(_ work: @escaping @Sendable () -> Void) { completion.withLock { $0.work = work } }
 
     /// Call after the other files have been reloaded too.
-    func finish() { follower.withLock { $0 }.work() }
+    func finish() { completion.withLock { $0 }.work() }
 
     /// Reloads the file and applies it. This also detects a change of the machine's own address.
     func apply() async -> [AdminResponse] {

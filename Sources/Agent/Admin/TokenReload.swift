@@ -36,14 +36,14 @@ package enum TokenReload {
                 case .log, .success: return .failed("the agent does not support named tokens")
                 }
             }
-        } catch AdminClient.Failure.unreachable(_, let reason) where nobodyListens.contains(reason) {
+        } catch AdminClient.Failure.unreachable(_, let reason) where noListenerReasons.contains(reason) {
             return .absent
         } catch {
             return .failed("\(error)")
         }
     }
 
-    private static let nobodyListens = [ENOENT, ECONNREFUSED].map { SystemError("connect", code: $0).reason }
+    private static let noListenerReasons = [ENOENT, ECONNREFUSED].map { SystemError("connect", code: $0).reason }
 }
 
 extension AdminService {

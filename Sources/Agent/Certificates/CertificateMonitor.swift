@@ -33,24 +33,24 @@ final class CertificateMonitor: Sendable {
         let certificates: [(key: String, path: String)]
         /// The keys and the CA file.
         let others: [String]
-        var authority: String?
+        var ca: String?
         /// Peers verify the certificates, so they must identify a member.
         var areVerified = true
 
         init(_ security: AgentConfiguration.Security) {
             switch security {
             case .plaintext: (certificates, others) = ([], [])
-            case .server(let server, let authority):
+            case .server(let server, let ca):
                 certificates = [("gossip.tls.cert_file", server.certificate)]
-                others = [server.key] + (authority.map { [$0] } ?? [])
-                areVerified = authority != nil
-                self.authority = authority
-            case .mutual(let server, let authority, let client):
+                others = [server.key] + (ca.map { [$0] } ?? [])
+                areVerified = ca != nil
+                self.ca = ca
+            case .mutual(let server, let ca, let client):
                 certificates =
                     [("gossip.tls.cert_file", server.certificate)]
                     + (client.certificate == server.certificate ? [] : [("gossip.tls.client.cert_file", client.certificate)])
-                others = [server.key, client.key, authority]
-                self.authority = authority
+                others = [server.key, client.key, ca]
+                self.ca = ca
             }
         }
 
@@ -70,7 +70,7 @@ final class CertificateMonitor: Sendable {
         var gossip: [String: [UInt8]?]
         /// When each certificate was last warned about, for its expiry and for lacking the member name.
         var warnings: [Certificate: time_t] = [:]
-        var doubts: [Certificate: time_t] = [:]
+        var warnedAt: [Certificate: time_t] = [:]
         var symptoms: [Symptom] = []
     }
 
@@ -97,7 +97,7 @@ final class CertificateMonitor: Sendable {
         self.renewGossip = renewGossip
         gossip = GossipFiles(security)
         state = Monitor(State(gossip: gossip.read()))
-        judge()
+        checkCertificates()
     }
 
     /// Polls the files on a thread of its own until `stop`.
@@ -152,14 +152,14 @@ final class CertificateMonitor: Sendable {
         }
         for change in result.changes { logger.notice("\(change)") }
         for error in result.errors where isAsked || !known.contains(error) { logger.error("\(error)") }
-        judge()
+        checkCertificates()
         return result
     }
 
     /// Cached from the last poll, because this is read far more often than certificates change.
     var symptoms: [Symptom] { state.withLock { $0.symptoms } }
 
-    private func judge() {
+    private func checkCertificates() {
         let found = symptoms(at: time(nil))
         state.withLock { $0.symptoms = found }
     }
@@ -180,7 +180,7 @@ final class CertificateMonitor: Sendable {
 
     /// During a CA rotation the file holds both certificates, so the later expiry counts.
     private func expiringCA(at now: time_t) -> [Symptom] {
-        guard let path = gossip.authority, let pem = state.withLock({ $0.gossip[path] }) ?? nil else { return [] }
+        guard let path = gossip.ca, let pem = state.withLock({ $0.gossip[path] }) ?? nil else { return [] }
         let mark = "-----BEGIN CERTIFICATE-----"
         let ends = String(decoding: pem, as: UTF8.self).split(separator: mark).compactMap { part in
             (try? X509Certificate(pem: Array((mark + part).utf8)))?.expiration
@@ -228,8 +228,8 @@ final class CertificateMonitor: Sendable {
     private func warn(at now: time_t) {
         for certificate in nameless {
             let isDue = state.withLock { state in
-                if let last = state.doubts[certificate], now - last < Limits.repetition { return false }
-                state.doubts[certificate] = now
+                if let last = state.warnedAt[certificate], now - last < Limits.repetition { return false }
+                state.warnedAt[certificate] = now
                 return true
             }
             if isDue { logger.warning("\(Self.advice(certificate))") }

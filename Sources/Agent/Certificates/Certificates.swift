@@ -9,8 +9,8 @@ import PatinaRuntime
 ///
 /// Keys are ECDSA P-384, stored as PKCS #8 in PEM with mode 0600. Subject names, validity periods and file names follow Corrosion.
 public enum Certificates {
-    public static let authorityCertificateFile = "ca_cert.pem"
-    public static let authorityKeyFile = "ca_key.pem"
+    public static let caCertificateFile = "ca_cert.pem"
+    public static let caKeyFile = "ca_key.pem"
     public static let serverCertificateFile = "server_cert.pem"
     public static let serverKeyFile = "server_key.pem"
     public static let clientCertificateFile = "client_cert.pem"
@@ -19,7 +19,7 @@ public enum Certificates {
     public static let programKeyFile = "api_client_key.pem"
 
     /// The validity periods of a CA and of the certificates that it issues.
-    private static let authorityValidity = Duration.seconds(5 * 365 * 86_400)
+    private static let caValidity = Duration.seconds(5 * 365 * 86_400)
     private static let leafValidity = Duration.seconds(365 * 86_400)
     /// Certificates are backdated by this many seconds to allow for clock skew.
     private static let clockTolerance = 3_600
@@ -27,46 +27,46 @@ public enum Certificates {
     /// Creates a CA.
     ///
     /// - Parameter force: overwrite existing files instead of throwing `CertificateError.exists`.
-    public static func generateAuthority(
-        certificate: String = authorityCertificateFile, key: String = authorityKeyFile, force: Bool = false
+    public static func generateCA(
+        certificate: String = caCertificateFile, key: String = caKeyFile, force: Bool = false
     ) throws(CertificateError) {
-        try generate(.authority, as: .init(certificate: certificate, key: key), force: force)
+        try generate(.ca, as: .init(certificate: certificate, key: key), force: force)
     }
 
     /// Creates a node's server certificate.
     ///
     /// - Parameters:
     ///   - hosts: at least one DNS name or IP address. Peers check it against the address that they connect to.
-    ///   - authority: the files that `generateAuthority` wrote.
+    ///   - ca: the files that `generateCA` wrote.
     ///   - validity: counted from now; one year if nil. A negative value creates an expired certificate.
     public static func generateServer(
-        hosts: [String], authority: AgentConfiguration.KeyPair = .init(certificate: authorityCertificateFile, key: authorityKeyFile),
+        hosts: [String], ca: AgentConfiguration.KeyPair = .init(certificate: caCertificateFile, key: caKeyFile),
         certificate: String = serverCertificateFile, key: String = serverKeyFile, validity: Duration? = nil, force: Bool = false
     ) throws(CertificateError) {
-        try generate(.server(hosts: hosts, by: authority), as: .init(certificate: certificate, key: key), validity: validity, force: force)
+        try generate(.server(hosts: hosts, by: ca), as: .init(certificate: certificate, key: key), validity: validity, force: force)
     }
 
     /// Creates a node's client certificate.
     ///
     /// - Parameter validity: counted from now; one year if nil. A negative value creates an expired certificate.
     public static func generateClient(
-        authority: AgentConfiguration.KeyPair = .init(certificate: authorityCertificateFile, key: authorityKeyFile),
+        ca: AgentConfiguration.KeyPair = .init(certificate: caCertificateFile, key: caKeyFile),
         certificate: String = clientCertificateFile, key: String = clientKeyFile, validity: Duration? = nil, force: Bool = false
     ) throws(CertificateError) {
-        try generate(.client(by: authority), as: .init(certificate: certificate, key: key), validity: validity, force: force)
+        try generate(.client(by: ca), as: .init(certificate: certificate, key: key), validity: validity, force: force)
     }
 
     /// Creates a client certificate for the HTTP API. It does not grant cluster membership.
     public static func generateProgram(
-        authority: AgentConfiguration.KeyPair = .init(certificate: authorityCertificateFile, key: authorityKeyFile),
+        ca: AgentConfiguration.KeyPair = .init(certificate: caCertificateFile, key: caKeyFile),
         certificate: String = programCertificateFile, key: String = programKeyFile, force: Bool = false
     ) throws(CertificateError) {
-        try generate(.program(by: authority), as: .init(certificate: certificate, key: key), force: force)
+        try generate(.program(by: ca), as: .init(certificate: certificate, key: key), force: force)
     }
 
     /// The certificate's subject, and the files of the CA that signs it.
     package enum Holder {
-        case authority
+        case ca
         case server(hosts: [String], by: AgentConfiguration.KeyPair)
         case client(by: AgentConfiguration.KeyPair)
         case program(by: AgentConfiguration.KeyPair)
@@ -100,14 +100,14 @@ public enum Certificates {
 
     /// - Returns: also the certificate file of the CA that signed it.
     private static func make(for holder: Holder, validity: Duration?, dialect: Dialect) throws(CertificateError) -> (Issued, String?) {
-        let (leaf, authority): (Leaf, AgentConfiguration.KeyPair)
+        let (leaf, ca): (Leaf, AgentConfiguration.KeyPair)
         switch holder {
-        case .authority: return (try makeAuthority(dialect: dialect), nil)
-        case .server(let hosts, let files): (leaf, authority) = (.server(try names(of: hosts)), files)
-        case .client(let files): (leaf, authority) = (.client, files)
-        case .program(let files): (leaf, authority) = (.program, files)
+        case .ca: return (try makeCA(dialect: dialect), nil)
+        case .server(let hosts, let files): (leaf, ca) = (.server(try names(of: hosts)), files)
+        case .client(let files): (leaf, ca) = (.client, files)
+        case .program(let files): (leaf, ca) = (.program, files)
         }
-        return (try makeLeaf(leaf, by: Signer(authority, dialect: dialect), validity: validity, dialect: dialect), authority.certificate)
+        return (try makeLeaf(leaf, by: Signer(ca, dialect: dialect), validity: validity, dialect: dialect), ca.certificate)
     }
 
     // MARK: Creating
@@ -131,9 +131,9 @@ public enum Certificates {
         case program
     }
 
-    static func makeAuthority(dialect: Dialect = .patina) throws(CertificateError) -> Issued {
-        try issue(authorityCertificateFile) { (key) throws(X509Error) in
-            let made = try make(commonName: "Corrosion Root CA", key, validity: remaining(of: authorityValidity, dialect))
+    static func makeCA(dialect: Dialect = .patina) throws(CertificateError) -> Issued {
+        try issue(caCertificateFile) { (key) throws(X509Error) in
+            let made = try make(commonName: "Corrosion Root CA", key, validity: remaining(of: caValidity, dialect))
             try made.set("basic_constraints", gnutls_x509_crt_set_basic_constraints(made.handle, 1, -1))
             try made.setUsage((dialect == .patina ? GNUTLS_KEY_DIGITAL_SIGNATURE : 0) | GNUTLS_KEY_KEY_CERT_SIGN | GNUTLS_KEY_CRL_SIGN)
             try made.setSubjectKeyIdentifier(of: key)

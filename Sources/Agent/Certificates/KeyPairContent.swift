@@ -16,15 +16,15 @@ struct KeyPairContent {
     let chain: [[UInt8]]
     private let key: [UInt8]
     private let der: Certificates.Issued
-    private let isAuthority: Bool
-    private let authorities: [X509Certificate]
+    private let isCA: Bool
+    private let caCertificates: [X509Certificate]
 
     /// - Parameters:
     ///   - issuers: the certificates from which the chain is built, as PEM.
-    ///   - authorities: CAs whose private keys are never removed from a file.
-    init(_ issued: Certificates.Issued, issuers: [[UInt8]], authorities: [X509Certificate]) throws(X509Error) {
+    ///   - caCertificates: CAs whose private keys are never removed from a file.
+    init(_ issued: Certificates.Issued, issuers: [[UInt8]], caCertificates: [X509Certificate]) throws(X509Error) {
         var last = try X509Certificate(pem: issued.certificate)
-        (key, isAuthority, self.authorities) = (issued.key, last.isAuthority, authorities)
+        (key, isCA, self.caCertificates) = (issued.key, last.isCA, caCertificates)
         der = Certificates.Issued(certificate: try derBytes(of: issued.certificate), key: try derBytes(of: issued.key))
         var chain = [issued.certificate]
         var unused = issuers.compactMap { pem in (try? X509Certificate(pem: pem)).map { (pem: pem, certificate: $0) } }
@@ -51,13 +51,13 @@ struct KeyPairContent {
 
         // A file that bundles the pair stays a bundle, even if the configuration reads only one half from it.
         let certificates = parts.indices.filter { parts[$0].isCertificate }
-        let startsWithOwn = certificates.first.flatMap { try? X509Certificate(pem: parts[$0].bytes) }?.isAuthority == isAuthority
+        let startsWithOwn = certificates.first.flatMap { try? X509Certificate(pem: parts[$0].bytes) }?.isCA == isCA
         if !roles.contains(.trust) {
             if roles.contains(.certificate) || startsWithOwn { replace(certificates, with: chain.flatMap { $0 }) }
         } else if roles.contains(.certificate), let first = certificates.first {
             texts[first] = chain[0] + (startsWithOwn ? [] : texts[first])
         }
-        let keys = parts.indices.filter { parts[$0].isKey && !isOfAuthority(parts[$0].bytes) }
+        let keys = parts.indices.filter { parts[$0].isKey && !isCAKey(parts[$0].bytes) }
         if roles.contains(.key) || !keys.isEmpty {
             // OpenSSL writes the curve of a key into a block before it.
             replace(keys + parts.indices.filter { parts[$0].label == "EC PARAMETERS" }, with: key)
@@ -70,8 +70,8 @@ struct KeyPairContent {
         isDER ? KeyFile.keys(in: old, isDER: true).flatMap { $0 } + der.key : KeyFile.parts(of: old).flatMap(\.bytes) + key
     }
 
-    private func isOfAuthority(_ key: [UInt8]) -> Bool {
+    private func isCAKey(_ key: [UInt8]) -> Bool {
         guard let key = try? X509Key(pem: key) else { return false }
-        return authorities.contains { $0.isAuthority && key.belongs(to: $0) }
+        return caCertificates.contains { $0.isCA && key.belongs(to: $0) }
     }
 }

@@ -50,7 +50,7 @@ struct KeyPairReplacement {
         // A DER file holds only one certificate, and an issuer that is added to the trust file would become trusted.
         if entries.contains(where: { $0.roles.contains(.certificate) && ($0.isDER || $0.file == trust) }) { issuers = [] }
         do throws(X509Error) {
-            content = try KeyPairContent(issued, issuers: issuers, authorities: trusted.compactMap { try? X509Certificate(pem: $0) })
+            content = try KeyPairContent(issued, issuers: issuers, caCertificates: trusted.compactMap { try? X509Certificate(pem: $0) })
         } catch {
             throw .malformed(path: "the new certificate", reason: "\(error)")
         }
@@ -61,7 +61,7 @@ struct KeyPairReplacement {
             entries[place].new = content.replacing(entry.old ?? [], roles: roles, isDER: entry.isDER)
         }
         self.entries = entries
-        for pair in pairs { try check(.serverTLS(certificate: pair.certificate, key: pair.key, authority: nil), naming: pair.certificate) }
+        for pair in pairs { try check(.serverTLS(certificate: pair.certificate, key: pair.key, ca: nil), naming: pair.certificate) }
     }
 
     private static func add(_ path: String, as role: KeyPairContent.Roles, to entries: inout [Entry]) throws(CertificateError) {

@@ -24,7 +24,7 @@ extension Certificates {
             let certificates = blocks.compactMap { try? X509Certificate(pem: $0) }
             let own = KeyFile.key(in: texts.key, isDER: false) { pem in
                 guard let key = try? X509Key(pem: pem) else { return false }
-                return certificates.contains { $0.isAuthority && key.belongs(to: $0) }
+                return certificates.contains { $0.isCA && key.belongs(to: $0) }
             }
             let key = try? X509Key(pem: own)
             if certificates.isEmpty, key != nil || dialect == .patina {
@@ -34,7 +34,7 @@ extension Certificates {
             guard let certificate = certificates.first(where: key.belongs(to:)) else {
                 throw .mismatch(certificate: files.certificate, key: files.key)
             }
-            guard certificate.isAuthority else { throw .malformed(path: files.certificate, reason: "it is not a CA certificate") }
+            guard certificate.isCA else { throw .malformed(path: files.certificate, reason: "it is not a CA certificate") }
             (self.certificate, self.key) = (certificate, key)
         }
     }

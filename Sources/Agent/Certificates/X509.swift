@@ -120,11 +120,11 @@ final class X509Certificate {
     var expiration: time_t { gnutls_x509_crt_get_expiration_time(handle) }
 
     /// Whether it is a CA certificate.
-    var isAuthority: Bool {
+    var isCA: Bool {
         var critical: UInt32 = 0
-        var authority: UInt32 = 0
+        var ca: UInt32 = 0
         var pathLength: CInt = 0
-        return gnutls_x509_crt_get_basic_constraints(handle, &critical, &authority, &pathLength) >= 0 && authority != 0
+        return gnutls_x509_crt_get_basic_constraints(handle, &critical, &ca, &pathLength) >= 0 && ca != 0
     }
 
     /// Whether it names itself as its issuer, as a root CA does.
@@ -136,11 +136,11 @@ final class X509Certificate {
     func names(_ host: String) -> Bool { gnutls_x509_crt_check_hostname(handle, host) != 0 }
 
     /// Whether one of the CAs has signed it, ignoring validity periods.
-    func isSigned(byOneOf authorities: [X509Certificate]) -> Bool {
+    func isSigned(byOneOf caCertificates: [X509Certificate]) -> Bool {
         let flags = GNUTLS_VERIFY_DISABLE_TIME_CHECKS.rawValue | GNUTLS_VERIFY_DISABLE_TRUSTED_TIME_CHECKS.rawValue
-        let handles: [gnutls_x509_crt_t?] = authorities.map(\.handle)
+        let handles: [gnutls_x509_crt_t?] = caCertificates.map(\.handle)
         var status: UInt32 = 0
-        return withExtendedLifetime(authorities) {
+        return withExtendedLifetime(caCertificates) {
             gnutls_x509_crt_verify(handle, handles, UInt32(handles.count), flags, &status) == 0 && status == 0
         }
     }

@@ -109,7 +109,7 @@ public struct AgentConfiguration: Sendable {
     public struct TLS: Hashable, Sendable {
         public var server: KeyPair
         /// The CA that verifies client certificates. The command line also uses it to verify the server.
-        public var authority: String?
+        public var ca: String?
         /// Clients must present a certificate.
         public var verifiesClients = false
 
@@ -165,9 +165,9 @@ public struct AgentConfiguration: Sendable {
         /// Encrypted, but no peer is verified.
         case plaintext
         /// Mutual TLS. `client` is the certificate for outgoing connections.
-        case mutual(server: KeyPair, authority: String, client: KeyPair)
+        case mutual(server: KeyPair, ca: String, client: KeyPair)
         /// Only the accepting side is verified, and without a CA not even that.
-        case server(KeyPair, authority: String?)
+        case server(KeyPair, ca: String?)
     }
 
     /// The paths of a certificate and its key.

@@ -67,7 +67,7 @@ extension AgentConfiguration {
                 }
             throw .unreadable(file: file, reason: reason)
         }
-        do throws(SavedText.Mistake) { return try SavedText.decode(bytes) } catch {
+        do throws(SavedText.DecodingError) { return try SavedText.decode(bytes) } catch {
             throw .unreadable(file: file, reason: error.description)
         }
     }
@@ -100,7 +100,7 @@ extension AgentConfiguration {
         } catch {
             guard purpose == .command else { throw error }
             // A placeholder; no agent starts with it.
-            security = .server(KeyPair(certificate: "", key: ""), authority: "")
+            security = .server(KeyPair(certificate: "", key: ""), ca: "")
         }
         var configuration = AgentConfiguration(
             database: Database(path: path), api: API(bind: bind), gossip: Gossip(bind: gossipBind, security: security))
@@ -123,9 +123,9 @@ extension AgentConfiguration {
     private static func tls(_ reader: ConfigurationReader) throws(ConfigurationError) -> TLS? {
         guard reader.has("api.tls") else { return nil }
         var tls = TLS(server: try keyPair("api.tls", "server", reader))
-        tls.authority = try reader.string("api.tls.ca_file")
+        tls.ca = try reader.string("api.tls.ca_file")
         tls.verifiesClients = try reader.boolean("api.tls.verify_client") ?? false
-        guard !tls.verifiesClients || tls.authority != nil else {
+        guard !tls.verifiesClients || tls.ca != nil else {
             throw reader.missing("api.tls.ca_file", example: "ca_file = \"/etc/patina/ca_cert.pem\" (verify_client = true needs it)")
         }
         return tls
@@ -148,17 +148,17 @@ extension AgentConfiguration {
             return .plaintext
         }
         let server = try keyPair("gossip.tls", "server", reader)
-        let authority = try reader.string("gossip.tls.ca_file")
+        let ca = try reader.string("gossip.tls.ca_file")
         let isInsecure = try reader.boolean("gossip.tls.insecure") ?? false
         let verifiesClients = try reader.boolean("gossip.tls.verify_client")
         var client: KeyPair?
         if reader.has("gossip.tls.client") {
-            guard authority != nil else {
+            guard ca != nil else {
                 throw reader.missing("gossip.tls.ca_file", example: "ca_file = \"/etc/patina/ca_cert.pem\" ([gossip.tls.client] needs it)")
             }
             client = try keyPair("gossip.tls.client", "client", reader)
         }
-        guard let authority else {
+        guard let ca else {
             guard isInsecure else {
                 throw .conflict(
                     reason: "[gossip.tls] has no ca_file to verify peers with: add it, or set insecure = true to skip verification",
@@ -167,11 +167,11 @@ extension AgentConfiguration {
             guard verifiesClients != true else {
                 throw reader.missing("gossip.tls.ca_file", example: "ca_file = \"/etc/patina/ca_cert.pem\" (verify_client = true needs it)")
             }
-            return .server(server, authority: nil)
+            return .server(server, ca: nil)
         }
         // The server certificate serves both roles unless a client certificate is configured.
         return verifiesClients ?? true
-            ? .mutual(server: server, authority: authority, client: client ?? server) : .server(server, authority: authority)
+            ? .mutual(server: server, ca: ca, client: client ?? server) : .server(server, ca: ca)
     }
 
     private static func keyPair(_ section: String, _ name: String, _ reader: ConfigurationReader) throws(ConfigurationError) -> KeyPair {

@@ -67,7 +67,7 @@ public enum SchemaFiles {
             let reason = error.code == EFBIG ? tooLarge : "cannot be read: \(error.reason)"
             throw .unreadableSchema(path: path, reason: "the file \(reason)")
         }
-        do throws(SavedText.Mistake) { return SchemaFile(path: path, text: try SavedText.decode(bytes)) } catch {
+        do throws(SavedText.DecodingError) { return SchemaFile(path: path, text: try SavedText.decode(bytes)) } catch {
             throw .unreadableSchema(path: path, line: error.line, reason: error.reason)
         }
     }

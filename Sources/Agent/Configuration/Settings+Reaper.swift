@@ -54,9 +54,9 @@ struct ReaperTables {
                 return text
             }
             // Environment overrides arrive in lower case, and must not drop the filter that the file sets.
-            let former = tables.firstIndex { $0.name.lowercased() == entry.key.lowercased() }.map { tables.remove(at: $0) }
+            let previous = tables.firstIndex { $0.name.lowercased() == entry.key.lowercased() }.map { tables.remove(at: $0) }
             tables.append(
-                (former?.name ?? entry.key, try text("retention") ?? former?.retention, try text("match_filter") ?? former?.filter))
+                (previous?.name ?? entry.key, try text("retention") ?? previous?.retention, try text("match_filter") ?? previous?.filter))
         }
     }
 

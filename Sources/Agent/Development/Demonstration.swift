@@ -58,13 +58,13 @@ public struct Demonstration: Sendable {
 
     private let cluster: DevelopmentCluster
     /// Receives progress messages.
-    private let say: @Sendable (String) -> Void
+    private let report: @Sendable (String) -> Void
 
     /// - Parameter cluster: at least three agents that run and see each other, with the example schema.
-    public init(_ cluster: DevelopmentCluster, say: @escaping @Sendable (String) -> Void) {
+    public init(_ cluster: DevelopmentCluster, report: @escaping @Sendable (String) -> Void) {
         precondition(cluster.nodes.count >= 3, "the demonstration needs three agents")
         self.cluster = cluster
-        self.say = say
+        self.report = report
     }
 
     /// Runs the whole demonstration. Throws when an agent fails, or when the tables are not equal after 60 s.
@@ -72,18 +72,18 @@ public struct Demonstration: Sendable {
         let nodes = cluster.nodes
         let clients = nodes.map { AgentClient(address: $0.api) }
 
-        say("writing \(Self.timedWrites) rows at \(nodes[0].name), reading each at the \(nodes.count - 1) others")
+        report("writing \(Self.timedWrites) rows at \(nodes[0].name), reading each at the \(nodes.count - 1) others")
         let delays = try await timePropagation(from: clients[0], to: Array(clients.dropFirst())).sorted()
 
         let victim = nodes[nodes.count - 1]
-        say("killing \(victim.name) with SIGKILL, writing \(Self.missedWrites) rows at \(nodes[0].name) and \(nodes[1].name)")
+        report("killing \(victim.name) with SIGKILL, writing \(Self.missedWrites) rows at \(nodes[0].name) and \(nodes[1].name)")
         await cluster.kill(victim)
         for index in 0..<Self.missedWrites {
             let id = Self.timedWrites + index
             _ = try await clients[index % 2].execute([insert(id, "missed", at: nodes[index % 2])])
         }
 
-        say("restarting \(victim.name)")
+        report("restarting \(victim.name)")
         let clock = ContinuousClock()
         let restarted = clock.now
         try await cluster.launch(victim)
@@ -91,7 +91,7 @@ public struct Demonstration: Sendable {
         let answered = clock.now
         let rows = try await waitUntilEqual(clients, since: restarted)
         let catchUp = restarted.duration(to: clock.now)
-        say(
+        report(
             "\(victim.name) answered after \((answered - restarted).inMilliseconds), all \(nodes.count) databases are equal (\(rows) rows) "
                 + "after \(catchUp.inMilliseconds)")
 

@@ -82,32 +82,32 @@ struct DevelopmentLayout: Sendable {
             } ?? "\(root)/schema.sql"
         if schema == nil, !Files.exists(schemaPath) { try write(Self.exampleSchema, to: schemaPath) }
 
-        let authority = try makeAuthority()
+        let ca = try makeCA()
         for node in nodes {
             try Self.makeDirectory(node.directory)
-            try makeCertificates(of: node, authority)
+            try makeCertificates(of: node, ca)
             try write(configurationText(for: node, schema: schemaPath), to: node.configuration)
         }
     }
 
     /// Generates the cluster's CA, unless an earlier run left one.
-    private func makeAuthority() throws(CertificateError) -> AgentConfiguration.KeyPair {
+    private func makeCA() throws(CertificateError) -> AgentConfiguration.KeyPair {
         let pair = AgentConfiguration.KeyPair(
-            certificate: "\(root)/\(Certificates.authorityCertificateFile)", key: "\(root)/\(Certificates.authorityKeyFile)")
+            certificate: "\(root)/\(Certificates.caCertificateFile)", key: "\(root)/\(Certificates.caKeyFile)")
         if !Files.exists(pair.certificate) {
-            try Certificates.generateAuthority(certificate: pair.certificate, key: pair.key)
+            try Certificates.generateCA(certificate: pair.certificate, key: pair.key)
         }
         return pair
     }
 
     /// New certificates at every start: those of an earlier run may have expired.
-    private func makeCertificates(of node: DevelopmentNode, _ authority: AgentConfiguration.KeyPair) throws(CertificateError) {
+    private func makeCertificates(of node: DevelopmentNode, _ ca: AgentConfiguration.KeyPair) throws(CertificateError) {
         let folder = node.directory
         try Certificates.generateServer(
-            hosts: ["127.0.0.1"], authority: authority, certificate: "\(folder)/\(Certificates.serverCertificateFile)",
+            hosts: ["127.0.0.1"], ca: ca, certificate: "\(folder)/\(Certificates.serverCertificateFile)",
             key: "\(folder)/\(Certificates.serverKeyFile)", force: true)
         try Certificates.generateClient(
-            authority: authority, certificate: "\(folder)/\(Certificates.clientCertificateFile)",
+            ca: ca, certificate: "\(folder)/\(Certificates.clientCertificateFile)",
             key: "\(folder)/\(Certificates.clientKeyFile)", force: true)
     }
 

@@ -134,11 +134,11 @@ extension QUICSecurity {
         switch security {
         case .plaintext:
             self = .plaintext
-        case .server(let pair, let authority):
-            self = .serverTLS(certificate: pair.certificate, key: pair.key, authority: authority)
-        case .mutual(let server, let authority, let client):
+        case .server(let pair, let ca):
+            self = .serverTLS(certificate: pair.certificate, key: pair.key, ca: ca)
+        case .mutual(let server, let ca, let client):
             self = .mutualTLS(
-                certificate: server.certificate, key: server.key, authority: authority,
+                certificate: server.certificate, key: server.key, ca: ca,
                 client: QUICKeyPair(certificate: client.certificate, key: client.key))
         }
     }

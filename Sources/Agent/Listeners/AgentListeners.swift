@@ -107,7 +107,7 @@ struct AgentListeners: Sendable {
         guard let tls else { return nil }
         let pair = TLSKeyFiles(certificate: tls.server.certificate, key: tls.server.key)
         do throws(TLSFault) {
-            return try ServerIdentity(.init(server: pair, authority: tls.authority, demandsClients: tls.verifiesClients))
+            return try ServerIdentity(.init(server: pair, ca: tls.ca, demandsClients: tls.verifiesClients))
         } catch {
             throw .configuration(key: "api.tls", reason: error.description)
         }

@@ -74,7 +74,7 @@ extension PrometheusMetric {
         ) { facts in
             [
                 Series("queries", "http", is: facts.metrics.readers.running), Series("subscriptions", "http", is: listeners(facts)),
-                Series("updates", "http", is: facts.database.tableFollowers),
+                Series("updates", "http", is: facts.database.tableSubscribers),
             ]
         },
         PrometheusMetric("corro_api_queries_count", .counter, "queries, including the agent's own", count: { $0.metrics.readers.begun }),

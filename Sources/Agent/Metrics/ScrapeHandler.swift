@@ -53,13 +53,13 @@ final class ScrapeHandler: WebHandler {
 
     func answer(_ request: Request, _ exchange: Exchange) {
         if request.head.hasPath("/health") { return exchange.respond(status: 200, contentType: "text/plain", body: Array("OK".utf8)) }
-        let (hasRoom, begins) = state.withLock { state in
+        let (hasCapacity, begins) = state.withLock { state in
             guard state.waiting.count < Limits.waiting else { return (false, false) }
             state.waiting.append(exchange)
             defer { state.isCollecting = true }
             return (true, !state.isCollecting)
         }
-        if !hasRoom { exchange.respond(Self.text(503, "\(Limits.waiting) scrapes are already waiting: try again later")) }
+        if !hasCapacity { exchange.respond(Self.text(503, "\(Limits.waiting) scrapes are already waiting: try again later")) }
         if begins { Task { await serve() } }
     }
 

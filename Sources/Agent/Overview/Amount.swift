@@ -11,11 +11,11 @@ enum Amount {
     static func size(bytes: Double) -> String {
         var (value, units) = (bytes, ["B", "KiB", "MiB", "GiB", "TiB", "PiB", "EiB"][...])
         while value >= 1_000, units.count > 1 { (value, units) = (value / 1_024, units.dropFirst()) }
-        return "\(units.first == "B" ? "\(whole(value))" : figure(value)) \(units.first ?? "")"
+        return "\(units.first == "B" ? "\(whole(value))" : formatted(value)) \(units.first ?? "")"
     }
 
     /// One decimal below ten, and none above.
-    static func figure(_ value: Double) -> String {
+    static func formatted(_ value: Double) -> String {
         let tenths = whole(value * 10 + 0.5)
         return tenths < 100 ? "\(tenths / 10).\(tenths % 10)" : "\(whole(value + 0.5))"
     }

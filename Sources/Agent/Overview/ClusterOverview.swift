@@ -94,7 +94,7 @@ struct ClusterOverview: Sendable {
 
     private static func describe(_ copy: IncomingSnapshot) -> JSONValue {
         .members(
-            ("from", .string(copy.giver.description)), ("bytes", .unsigned(copy.bytes)), ("database_bytes", .unsigned(copy.databaseBytes)),
+            ("from", .string(copy.sender.description)), ("bytes", .unsigned(copy.bytes)), ("database_bytes", .unsigned(copy.databaseBytes)),
             ("installing", .boolean(copy.isInstalling)))
     }
 

@@ -29,7 +29,7 @@ package struct HostTable {
             Column(title: "host") { $0.text("name") + ($0.isSelf ? " *" : "") }, Column(title: "state") { $0.text("state") },
             Column(title: "since", alignment: .right) { $0.age("since") ?? "" }, Column(title: "address") { $0.text("address") },
             Column(title: "region") { $0.text("region") },
-            Column(title: "RTT ms", alignment: .right) { $0.number("rtt_ms").map(Amount.figure) ?? "" },
+            Column(title: "RTT ms", alignment: .right) { $0.number("rtt_ms").map(Amount.formatted) ?? "" },
             Column(title: "behind", alignment: .right) { $0.behind },
             Column(title: "disk", alignment: .right) { $0.number("disk_free_bytes").map { Amount.size(bytes: $0) } ?? "" },
             Column(title: "build") { $0.text("build") }, Column(title: "actor") { String($0.text("id").prefix(8)) },
@@ -70,14 +70,14 @@ struct OverviewRecord {
         self.now = now
     }
 
-    func text(_ key: String) -> String { VisibleText.shown(json[key]?.string ?? "") }
+    func text(_ key: String) -> String { VisibleText.escaped(json[key]?.string ?? "") }
     func number(_ key: String) -> Double? { json[key]?.number }
     func age(_ key: String) -> String? { number(key).map { Amount.span(seconds: (Double(now) - $0) / 1_000) } }
 
     var isSelf: Bool { json["self"] == .boolean(true) }
     var isPresent: Bool { text("state") == "alive" || text("state") == "suspect" }
     var isStarting: Bool { json["caught_up"] == .boolean(false) }
-    var problems: [String] { (json["problems"]?.array ?? []).map { VisibleText.shown($0["text"]?.string ?? "") } }
+    var problems: [String] { (json["problems"]?.array ?? []).map { VisibleText.escaped($0["text"]?.string ?? "") } }
 
     /// Empty for a host that is down, because its last report is stale.
     var behind: String {

@@ -38,10 +38,10 @@ struct LagMatrix: Sendable {
 
     /// For a cell with several hosts: the median of their medians, and the highest 99th percentile.
     var json: JSONValue {
-        func rows(_ figure: ([ArrivalLag]) -> Duration?) -> JSONValue {
+        func rows(_ statistic: ([ArrivalLag]) -> Duration?) -> JSONValue {
             .array(
                 places.indices.map { source in
-                    .array(places.indices.map { JSONValue.inSeconds(figure(cells[source * places.count + $0])) })
+                    .array(places.indices.map { JSONValue.inSeconds(statistic(cells[source * places.count + $0])) })
                 })
         }
         let medians = rows { $0.isEmpty ? nil : $0.map(\.median).sorted()[$0.count / 2] }

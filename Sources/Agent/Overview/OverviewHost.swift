@@ -82,7 +82,7 @@ struct OverviewHost: Sendable {
             ("region", .maybe(member.attributes.region)), ("address", .string("\(member.record.address)")), ("state", .string(state)),
             ("since", .maybe(report.member.since)), ("rtt_ms", member.roundTrip.map(JSONValue.milliseconds) ?? .null),
             ("self", .boolean(report.isSelf)), ("health", .string(health.rawValue)), ("last_heard", .maybe(report.lastHeard)),
-            ("told_at", .maybe(report.toldAt)), ("build", build.isEmpty ? .null : .string(build)),
+            ("told_at", .maybe(report.reportedAt)), ("build", build.isEmpty ? .null : .string(build)),
             ("caught_up", condition.map { .boolean($0.hasCaughtUp) } ?? .null), ("behind_seconds", .inSeconds(condition?.behind)),
             ("missing_versions", .maybe(condition?.missingVersions)), ("p99_lag", .inSeconds(lag)),
             ("disk_free_bytes", .maybe(condition?.freeBytes)), ("problems", .array(healthProblems.map(JSONValue.healthProblem))))

@@ -29,7 +29,7 @@ extension HostSetup {
                 pairs.append(api.server)
             }
 
-            let intermediates = KeyFile.parts(of: invitation.authorities).map(\.bytes)
+            let intermediates = KeyFile.parts(of: invitation.caCertificates).map(\.bytes)
                 .filter { (try? X509Certificate(pem: $0))?.isSelfIssued == false }
             let replacement = try KeyPairReplacement(invitation.member, for: pairs, issuers: intermediates, trustFile: trustFile)
             let trusted = try CertificateFiles.certificates(in: trustFile).compactMap { try? X509Certificate(pem: $0) }
@@ -40,7 +40,7 @@ extension HostSetup {
             if let api {
                 let files = TLSKeyFiles(certificate: api.server.certificate, key: api.server.key)
                 do throws(TLSFault) {
-                    try ServerIdentity.check(.init(server: files, authority: api.authority), replacing: replacement.files)
+                    try ServerIdentity.check(.init(server: files, ca: api.ca), replacing: replacement.files)
                 } catch {
                     throw KeyPairReplacement.refusal(files.certificate, because: error)
                 }

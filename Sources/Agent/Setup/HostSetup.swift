@@ -46,16 +46,16 @@ package struct HostSetup {
 
     private var folder: String { Files.parent(of: configurationFile) ?? "/" }
     private var isSystemWide: Bool { configurationFile == Self.systemConfiguration }
-    package var authorityKeyFile: String { "\(folder)/\(Certificates.authorityKeyFile)" }
+    package var caKeyFile: String { "\(folder)/\(Certificates.caKeyFile)" }
 
     /// Creates a CA and makes this host the first member.
     package func found(at address: Address) throws -> Outcome {
-        let authority = try Certificates.makeAuthority()
+        let ca = try Certificates.makeCA()
         let signer = try Certificates.Signer(
-            authority, of: .init(certificate: Certificates.authorityCertificateFile, key: authorityKeyFile))
+            ca, of: .init(certificate: Certificates.caCertificateFile, key: caKeyFile))
         let member = try Certificates.makeMember(at: address, by: signer)
         return try setUp(
-            Invitation(address: address, bootstrap: [], member: member, authorities: authority.certificate), key: authority.key)
+            Invitation(address: address, bootstrap: [], member: member, caCertificates: ca.certificate), key: ca.key)
     }
 
     package func join(by invitation: Invitation) throws -> Outcome {
@@ -69,7 +69,7 @@ package struct HostSetup {
     // MARK: Lookups
 
     /// The existing configuration, if it is that of a standalone agent as the package installs it. Throws for any other.
-    private func formerConfiguration() throws -> (bytes: [UInt8], text: String)? {
+    private func previousConfiguration() throws -> (bytes: [UInt8], text: String)? {
         guard Files.exists(configurationFile) else { return nil }
         let gossip = try AgentConfiguration.load(file: configurationFile, environment: [:]).gossip
         guard gossip.security == .plaintext, gossip.bind.isLoopback, gossip.external == nil, gossip.bootstrap.isEmpty else {
@@ -85,8 +85,8 @@ package struct HostSetup {
         return (bytes, try SavedText.decode(bytes))
     }
 
-    private func newConfiguration(_ member: MemberConfiguration, former: String?) throws -> (text: String, AgentConfiguration) {
-        guard let former else {
+    private func newConfiguration(_ member: MemberConfiguration, previous: String?) throws -> (text: String, AgentConfiguration) {
+        guard let previous else {
             let database = database.map(Self.absolute) ?? (isSystemWide ? Self.systemDatabase : "\(folder)/data/state.db")
             let socket = adminSocket.map(Self.absolute) ?? "\(Files.parent(of: database) ?? "")/admin.sock"
             guard socket.utf8.count <= SocketAddress.unixPathLimit else {
@@ -96,7 +96,7 @@ package struct HostSetup {
             let text = member.text(database: database, schema: "\(folder)/schema", api: api ?? Self.defaultAPI, adminSocket: socket)
             return (text, try AgentConfiguration.parse(text, file: configurationFile))
         }
-        guard let text = member.text(changing: former), let changed = try? AgentConfiguration.parse(text, file: configurationFile) else {
+        guard let text = member.text(changing: previous), let changed = try? AgentConfiguration.parse(text, file: configurationFile) else {
             throw SetupError(
                 "\(configurationFile) cannot be edited safely: write [gossip] as a table with one key per line, or move the file away")
         }
@@ -137,7 +137,7 @@ package struct HostSetup {
 
     /// - Parameter key: the CA's private key, on the host that keeps it.
     private func setUp(_ invitation: Invitation, key: [UInt8]?) throws -> Outcome {
-        let former = try formerConfiguration()
+        let previous = try previousConfiguration()
         let bind = listen ?? invitation.address
         guard bind.isUnspecified || bind.isLoopback || bind.isOfThisMachine else {
             throw SetupError(
@@ -145,11 +145,11 @@ package struct HostSetup {
                     + "host's own address with --listen")
         }
         let member = MemberConfiguration(bind: bind, address: invitation.address, bootstrap: invitation.bootstrap, folder: folder)
-        let (text, configuration) = try newConfiguration(member, former: former?.text)
-        let formerFile = configurationFile + ".alone"
+        let (text, configuration) = try newConfiguration(member, previous: previous?.text)
+        let previousFile = configurationFile + ".alone"
         let wanted = [
-            member.authority, member.member.certificate, member.member.key, key.map { _ in authorityKeyFile },
-            former.map { _ in formerFile },
+            member.ca, member.member.certificate, member.member.key, key.map { _ in caKeyFile },
+            previous.map { _ in previousFile },
         ]
         if let taken = wanted.compactMap({ $0 }).first(where: Files.exists) {
             throw SetupError(
@@ -171,8 +171,8 @@ package struct HostSetup {
         do throws(SystemError) {
             try files.folder(folder)
             try files.folder(data, mode: 0o750, owner: account)
-            if let key { try files.file(authorityKeyFile, key, mode: 0o600) }
-            try files.file(member.authority, invitation.authorities)
+            if let key { try files.file(caKeyFile, key, mode: 0o600) }
+            try files.file(member.ca, invitation.caCertificates)
             try files.file(member.member.certificate, invitation.member.certificate)
             // Not readable by the agent's group, which includes applications that read the database.
             try files.file(member.member.key, invitation.member.key, mode: 0o600, owner: account)
@@ -184,8 +184,8 @@ package struct HostSetup {
                 throw SystemError("cannot change the owner of \(data) to \(account.name)")
             }
             // Write the configuration last, because it marks the host as set up.
-            if let former {
-                try files.file(formerFile, former.bytes, mode: 0o600)
+            if let previous {
+                try files.file(previousFile, previous.bytes, mode: 0o600)
                 try Files.renewSecret(configurationFile, with: Array(text.utf8))
             } else {
                 try files.folder("\(folder)/schema")
@@ -202,7 +202,7 @@ package struct HostSetup {
         if existing == nil { outcome.notes.append("created the user \(account.name)") }
         outcome.notes += files.paths.map { "created \($0)" }
         if takesData { outcome.notes.append("changed the owner of \(data) to \(account.name)") }
-        if former != nil { outcome.notes.append("changed [gossip] in \(configurationFile); the previous file is \(formerFile)") }
+        if previous != nil { outcome.notes.append("changed [gossip] in \(configurationFile); the previous file is \(previousFile)") }
         if Files.exists(configuration.database.path) {
             outcome.notes.append("kept \(configuration.database.path): its rows will replicate to the cluster")
         }

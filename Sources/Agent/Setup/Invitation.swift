@@ -12,7 +12,7 @@ package struct Invitation: Hashable {
     let bootstrap: [String]
     let member: Certificates.Issued
     /// The trusted CA certificates, as PEM.
-    let authorities: [UInt8]
+    let caCertificates: [UInt8]
 
     /// The maximum input size. A real invitation has about two kilobytes.
     static let byteLimit = 256 * 1_024
@@ -23,7 +23,7 @@ package struct Invitation: Hashable {
     /// The host's certificate comes before those of the CAs.
     package var text: String {
         let lines = ["\(Self.title) \(Self.format)", "address \(address)"] + bootstrap.map { "bootstrap \($0)" }
-        let blocks = String(decoding: member.key + member.certificate + authorities, as: UTF8.self)
+        let blocks = String(decoding: member.key + member.certificate + caCertificates, as: UTF8.self)
         return lines.joined(separator: "\n") + "\n" + blocks + Self.lastLine
     }
 }
@@ -31,30 +31,30 @@ package struct Invitation: Hashable {
 extension Invitation {
     /// Creates an invitation for a host to the cluster of the agent with this configuration.
     ///
-    /// - Parameter authorityKey: the path of the CA's key; nil for `ca_key.pem` next to the CA certificate.
-    package init(for address: Address, by configuration: AgentConfiguration, authorityKey: String?) throws {
-        let authority: String
+    /// - Parameter caKey: the path of the CA's key; nil for `ca_key.pem` next to the CA certificate.
+    package init(for address: Address, by configuration: AgentConfiguration, caKey: String?) throws {
+        let ca: String
         switch configuration.gossip.security {
-        case .mutual(_, let file, _), .server(_, let file?): authority = file
+        case .mutual(_, let file, _), .server(_, let file?): ca = file
         case .plaintext, .server(_, nil):
             throw SetupError("this host has no CA (gossip.tls.ca_file): `patina init cluster` creates a cluster with one")
         }
-        let key = authorityKey ?? "\(Files.parent(of: authority) ?? "")/\(Certificates.authorityKeyFile)"
+        let key = caKey ?? "\(Files.parent(of: ca) ?? "")/\(Certificates.caKeyFile)"
         guard access(key, R_OK) == 0 else {
             throw SetupError(
                 "cannot read the CA key \(key): \(SystemError("access").reason). Create invitations on the host and as the "
                     + "user that ran `patina init cluster`, or pass --ca-key if the key was moved")
         }
-        let signer = try Certificates.Signer(.init(certificate: authority, key: key))
+        let signer = try Certificates.Signer(.init(certificate: ca, key: key))
         let own = configuration.gossip.external ?? configuration.gossip.bind
         let known = (own.isUnspecified ? [] : [own.description]) + configuration.gossip.bootstrap
         guard !known.isEmpty else {
             throw SetupError("the configuration has no address at which other hosts can reach this one: set gossip.external_addr")
         }
-        let text = String(decoding: try CertificateFiles.certificates(in: authority).joined(), as: UTF8.self)
+        let text = String(decoding: try CertificateFiles.certificates(in: ca).joined(), as: UTF8.self)
         self.init(
             address: address, bootstrap: known.filter { $0 != address.description },
-            member: try Certificates.makeMember(at: address, by: signer), authorities: pemBlocks("CERTIFICATE", in: text).flatMap { $0 })
+            member: try Certificates.makeMember(at: address, by: signer), caCertificates: pemBlocks("CERTIFICATE", in: text).flatMap { $0 })
     }
 
     /// Stops reading at the invitation's last line, so that pasting one needs no end of input.
@@ -71,7 +71,7 @@ extension Invitation {
             }
         }
         let text: String
-        do throws(SavedText.Mistake) { text = try SavedText.decode(bytes) } catch {
+        do throws(SavedText.DecodingError) { text = try SavedText.decode(bytes) } catch {
             throw SetupError("this is not an invitation: \(error)")
         }
         try self.init(text: text)
@@ -112,6 +112,6 @@ extension Invitation {
         }
         self.init(
             address: address, bootstrap: values("bootstrap"), member: .init(certificate: blocks[0], key: key),
-            authorities: blocks.dropFirst().flatMap { $0 })
+            caCertificates: blocks.dropFirst().flatMap { $0 })
     }
 }

@@ -10,7 +10,7 @@ struct MemberConfiguration {
     /// The directory of the certificates.
     let folder: String
 
-    var authority: String { "\(folder)/\(Certificates.authorityCertificateFile)" }
+    var ca: String { "\(folder)/\(Certificates.caCertificateFile)" }
     var member: AgentConfiguration.KeyPair {
         .init(certificate: "\(folder)/\(Certificates.serverCertificateFile)", key: "\(folder)/\(Certificates.serverKeyFile)")
     }
@@ -30,7 +30,7 @@ struct MemberConfiguration {
         [gossip.tls]
         cert_file = \(TOMLText.quote(member.certificate))
         key_file = \(TOMLText.quote(member.key))
-        ca_file = \(TOMLText.quote(authority))
+        ca_file = \(TOMLText.quote(ca))
 
         """
     }
@@ -59,10 +59,10 @@ struct MemberConfiguration {
     }
 
     /// Converts a standalone agent's file, preserving its other settings. Returns nil unless `[gossip]` is written as a table.
-    func text(changing former: String) -> String? {
+    func text(changing previous: String) -> String? {
         var lines: [String] = []
         var (isInGossip, hasGossip) = (false, false)
-        for line in former.split(separator: "\n", omittingEmptySubsequences: false) {
+        for line in previous.split(separator: "\n", omittingEmptySubsequences: false) {
             let code = line.prefix { $0 != "#" }.filter { !$0.isWhitespace }
             if code.hasPrefix("[") { isInGossip = code == "[gossip]" }
             if isInGossip, Self.replacedKeys.contains(code.prefix { $0 != "=" }) { continue }

@@ -57,7 +57,7 @@ package struct TokenFile: Sendable {
             throw TokenError("cannot read the tokens in \(path): \(reason)")
         }
         let text: String
-        do throws(SavedText.Mistake) { text = try SavedText.decode(bytes) } catch { throw TokenError("\(path): \(error)") }
+        do throws(SavedText.DecodingError) { text = try SavedText.decode(bytes) } catch { throw TokenError("\(path): \(error)") }
         return try TokenList(text, file: path)
     }
 

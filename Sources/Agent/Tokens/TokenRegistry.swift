@@ -13,9 +13,9 @@ final class TokenRegistry: TokenSource {
         /// The cached verification result for the one token that matches the salt; nil until that token is presented.
         let verdict: Mutex<Bool?>
 
-        /// - Parameter former: the previous entry of this name. Its open streams continue unless the secret changed or a right was removed.
-        init(_ token: NamedToken, after former: Entry?) {
-            let same = former?.token.verifier == token.verifier ? former : nil
+        /// - Parameter previous: the previous entry of this name. Its open streams continue unless the secret changed or a right was removed.
+        init(_ token: NamedToken, after previous: Entry?) {
+            let same = previous?.token.verifier == token.verifier ? previous : nil
             let lease = same.flatMap { token.rights.covers($0.token.rights) ? $0.lease : nil } ?? TokenLease()
             self.token = token
             self.lease = lease

@@ -6,7 +6,7 @@ final class AgentPool: Sendable {
     static let requestsAtOnce = 64
 
     /// The number of keys with an unknown outcome that are remembered. The oldest are dropped first.
-    static let mostDoubts = 10_000
+    static let maximumInDoubtKeys = 10_000
 
     /// At least one.
     let urls: [AgentURL]
@@ -15,7 +15,7 @@ final class AgentPool: Sendable {
     let writes = RequestLimiter(requestsAtOnce)
     private let known = Monitor((preferred: 0, untyped: Set<Int>(), tlsMismatches: Set<Int>()))
     /// Each key with its insertion order.
-    private let doubts = Monitor((count: 0, keys: [String: Int]()))
+    private let inDoubtKeys = Monitor((count: 0, keys: [String: Int]()))
 
     init(_ urls: [AgentURL]) { self.urls = urls }
 
@@ -37,14 +37,14 @@ final class AgentPool: Sendable {
     }
 
     /// Whether a transaction with the caller's key may have run, and no later response has settled it.
-    func isInDoubt(_ key: String) -> Bool { doubts.withLock { $0.keys[key] != nil } }
+    func isInDoubt(_ key: String) -> Bool { inDoubtKeys.withLock { $0.keys[key] != nil } }
 
     func note(_ key: String, isInDoubt: Bool) {
-        doubts.withLock { doubts in
-            doubts.count += 1
-            doubts.keys[key] = isInDoubt ? doubts.count : nil
-            guard doubts.keys.count > Self.mostDoubts, let oldest = doubts.keys.min(by: { $0.value < $1.value }) else { return }
-            doubts.keys[oldest.key] = nil
+        inDoubtKeys.withLock { inDoubtKeys in
+            inDoubtKeys.count += 1
+            inDoubtKeys.keys[key] = isInDoubt ? inDoubtKeys.count : nil
+            guard inDoubtKeys.keys.count > Self.maximumInDoubtKeys, let oldest = inDoubtKeys.keys.min(by: { $0.value < $1.value }) else { return }
+            inDoubtKeys.keys[oldest.key] = nil
         }
     }
 }

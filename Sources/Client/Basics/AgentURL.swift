@@ -117,7 +117,7 @@ public struct TLSOptions: Hashable, Sendable {
             throw .misuse("TLS needs the client's certificate and its key, or neither of them")
         }
         do throws(TLSFault) {
-            return try ServerTrust(name: name, authority: authority, client: files)
+            return try ServerTrust(name: name, ca: authority, client: files)
         } catch {
             throw .misuse("TLS: \(error)")
         }

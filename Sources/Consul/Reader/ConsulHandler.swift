@@ -35,7 +35,7 @@ struct ConsulHandler: WebHandler {
         if let page = head.foreignPage, page.isCertain || head.method != .get {
             return .refuse(Self.text(Refusal(403, "cross-site browser requests may not use this API")))
         }
-        if ConsulAction(path) != nil { return judge(head, "PUT", isWanted: head.method == .put) }
+        if ConsulAction(path) != nil { return checkMethod(head, "PUT", isWanted: head.method == .put) }
         let match = ConsulRoute.match(path)
         if !match.isOffered(to: head), let reason = UnsupportedConsulRoutes.reason(path) {
             return .refuse(Self.text(Refusal(501, reason)))
@@ -52,10 +52,10 @@ struct ConsulHandler: WebHandler {
                     body: Array("<a href=\"\(location)\">Moved Permanently</a>.\n\n".utf8)))
         case .route: break
         }
-        return judge(head, "GET", isWanted: head.method == .get)
+        return checkMethod(head, "GET", isWanted: head.method == .get)
     }
 
-    private func judge(_ head: RequestHead, _ method: String, isWanted: Bool) -> Acceptance {
+    private func checkMethod(_ head: RequestHead, _ method: String, isWanted: Bool) -> Acceptance {
         let allowed = HeaderField("allow", "OPTIONS,\(method)")
         if isWanted {
             do throws(Refusal) { _ = try admit(head) } catch { return .refuse(Self.text(error)) }

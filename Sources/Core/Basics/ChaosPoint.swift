@@ -6,7 +6,7 @@
 @usableFromInline
 package enum ChaosPoint: UInt8, Hashable, Sendable, CaseIterable {
     // SWIM.
-    case probeSkipped, probeImpatient, answerWithheld, helperBusy, newsHeldBack, gossipLate, exchangeSkipped, listSplit, suspicionLate
+    case probeSkipped, probeImpatient, answerWithheld, helperBusy, updatesHeldBack, gossipLate, exchangeSkipped, listSplit, suspicionLate
     // Broadcast.
     case pushSkipped, messageSplit, announcementLate, cacheShort, missingFull, graftUnanswered
     // The apply queue.
@@ -25,7 +25,7 @@ package enum ChaosPoint: UInt8, Hashable, Sendable, CaseIterable {
         case .probeImpatient: "swim.probe-impatient"
         case .answerWithheld: "swim.answer-withheld"
         case .helperBusy: "swim.helper-busy"
-        case .newsHeldBack: "swim.news-held-back"
+        case .updatesHeldBack: "swim.news-held-back"
         case .gossipLate: "swim.gossip-late"
         case .exchangeSkipped: "swim.exchange-skipped"
         case .listSplit: "swim.list-split"
@@ -59,7 +59,7 @@ package enum ChaosPoint: UInt8, Hashable, Sendable, CaseIterable {
         case .probeImpatient: "a probe times out after 1 ms and falls back to indirect probes and a reliable ping"
         case .answerWithheld: "a ping is not acknowledged, as if the acknowledgement were lost"
         case .helperBusy: "a member that is asked for an indirect probe sends a negative acknowledgement immediately"
-        case .newsHeldBack: "a packet carries none of the pending gossip updates"
+        case .updatesHeldBack: "a packet carries none of the pending gossip updates"
         case .gossipLate: "a gossip round is delayed by one period"
         case .exchangeSkipped: "a scheduled member list comparison is skipped"
         case .listSplit: "a member list is split into messages of 1 KiB"

@@ -65,21 +65,21 @@ public struct MemberAttributes: Hashable, Sendable {
     public var isEmpty: Bool { bytes.isEmpty }
 
     /// Compares with received bytes, eight at a time, because every member list repeats the attributes of every member.
-    package func isSame(as told: ArraySlice<UInt8>) -> Bool {
-        guard bytes.count == told.count else { return false }
+    package func isSame(as other: ArraySlice<UInt8>) -> Bool {
+        guard bytes.count == other.count else { return false }
         return bytes.withUnsafeBytes { known in
-            told.withUnsafeBytes { told in
+            other.withUnsafeBytes { other in
                 var position = 0
                 while position + 8 <= known.count {
                     let words = (
                         known.loadUnaligned(fromByteOffset: position, as: UInt64.self),
-                        told.loadUnaligned(fromByteOffset: position, as: UInt64.self)
+                        other.loadUnaligned(fromByteOffset: position, as: UInt64.self)
                     )
                     guard words.0 == words.1 else { return false }
                     position += 8
                 }
                 while position < known.count {
-                    guard known[position] == told[position] else { return false }
+                    guard known[position] == other[position] else { return false }
                     position += 1
                 }
                 return true

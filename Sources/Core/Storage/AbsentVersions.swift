@@ -57,7 +57,7 @@ public struct AbsentVersions: Sendable {
     }
 
     /// The actors that may have missing versions, in no particular order.
-    package func doubtfulActors(beside ledger: VersionLedger) -> [ActorID] {
+    package func uncertainActors(beside ledger: VersionLedger) -> [ActorID] {
         ledger.scattered.filter { unstored[$0] == nil } + unstored.keys
     }
 
@@ -152,7 +152,7 @@ public struct AbsentVersions: Sendable {
             for range in versions.ranges { rest.insert(ledger[actor]?.incomplete(in: range) ?? IntervalSet(range)) }
             unstored[actor] = rest.isEmpty ? nil : rest
         }
-        let former = parts
+        let previous = parts
         let wasStuck = stuck
         (parts, stuck) = ([:], [:])
         guard ledger.mayHaveGaps else { return }
@@ -161,7 +161,7 @@ public struct AbsentVersions: Sendable {
                 let name = ActorVersion(actor, version)
                 let count = partial.received.count
                 parts[name] = count
-                if former[name] == count { stuck[name] = count }
+                if previous[name] == count { stuck[name] = count }
             }
         }
         if stuck != wasStuck { revision += 1 }

@@ -33,9 +33,9 @@ extension ByteWriter {
             write(UInt8(3))
             if let reason { writeString(reason) }
         case .outdated: write(UInt8(4))
-        case .unproven(let doubt):
+        case .unproven(let uncertainty):
             write(UInt8(5))
-            write(doubt.rawValue)
+            write(uncertainty.rawValue)
         }
     }
 
@@ -60,12 +60,12 @@ extension ByteWriter {
         }
         write(answer.rows)
         // This list comes last and is omitted when empty. Older releases ignore it and treat the rows as unanswered.
-        guard !answer.doubts.isEmpty else { return }
-        write(AuditAnswer.doubtMark)
-        writeVarint(UInt64(answer.doubts.count))
-        for doubt in answer.doubts {
-            writeBytes(doubt.key)
-            write(doubt.reason.rawValue)
+        guard !answer.uncertainRows.isEmpty else { return }
+        write(AuditAnswer.uncertainRowsMark)
+        writeVarint(UInt64(answer.uncertainRows.count))
+        for uncertainty in answer.uncertainRows {
+            writeBytes(uncertainty.key)
+            write(uncertainty.reason.rawValue)
         }
     }
 
@@ -171,11 +171,11 @@ extension ByteReader {
             answer.ranges.append(AuditAnswer.Range(index: index, rows: try readAuditedRows(), isCut: isCut))
         }
         answer.rows = try readAuditedRows()
-        guard !isAtEnd, try readByte() == AuditAnswer.doubtMark else { return answer }
+        guard !isAtEnd, try readByte() == AuditAnswer.uncertainRowsMark else { return answer }
         for _ in 0..<(try readListCount(of: "doubtful rows", least: 2, limit: AuditQuestion.keyLimit)) {
             let key = Array(try readBytes())
             // An unknown reason from a newer release still means that the row is uncertain.
-            answer.doubts.append(AuditAnswer.Doubt(key: key, reason: AuditUncertainty(rawValue: try readByte()) ?? .dropped))
+            answer.uncertainRows.append(AuditAnswer.UncertainRow(key: key, reason: AuditUncertainty(rawValue: try readByte()) ?? .dropped))
         }
         return answer
     }

@@ -109,11 +109,11 @@ package struct AuditAnswer: Hashable, Sendable {
     /// The rows that were asked for by key.
     package var rows: [AuditedRow] = []
     /// The rows that were asked for by key and whose state this node cannot know.
-    package var doubts: [Doubt] = []
-    /// Precedes `doubts` in the encoding.
-    static let doubtMark: UInt8 = 0xD0
+    package var uncertainRows: [UncertainRow] = []
+    /// Precedes `uncertainRows` in the encoding.
+    static let uncertainRowsMark: UInt8 = 0xD0
 
-    package struct Doubt: Hashable, Sendable {
+    package struct UncertainRow: Hashable, Sendable {
         package var key: [UInt8]
         package var reason: AuditUncertainty
 

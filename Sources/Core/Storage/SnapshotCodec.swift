@@ -37,7 +37,7 @@ extension ByteWriter {
         case .done: write(SnapshotResultTag.done.rawValue)
         case .facts(let facts):
             write(SnapshotResultTag.facts.rawValue)
-            for number in [facts.shape, facts.room, facts.databaseBytes, facts.wantedCells, facts.allCells] { writeVarint(number) }
+            for number in [facts.shape, facts.freeSpace, facts.databaseBytes, facts.wantedCells, facts.allCells] { writeVarint(number) }
         case .made(let count, let isWhole, let isUrgent):
             write(SnapshotResultTag.made.rawValue)
             writeVarint(count)
@@ -77,7 +77,7 @@ extension ByteReader {
         switch tag {
         case .done: return .done
         case .facts:
-            var facts = SnapshotEstimate(shape: try readVarint(), room: try readVarint())
+            var facts = SnapshotEstimate(shape: try readVarint(), freeSpace: try readVarint())
             (facts.databaseBytes, facts.wantedCells, facts.allCells) = (try readVarint(), try readVarint(), try readVarint())
             return .facts(facts)
         case .made: return .made(bytes: try readVarint(), isWhole: try readByte() != 0, isUrgent: try readByte() != 0)

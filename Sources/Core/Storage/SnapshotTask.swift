@@ -38,15 +38,15 @@ package struct SnapshotEstimate: Hashable, Sendable {
     /// A hash of the replicated tables' schema. A snapshot can be installed only where it is equal.
     package var shape: UInt64
     /// The free disk space in bytes.
-    package var room: UInt64
+    package var freeSpace: UInt64
     package var databaseBytes: UInt64 = 0
     /// The number of cells written by the requested versions, and by all versions that still have data.
     package var wantedCells: UInt64 = 0
     package var allCells: UInt64 = 0
 
-    package init(shape: UInt64, room: UInt64) {
+    package init(shape: UInt64, freeSpace: UInt64) {
         self.shape = shape
-        self.room = room
+        self.freeSpace = freeSpace
     }
 
     /// Whether a snapshot is cheaper than the requested versions. It transfers every cell, at about half the cost per cell.

@@ -54,7 +54,7 @@ public struct RefusedChunk: Hashable, Sendable {
         /// The chunk is requested again after growing pauses.
         case other = 0
         /// The chunk has to wait for a schema or a paused table, and no more chunks are kept. It is requested again when that changes.
-        case noRoomToWait = 1
+        case deferralLimit = 1
         /// The peer had dropped columns that the chunk should have included. Another peer may have them; otherwise the store accepts the
         /// chunk as it is after 30 seconds.
         case incomplete = 2

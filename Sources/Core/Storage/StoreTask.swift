@@ -8,7 +8,7 @@ package enum StoreTask: Hashable, Sendable {
     case read(ReadRequest)
     /// Replaces the persisted member list.
     case saveMembers([MemberRecord])
-    // These two are boxed because they are large and rare, and every entry of the simulator's event queue has room for a task.
+    // These two are boxed because they are large and rare, and every entry of the simulator's event queue is sized to hold a task.
     /// One step of a row-by-row comparison with a peer, whichever of the two nodes started it.
     indirect case audit(AuditTask)
     /// One step of sending or receiving a snapshot.

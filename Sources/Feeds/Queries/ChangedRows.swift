@@ -62,13 +62,13 @@ struct ChangedRows {
     }
 
     /// Loads a table's changed rows into `QueryPlan.changedTable`. Returns false if they are incomplete or cannot be loaded.
-    mutating func load(_ name: String, _ connection: Connection, withFormerRows: Bool = true) -> Bool {
+    mutating func load(_ name: String, _ connection: Connection, withPreviousRows: Bool = true) -> Bool {
         guard let index = tables.firstIndex(where: { $0.table.name == name }), !tables[index].isLoaded else {
             return !incomplete.contains(name)
         }
         tables[index].isLoaded = true
         do throws(StoreError) {
-            try insert(index, connection, withFormerRows: withFormerRows)
+            try insert(index, connection, withPreviousRows: withPreviousRows)
             return true
         } catch {
             incomplete.insert(name)
@@ -76,14 +76,14 @@ struct ChangedRows {
         }
     }
 
-    private func insert(_ index: Int, _ connection: Connection, withFormerRows: Bool) throws(StoreError) {
+    private func insert(_ index: Int, _ connection: Connection, withPreviousRows: Bool) throws(StoreError) {
         let table = tables[index].table
         let columns = table.columns.map { quoted($0) }.joined(separator: ", ")
         let places = table.columns.indices.map { "?\($0 + 1)" }.joined(separator: ", ")
         let insert = try connection.statement("INSERT INTO \(QueryPlan.changedTable(table.name)) (\(columns)) VALUES (\(places))")
         for row in tables[index].rows {
-            let former = withFormerRows ? [row.before].compactMap { $0 } : []
-            for values in former + [row.after].compactMap({ $0 }) {
+            let previous = withPreviousRows ? [row.before].compactMap { $0 } : []
+            for values in previous + [row.after].compactMap({ $0 }) {
                 for (offset, value) in values.enumerated() { try insert.bind(Int32(offset + 1), value) }
                 try insert.run()
             }

@@ -39,7 +39,7 @@ public struct LongRun: Sendable {
             return LongRunResult(outcome: .found(rows, share))
         } catch {
             share.giveBack()
-            return LongRunResult(outcome: .failed(share.judged(error)))
+            return LongRunResult(outcome: .failed(share.classified(error)))
         }
     }
 }
@@ -74,9 +74,9 @@ struct RowLayout {
 
     /// Reads all rows of a bound statement.
     ///
-    /// - Parameter hasRoom: whether that many bytes fit the budget. If not, the run fails.
+    /// - Parameter hasCapacity: whether that many bytes fit the budget. If not, the run fails.
     func rows(
-        of statement: PreparedStatement, _ connection: EvaluationConnection, while hasRoom: (Int) -> Bool
+        of statement: PreparedStatement, _ connection: EvaluationConnection, while hasCapacity: (Int) -> Bool
     ) throws(StoreError) -> [FoundRow] {
         var rows: [FoundRow] = []
         var bytes = 0
@@ -87,7 +87,7 @@ struct RowLayout {
                 for column in visible..<(visible + partition) { statement.appendValue(Int32(column), to: &row.partition) }
                 for column in (visible + partition)..<(visible + partition + others) { statement.appendValue(Int32(column), to: &row.key) }
                 bytes += row.cells.count + row.partition.count + row.key.count + FoundRow.overhead
-                guard hasRoom(bytes) else {
+                guard hasCapacity(bytes) else {
                     throw .tooLarge(message: "this query's result exceeds the memory for subscriptions: ask for fewer rows")
                 }
                 rows.append(row)

@@ -49,16 +49,16 @@ struct QueryResult {
         _ touched: [[UInt8]]?, with found: [FoundRow], isKeyed: Bool
     ) -> [(kind: SubscriptionChange.Kind, row: SubscriptionRow, partition: [UInt8], key: [UInt8])] {
         var changes: [(kind: SubscriptionChange.Kind, row: SubscriptionRow, partition: [UInt8], key: [UInt8])] = []
-        var former: [[UInt8]: [Row]] = [:]
+        var previous: [[UInt8]: [Row]] = [:]
         if let touched {
-            for partition in touched { if let rows = partitions.removeValue(forKey: partition) { former[partition] = rows } }
+            for partition in touched { if let rows = partitions.removeValue(forKey: partition) { previous[partition] = rows } }
         } else {
-            swap(&former, &partitions)
+            swap(&previous, &partitions)
         }
-        let partners = isKeyed ? Self.partners(of: found, in: former) : Self.likelyPartners(of: found, in: Self.sorted(former))
+        let partners = isKeyed ? Self.partners(of: found, in: previous) : Self.likelyPartners(of: found, in: Self.sorted(previous))
         var kept = Set<UInt64>()
         for partner in partners { if let partner { kept.insert(partner.id) } }
-        for (partition, row) in Self.sorted(former) where !kept.contains(row.id) {
+        for (partition, row) in Self.sorted(previous) where !kept.contains(row.id) {
             count -= 1
             bytes -= Self.size(row, partition)
             changes.append((.delete, SubscriptionRow(id: row.id, cells: row.cells), partition, row.key))
@@ -88,10 +88,10 @@ struct QueryResult {
     }
 
     /// Matches each new row with its old row by key.
-    private static func partners(of found: [FoundRow], in former: [[UInt8]: [Row]]) -> [Row?] {
+    private static func partners(of found: [FoundRow], in previous: [[UInt8]: [Row]]) -> [Row?] {
         var byKey: [[UInt8]: [[UInt8]: Row]] = [:]
         return found.map { row in
-            guard let group = former[row.partition] else { return nil }
+            guard let group = previous[row.partition] else { return nil }
             if group.count < 8 { return group.first { $0.key == row.key } }
             if let known = byKey[row.partition] { return known[row.key] }
             let known = Dictionary(group.map { ($0.key, $0) }) { first, _ in first }
@@ -103,29 +103,29 @@ struct QueryResult {
     /// Matches rows without keys. Equal rows match first. Then rows match if their first value is unique among both the old and the new
     /// rows, like a GROUP BY key. A single remaining old row matches a single remaining new one.
     private static func likelyPartners(of found: [FoundRow], in keyed: [(partition: [UInt8], row: Row)]) -> [Row?] {
-        let former = keyed.map(\.row)
+        let previous = keyed.map(\.row)
         var partners = [Row?](repeating: nil, count: found.count)
         var equal: [[UInt8]: [Int]] = [:]
-        for (index, row) in former.enumerated().reversed() { equal[row.cells, default: []].append(index) }
-        var isTaken = [Bool](repeating: false, count: former.count)
+        for (index, row) in previous.enumerated().reversed() { equal[row.cells, default: []].append(index) }
+        var isTaken = [Bool](repeating: false, count: previous.count)
         for (index, row) in found.enumerated() {
             guard let partner = equal[row.cells]?.popLast() else { continue }
-            partners[index] = former[partner]
+            partners[index] = previous[partner]
             isTaken[partner] = true
         }
         let new = found.indices.filter { partners[$0] == nil }
-        let old = former.indices.filter { !isTaken[$0] }
+        let old = previous.indices.filter { !isTaken[$0] }
         if new.count == 1, old.count == 1 {
-            partners[new[0]] = former[old[0]]
+            partners[new[0]] = previous[old[0]]
             return partners
         }
         guard !new.isEmpty, !old.isEmpty else { return partners }
         var owners: [ArraySlice<UInt8>: (old: [Int], new: [Int])] = [:]
-        for index in old { owners[firstValue(former[index].cells), default: ([], [])].old.append(index) }
+        for index in old { owners[firstValue(previous[index].cells), default: ([], [])].old.append(index) }
         for index in new { owners[firstValue(found[index].cells), default: ([], [])].new.append(index) }
         for index in new {
             guard let owner = owners[firstValue(found[index].cells)], owner.old.count == 1, owner.new.count == 1 else { continue }
-            partners[index] = former[owner.old[0]]
+            partners[index] = previous[owner.old[0]]
         }
         return partners
     }

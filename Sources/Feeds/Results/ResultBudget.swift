@@ -27,7 +27,7 @@ final class ResultBudget: Sendable {
     var spare: Int { limit - used.load(ordering: .relaxed) }
 
     /// Turns a size error into a temporary one while other runs are unfinished.
-    func judged(_ error: StoreError) -> StoreError {
+    func classified(_ error: StoreError) -> StoreError {
         guard case .tooLarge = error, unfinished.load(ordering: .relaxed) > 0 else { return error }
         return Self.refusedForNow
     }
@@ -99,7 +99,7 @@ final class ResultBudget: Sendable {
         func finish() { budget.runs.withLock { $0.removeAll { $0 === finds } } }
 
         /// Turns a size error into a temporary one if only other runs caused it.
-        func judged(_ error: StoreError) -> StoreError {
+        func classified(_ error: StoreError) -> StoreError {
             guard case .tooLarge = error, isRefusedForNow.load(ordering: .relaxed) else { return error }
             return ResultBudget.refusedForNow
         }

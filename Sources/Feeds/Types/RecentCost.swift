@@ -8,7 +8,7 @@ struct RecentCost {
     private var start: Instant?
     private var present = Duration.zero
     /// Nil in the first window.
-    private var former: Duration?
+    private var previous: Duration?
     /// Since the first run.
     private(set) var total = Duration.zero
 
@@ -22,8 +22,8 @@ struct RecentCost {
     func perSecond(now: Instant) -> Duration {
         var cost = self
         cost.advance(to: now)
-        let passed = now - (cost.start ?? now) + (cost.former == nil ? .zero : Self.window)
-        return (cost.present + (cost.former ?? .zero)) * 1_000 / max(passed.milliseconds, 1_000)
+        let passed = now - (cost.start ?? now) + (cost.previous == nil ? .zero : Self.window)
+        return (cost.present + (cost.previous ?? .zero)) * 1_000 / max(passed.milliseconds, 1_000)
     }
 
     private mutating func advance(to now: Instant) {
@@ -33,6 +33,6 @@ struct RecentCost {
         }
         guard now - start >= Self.window else { return }
         let windows = (now - start).nanoseconds / Self.window.nanoseconds
-        (self.start, former, present) = (start + Self.window * windows, windows == 1 ? present : .zero, .zero)
+        (self.start, previous, present) = (start + Self.window * windows, windows == 1 ? present : .zero, .zero)
     }
 }

@@ -32,10 +32,10 @@ extension ClusterPage {
           }
         }
         function assign(node, attributes) {
-          const former = node.given ?? {};
-          for (const name of Object.keys({ ...former, ...attributes })) {
+          const previous = node.given ?? {};
+          for (const name of Object.keys({ ...previous, ...attributes })) {
             const value = attributes[name];
-            if (name === "key" || value === former[name]) continue;
+            if (name === "key" || value === previous[name]) continue;
             if (name.startsWith("on")) node[name] = value ?? null;
             else if (name === "share") node.style.setProperty("--share", `${value ?? 0}%`);
             else if (value === undefined || value === null || value === false) node.removeAttribute(name);

@@ -48,8 +48,8 @@ final class APIHandler: AnyThreadHandler {
     func accept(_ head: RequestHead) -> Acceptance {
         let route = Route.of(head)
         if let answer = crossOrigin.preflight(head, route) ?? clusterPage(head, route) ?? Self.page(head, route) { return .refuse(answer) }
-        let judgement = judge(head, route)
-        guard case .refuse(var refusal) = judgement else { return judgement }
+        let acceptance = screen(head, route)
+        guard case .refuse(var refusal) = acceptance else { return acceptance }
         refusal.head.fields += crossOrigin.fields(for: head)
         return .refuse(refusal)
     }
@@ -65,7 +65,7 @@ final class APIHandler: AnyThreadHandler {
         }
     }
 
-    private func judge(_ head: RequestHead, _ route: Route?) -> Acceptance {
+    private func screen(_ head: RequestHead, _ route: Route?) -> Acceptance {
         let verdict = authorization.verdict(on: head)
         if case .refused(let refusal) = verdict { return .refuse(refusal) }
         if let refusal = crossOrigin.refusal(of: head, route) { return .refuse(refusal) }
@@ -142,8 +142,8 @@ final class APIHandler: AnyThreadHandler {
             case .syntax: .text(400, "the body is not JSON: \(error)")
             case .shape:
                 // The decoder reports a wrong shape before it has seen a later syntax error.
-                if let mistake = JSONReader.mistake(in: body) {
-                    .text(400, "the body is not JSON: \(mistake)")
+                if let syntaxError = JSONReader.syntaxError(in: body) {
+                    .text(400, "the body is not JSON: \(syntaxError)")
                 } else if route.lane == .transactions, (try? StatementDecoder.statement(body)) != nil {
                     .text(
                         422,

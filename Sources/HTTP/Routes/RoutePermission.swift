@@ -24,7 +24,7 @@ enum RoutePermission: String {
 
     /// The same check for tables that a request names outside SQL. The result does not reveal whether they exist.
     func refusal(of rights: Rights, tables: [String]) -> Response? {
-        guard !(self == .follow ? rights.followsEverything : rights.readsEverything) else { return nil }
+        guard !(self == .follow ? rights.subscribesToAll : rights.readsEverything) else { return nil }
         let lacking = tables.first { !(self == .follow ? rights.maySubscribe($0) : rights.mayRead($0)) }
         return lacking.map { .error(403, "the token \(rights.name) lacks the right \(rawValue) for \($0.prefix(255))") }
     }

@@ -36,7 +36,7 @@ extension APIHandler {
     }
 
     /// `GET /v1/subscriptions?query=SQL[&params=JSON]`, for an `EventSource`, which can send neither a body nor custom headers. It
-    /// reconnects with the last id that it saw and cannot be told to start over, so the agent restarts the subscription for it.
+    /// reconnects with the last id that it saw and cannot be instructed to start over, so the agent restarts the subscription for it.
     func handleBrowser(_ call: Route.Call) throws {
         let (head, query) = (call.request.head, call.query)
         guard let sql = query.text("query") else { return call.exchange.respond(.allowing(Route.allMethods)) }

@@ -10,7 +10,7 @@ public enum VisibleText {
     }
 
     /// - Parameter keepsLines: leaves line feeds, CR LF and tabs unescaped, for multi-line text.
-    public static func shown(_ text: String, as form: Form = .plain, keepsLines: Bool = false) -> String {
+    public static func escaped(_ text: String, as form: Form = .plain, keepsLines: Bool = false) -> String {
         guard text.utf8.contains(where: mayBegin) else { return text }
         var result = ""
         var scalars = text.unicodeScalars[...]

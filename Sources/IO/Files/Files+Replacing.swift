@@ -15,14 +15,14 @@ extension Files {
     /// The replacement is atomic, as with `replace`, unless the file is a mount point, its directory is not writable, or this process
     /// cannot give the new file to the old owner so that a reader would lose access. In those cases the file is written in place, and a
     /// concurrent reader may see partial content.
-    public static func renew(_ path: String, with bytes: [UInt8]) throws(SystemError) { try renew(path, with: bytes, former: nil) }
+    public static func renew(_ path: String, with bytes: [UInt8]) throws(SystemError) { try renew(path, with: bytes, previous: nil) }
 
     /// As `renew`, but a missing file gets the owner and mode that it had before.
-    package static func renew(_ path: String, with bytes: [UInt8], former: FileOwnership?) throws(SystemError) {
+    package static func renew(_ path: String, with bytes: [UInt8], previous: FileOwnership?) throws(SystemError) {
         let path = try target(of: path)
         if let old = try existing(path) { return try rewrite(path, old, with: bytes, mayChangeOwner: true) }
-        try replace(path, with: bytes, mode: former == nil ? 0o644 : 0o600) { (new: CInt) throws(SystemError) in
-            try former?.apply(to: new, of: path)
+        try replace(path, with: bytes, mode: previous == nil ? 0o644 : 0o600) { (new: CInt) throws(SystemError) in
+            try previous?.apply(to: new, of: path)
         }
     }
 

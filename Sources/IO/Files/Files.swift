@@ -16,17 +16,17 @@ public enum Files {
         guard status.st_mode & S_IFMT != S_IFDIR else { throw SystemError("read \(path)", code: EISDIR) }
         var result: [UInt8] = []
         // One byte more than the file's size, so that the end is detected without growing the buffer.
-        var room = min(max(4_096, Int(status.st_size) + 1), limit + 1)
+        var capacity = min(max(4_096, Int(status.st_size) + 1), limit + 1)
         while true {
             var count = 0
-            result += [UInt8](unsafeUninitializedCapacity: room) { buffer, initialized in
-                count = Glibc.read(descriptor, buffer.baseAddress, room)
+            result += [UInt8](unsafeUninitializedCapacity: capacity) { buffer, initialized in
+                count = Glibc.read(descriptor, buffer.baseAddress, capacity)
                 initialized = max(0, count)
             }
             if count == 0 { return result }
             guard count > 0 || errno == EINTR else { throw SystemError("read \(path)") }
             guard result.count <= limit else { throw SystemError("read \(path)", exceeding: limit) }
-            room = min(max(4_096, room - max(0, count)), 1 << 20)
+            capacity = min(max(4_096, capacity - max(0, count)), 1 << 20)
         }
     }
 

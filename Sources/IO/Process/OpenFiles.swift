@@ -5,7 +5,7 @@ import Synchronization
 /// The limit on this process's open file descriptors (`RLIMIT_NOFILE`).
 public enum OpenFiles {
     /// The limit at startup, once it has been raised.
-    private static let former = Atomic<Int>(0)
+    private static let previous = Atomic<Int>(0)
 
     /// The current soft limit.
     public static var limit: Int {
@@ -26,7 +26,7 @@ public enum OpenFiles {
         let before = Int(clamping: limit.rlim_cur)
         limit.rlim_cur = limit.rlim_max
         guard setrlimit(resource, &limit) == 0 else { return self.limit }
-        _ = former.compareExchange(expected: 0, desired: before, ordering: .relaxed)
+        _ = previous.compareExchange(expected: 0, desired: before, ordering: .relaxed)
         return self.limit
     }
 
@@ -36,7 +36,7 @@ public enum OpenFiles {
 
     /// The limit to set in a child process; nil if the inherited one is right.
     static var limitOfChildren: rlim_t? {
-        let before = former.load(ordering: .relaxed)
+        let before = previous.load(ordering: .relaxed)
         return before > 0 ? rlim_t(before) : nil
     }
 }

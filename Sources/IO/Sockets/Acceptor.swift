@@ -16,7 +16,7 @@ public final class Acceptor {
     private static let rest = Duration.milliseconds(100)
 
     /// Called when no descriptor is available for a new connection. It closes another connection and returns whether it did.
-    public var makeRoom: () -> Bool = { false }
+    public var makeSpace: () -> Bool = { false }
 
     private let loop: EventLoop
     private let descriptor: CInt
@@ -61,7 +61,7 @@ public final class Acceptor {
         for _ in 0..<Self.batch where watch != nil {
             var connection = accept4(descriptor, nil, nil, CInt(SOCK_NONBLOCK.rawValue | SOCK_CLOEXEC.rawValue))
             for _ in 0..<Self.displaced {
-                guard connection >= ceiling, makeRoom() else { break }
+                guard connection >= ceiling, makeSpace() else { break }
                 connection = Self.lowered(connection)
             }
             if connection >= ceiling {

@@ -14,18 +14,18 @@ struct AgentCertificates: Sendable {
         Certificates.serverCertificateFile, Certificates.serverKeyFile, Certificates.clientCertificateFile, Certificates.clientKeyFile,
     ]
 
-    private var authorityFolder: String { files.root + "/authority" }
+    private var caFolder: String { files.root + "/authority" }
 
     /// Generates all certificates.
     ///
     /// - Parameter expiring: the agents that also get expired certificates.
     func make(_ addresses: LoopbackPlan, expiring: Set<Int>) throws(LiveError) {
-        try AgentFiles.makeDirectory(authorityFolder)
-        let authority = AgentConfiguration.KeyPair(
-            certificate: "\(authorityFolder)/\(Certificates.authorityCertificateFile)",
-            key: "\(authorityFolder)/\(Certificates.authorityKeyFile)")
+        try AgentFiles.makeDirectory(caFolder)
+        let ca = AgentConfiguration.KeyPair(
+            certificate: "\(caFolder)/\(Certificates.caCertificateFile)",
+            key: "\(caFolder)/\(Certificates.caKeyFile)")
         do {
-            try Certificates.generateAuthority(certificate: authority.certificate, key: authority.key)
+            try Certificates.generateCA(certificate: ca.certificate, key: ca.key)
             for node in 0..<files.nodes {
                 for state in expiring.contains(node) ? [State.valid, .expired] : [.valid] {
                     let folder = folder(node, state)
@@ -34,10 +34,10 @@ struct AgentCertificates: Sendable {
                     // Peers verify the address that they connect to.
                     let host = addresses.advertised(node).description.split(separator: ":")[0]
                     try Certificates.generateServer(
-                        hosts: [String(host)], authority: authority, certificate: "\(folder)/\(Certificates.serverCertificateFile)",
+                        hosts: [String(host)], ca: ca, certificate: "\(folder)/\(Certificates.serverCertificateFile)",
                         key: "\(folder)/\(Certificates.serverKeyFile)", validity: validity)
                     try Certificates.generateClient(
-                        authority: authority, certificate: "\(folder)/\(Certificates.clientCertificateFile)",
+                        ca: ca, certificate: "\(folder)/\(Certificates.clientCertificateFile)",
                         key: "\(folder)/\(Certificates.clientKeyFile)", validity: validity)
                 }
                 try install(.valid, at: node)
@@ -62,7 +62,7 @@ struct AgentCertificates: Sendable {
             [gossip.tls]
             cert_file = \(TOMLText.quote("\(folder)/\(Certificates.serverCertificateFile)"))
             key_file = \(TOMLText.quote("\(folder)/\(Certificates.serverKeyFile)"))
-            ca_file = \(TOMLText.quote("\(authorityFolder)/\(Certificates.authorityCertificateFile)"))
+            ca_file = \(TOMLText.quote("\(caFolder)/\(Certificates.caCertificateFile)"))
 
             [gossip.tls.client]
             cert_file = \(TOMLText.quote("\(folder)/\(Certificates.clientCertificateFile)"))

@@ -40,7 +40,7 @@ struct AgentFiles: Sendable {
     func database(_ node: Int) -> String { folder(node) + "/state.db" }
     func log(_ node: Int) -> String { folder(node) + "/agent.log" }
     /// Each process of an agent records to its own directory.
-    func recording(_ node: Int, life: Int) -> String { "\(recordings)/node-\(node)/\(life)" }
+    func recording(_ node: Int, process: Int) -> String { "\(recordings)/node-\(node)/\(process)" }
     func clock(_ node: Int) -> String { folder(node) + "/clock" }
     /// The file with non-default protocol settings. It does not exist if there are none.
     func settings(_ node: Int) -> String { folder(node) + "/settings" }

@@ -32,7 +32,7 @@ actor AgentFleet {
     private let files: AgentFiles
     private let addresses: LoopbackPlan
     private var children: [Int: ChildProcess] = [:]
-    /// The processes that were told to exit.
+    /// The processes that were asked to exit.
     private var expected: Set<Int32> = []
     private var heldDownBy: [Int]
     private var pausedBy: [Int]
@@ -41,7 +41,7 @@ actor AgentFleet {
     private var slowing: [Int: Task<Void, any Error>] = [:]
     /// Agents whose files were corrupted, and which may therefore exit by themselves.
     private var damaged: Set<Int> = []
-    private(set) var lives: [ProcessEvent] = []
+    private(set) var processEvents: [ProcessEvent] = []
     /// Unexpected exits and other failures that no fault caused.
     private(set) var incidents: [String] = []
     private var isEnding = false
@@ -78,7 +78,7 @@ actor AgentFleet {
         guard !isEnding, heldDownBy[node] == 0, children[node]?.hasEnded ?? true else { return }
         let child: ChildProcess
         do {
-            let arguments = arguments(node, life: lives.count { $0.node == node && $0.kind == .started } + 1)
+            let arguments = arguments(node, process: processEvents.count { $0.node == node && $0.kind == .started } + 1)
             child = try Self.spawn(executable, arguments, output: files.log(node)) { [weak self] ending in
                 let now = Monotonic.now
                 Task { await self?.ended(node, "\(ending)", at: now) }
@@ -87,7 +87,7 @@ actor AgentFleet {
             throw LiveError("cannot start agent \(node): \(error)")
         }
         children[node] = child
-        lives.append(ProcessEvent(node: node, at: Monotonic.now, kind: .started))
+        processEvents.append(ProcessEvent(node: node, at: Monotonic.now, kind: .started))
     }
 
     /// Starts an agent from a thread that lives as long as the agent. The agent receives SIGCONT when that thread exits (see `Scheduling`),
@@ -114,10 +114,10 @@ actor AgentFleet {
         return try result.get()
     }
 
-    private func arguments(_ node: Int, life: Int) -> [String] {
+    private func arguments(_ node: Int, process: Int) -> [String] {
         let settings = files.settings(node)
         return [
-            "--config", files.configuration(node), "agent", "--until-input-ends", "--record", files.recording(node, life: life),
+            "--config", files.configuration(node), "agent", "--until-input-ends", "--record", files.recording(node, process: process),
             "--record-digests", "--clock-offset-file", files.clock(node),
         ] + (Files.exists(settings) ? ["--protocol-settings-file", settings] : [])
     }
@@ -136,7 +136,7 @@ actor AgentFleet {
     }
 
     private func ended(_ node: Int, _ how: String, at now: Instant) {
-        lives.append(ProcessEvent(node: node, at: now, kind: .ended))
+        processEvents.append(ProcessEvent(node: node, at: now, kind: .ended))
         guard let child = children[node], child.hasEnded, expected.remove(child.identifier) == nil, !isEnding, !damaged.contains(node)
         else { return }
         incidents.append("node:\(node) \(how) unexpectedly; last lines of its log:\n\(files.endOfLog(node))")
@@ -173,14 +173,14 @@ actor AgentFleet {
         pausedBy[node] += 1
         guard pausedBy[node] == 1, let child = children[node], !child.hasEnded else { return }
         child.signal(SIGSTOP)
-        lives.append(ProcessEvent(node: node, at: Monotonic.now, kind: .paused))
+        processEvents.append(ProcessEvent(node: node, at: Monotonic.now, kind: .paused))
     }
 
     func resume(_ node: Int) {
         pausedBy[node] -= 1
         guard pausedBy[node] == 0, let child = children[node], !child.hasEnded else { return }
         child.signal(SIGCONT)
-        lives.append(ProcessEvent(node: node, at: Monotonic.now, kind: .resumed))
+        processEvents.append(ProcessEvent(node: node, at: Monotonic.now, kind: .resumed))
     }
 
     /// Runs `body` while the agent's process, if any, is stopped.

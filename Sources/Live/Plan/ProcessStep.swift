@@ -16,7 +16,7 @@ struct ProcessStep: Sendable {
         /// Alternates between SIGSTOP for this long and a millisecond of running.
         case slowDown([Int], Duration)
         case speedUp([Int], Duration)
-        /// Agents are told to close their connections.
+        /// Agents are asked to close their connections.
         case reset([Int])
         /// SIGKILL, and the database is deleted.
         case wipe([Int])

@@ -38,10 +38,10 @@ extension RelayReport {
     /// How the machine failed to keep up. If the result is not empty, the run is unreliable.
     ///
     /// - Parameters:
-    ///   - bound: the user's limit for the 99th percentile of the delay error, if any. It replaces `judged`.
-    ///   - judged: how the delay error may have affected the result of the run.
-    func shortcomings(_ bound: Duration?, judged: [String] = []) -> [String] {
-        var reasons = bound == nil ? judged : []
+    ///   - bound: the user's limit for the 99th percentile of the delay error, if any. It replaces `effects`.
+    ///   - effects: how the delay error may have affected the result of the run.
+    func unusableReasons(_ bound: Duration?, effects: [String] = []) -> [String] {
+        var reasons = bound == nil ? effects : []
         let error = delayError.milliseconds(percentile: 990)
         if let most = bound.map({ Double($0.nanoseconds) / 1e6 }), error > most {
             reasons.append("the 99th percentile of the relay's delay error is \(error) ms, more than \(most) ms")

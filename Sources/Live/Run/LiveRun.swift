@@ -13,7 +13,7 @@ struct LiveRun: Sendable {
         /// When the scenario began, by the clock of this machine.
         let zero: Instant
         let relay: RelayReport
-        let lives: [AgentFleet.ProcessEvent]
+        let processEvents: [AgentFleet.ProcessEvent]
         let incidents: [String]
         let workload: WorkloadDriver.Result
         let rules: SQLCheckTracker
@@ -118,7 +118,7 @@ struct LiveRun: Sendable {
         await fleet.stop(gracefully: true)
         _ = relay.stop()
         return Evidence(
-            plan: plan, files: files, zero: zero, relay: relayed, lives: await fleet.lives, incidents: await fleet.incidents,
+            plan: plan, files: files, zero: zero, relay: relayed, processEvents: await fleet.processEvents, incidents: await fleet.incidents,
             workload: workload.results, rules: rules.board, tables: tables, verification: verified(files, except: broken),
             faultLateness: lateness,
             busyShare: busy)

@@ -48,13 +48,13 @@ final class SQLCheckDriver: Sendable {
                 for node in nodes {
                     group.addTask {
                         let reply = responsive.contains(node) ? await self.reply(to: question, of: node, isEnd: isEnd) : .silence
-                        self.state.withLock { $0.hear(reply, of: node, to: rule) }
+                        self.state.withLock { $0.record(reply, of: node, to: rule) }
                     }
                 }
             }
             // A cancelled round is incomplete.
             guard !Task.isCancelled else { return }
-            state.withLock { $0.judge(rule, at: now) }
+            state.withLock { $0.evaluate(rule, at: now) }
         }
     }
 

@@ -24,7 +24,7 @@ struct Audit: Sendable {
         var row: AuditedRow
         var votes: [(voter: ActorID, row: AuditedRow)] = []
         /// The members that were asked and cannot know the row's true state.
-        var doubts: [(voter: ActorID, reason: AuditUncertainty)] = []
+        var abstentions: [(voter: ActorID, reason: AuditUncertainty)] = []
         /// The number of sessions since the row was found.
         var sessions = 0
     }
@@ -40,7 +40,7 @@ struct Audit: Sendable {
     /// The maximum number of slices per session.
     static let slices = 64
     /// After this many undecidable rows in one table, the pass skips to the next table, because every row may be affected.
-    static let doubtfulLimit = 64
+    static let uncertainLimit = 64
 
     let interval: Duration
     /// When the next pass begins; nil before the node starts.
@@ -158,9 +158,9 @@ struct Audit: Sendable {
         passed(survey)
     }
 
-    private func isHopeless(_ table: String) -> Bool { doubtful.table == table && doubtful.rows >= Self.doubtfulLimit }
+    private func isHopeless(_ table: String) -> Bool { doubtful.table == table && doubtful.rows >= Self.uncertainLimit }
 
-    private mutating func noteDoubt(_ table: String) { doubtful = (table, doubtful.table == table ? doubtful.rows + 1 : 1) }
+    private mutating func noteUncertainty(_ table: String) { doubtful = (table, doubtful.table == table ? doubtful.rows + 1 : 1) }
 
     private mutating func findSuspects(_ ours: AuditAnswer, _ theirs: AuditAnswer, _ survey: AuditSurvey) {
         for range in theirs.ranges {
@@ -214,11 +214,11 @@ struct Audit: Sendable {
             else { continue }
             suspects[index].votes.append((voter, row))
         }
-        for doubt in answer.doubts {
-            guard let index = suspects.firstIndex(where: { $0.table == question.table && $0.row.key == doubt.key }),
+        for uncertainty in answer.uncertainRows {
+            guard let index = suspects.firstIndex(where: { $0.table == question.table && $0.row.key == uncertainty.key }),
                 !suspects[index].isAnswered(by: voter)
             else { continue }
-            suspects[index].doubts.append((voter, doubt.reason))
+            suspects[index].abstentions.append((voter, uncertainty.reason))
         }
     }
 
@@ -240,14 +240,14 @@ struct Audit: Sendable {
     ///   - knows: whether a version is complete here.
     mutating func decide(own: ActorID, others: Int, knows: (AuditedRow.Mark) -> Bool) -> [Decision] {
         var decisions: [Decision] = []
-        var doubted: [String] = []
+        var uncertainTables: [String] = []
         let wanted = max(1, min(others, Self.voters))
         suspects.removeAll { suspect in
-            guard suspect.votes.count + suspect.doubts.count >= wanted else { return false }
+            guard suspect.votes.count + suspect.abstentions.count >= wanted else { return false }
             // A voter has a version that this node lacks, which explains the difference.
             guard suspect.votes.allSatisfy({ $0.row.marks.allSatisfy(knows) }) else { return true }
             var name = AuditStatus.Finding(table: suspect.table, key: suspect.row.key)
-            if !suspect.doubts.isEmpty { doubted.append(suspect.table) }
+            if !suspect.abstentions.isEmpty { uncertainTables.append(suspect.table) }
             switch suspect.verdict(own: own) {
             case .ours: status.elsewhere += 1
             case .theirs(let row):
@@ -260,7 +260,7 @@ struct Audit: Sendable {
             }
             return true
         }
-        for table in doubted { noteDoubt(table) }
+        for table in uncertainTables { noteUncertainty(table) }
         return decisions
     }
 
@@ -270,16 +270,16 @@ struct Audit: Sendable {
             status.left += 1
             return
         }
-        if case .unproven(let doubt) = result {
-            noteDoubt(decision.name.table)
+        if case .unproven(let uncertainty) = result {
+            noteUncertainty(decision.name.table)
             var name = decision.name
-            name.cause = .init(doubt)
+            name.cause = .init(uncertainty)
             return status.add(name)
         }
         // If the row was written in the meantime, the decision no longer applies.
         guard case .repaired(let reason) = result else { return }
         if decision.isOpen {
-            noteDoubt(decision.name.table)
+            noteUncertainty(decision.name.table)
             status.add(decision.name)
         } else if reason == nil {
             status.repaired += 1

@@ -17,8 +17,8 @@ public struct AuditStatus: Hashable, Sendable {
             /// The row exists on some nodes but not on others, which have removed tombstones since it was written.
             case forgotten
 
-            init(_ doubt: AuditUncertainty) {
-                switch doubt {
+            init(_ uncertainty: AuditUncertainty) {
+                switch uncertainty {
                 case .dropped: self = .dropped
                 case .forgotten: self = .forgotten
                 }

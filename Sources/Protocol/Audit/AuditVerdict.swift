@@ -10,7 +10,7 @@ extension Audit.Suspect {
     }
 
     func isAnswered(by member: ActorID) -> Bool {
-        votes.contains { $0.voter == member } || doubts.contains { $0.voter == member }
+        votes.contains { $0.voter == member } || abstentions.contains { $0.voter == member }
     }
 
     /// Decides which row is right.
@@ -21,11 +21,11 @@ extension Audit.Suspect {
     /// the actor that wrote the differing cells.
     func verdict(own: ActorID) -> Verdict {
         // If one member may have removed the row's tombstone, another that does not know the row may have joined after that.
-        let isForgotten = row.isThere && doubts.contains { $0.reason == .forgotten }
+        let isForgotten = row.isThere && abstentions.contains { $0.reason == .forgotten }
         let all = [(voter: own, row: row)] + votes.filter { !isForgotten || $0.row.causalLength > 0 }
         guard all.contains(where: { $0.row.digest != row.digest }) else {
             if isForgotten { return .open(.forgotten) }
-            return doubts.isEmpty ? .same : .ours
+            return abstentions.isEmpty ? .same : .ours
         }
         let written = all.filter { $0.row.isWritten }
         guard let length = written.map(\.row.causalLength).max() else {

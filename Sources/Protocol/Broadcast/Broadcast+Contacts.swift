@@ -13,9 +13,9 @@ struct Contacts: Sendable {
 
     /// Replaces the contacts and returns the new ones.
     mutating func replace(with wanted: [MemberRecord]) -> [MemberRecord] {
-        let former = members
-        members = wanted.prefix(Self.limit).map { record in former.first { $0.record == record } ?? (record, false, 0) }
-        return members.map(\.record).filter { record in !former.contains { $0.record == record } }
+        let previous = members
+        members = wanted.prefix(Self.limit).map { record in previous.first { $0.record == record } ?? (record, false, 0) }
+        return members.map(\.record).filter { record in !previous.contains { $0.record == record } }
     }
 
     /// Records an acknowledgement. Returns whether the contact was already warm; nil if the member is not a contact.

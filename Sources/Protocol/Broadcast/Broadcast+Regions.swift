@@ -130,15 +130,15 @@ extension Broadcast {
 
     /// Gives an assignment to the best member that has not been tried yet.
     private mutating func hand(
-        _ parcel: Parcel, _ route: ChunkRoute, after former: RelayAssignments.PendingRelay? = nil, isGathered: Bool = false, now: Instant,
+        _ parcel: Parcel, _ route: ChunkRoute, after previous: RelayAssignments.PendingRelay? = nil, isGathered: Bool = false, now: Instant,
         context: NodeContext, into outputs: inout [Output]
     ) {
-        let tried = former.map { $0.tried + [$0.member] } ?? []
-        let mayDetour = former?.mayDetour ?? !route.isRepair
+        let tried = previous.map { $0.tried + [$0.member] } ?? []
+        let mayDetour = previous?.mayDetour ?? !route.isRepair
         guard tried.count <= configuration.graftAttempts,
             let place = assignee(of: route, except: tried, mayDetour: mayDetour, isGathered: isGathered, now: now, members: context.members)
         else {
-            if former != nil { outputs.append(.measure(.leftToSync(chunks: parcel.chunks.count))) }
+            if previous != nil { outputs.append(.measure(.leftToSync(chunks: parcel.chunks.count))) }
             return
         }
         let member = context.members[place].record

@@ -1,7 +1,7 @@
 /// The chunks that were announced to this node and have not arrived, with the peers to request them from and the deadlines.
 ///
 /// The node waits `graftDelay` for the pushed copy, then asks the announcers one by one, `graftTimeout` apart. When no announcer is left,
-/// the chunk is dropped from this list. Sync compares ledgers, so it finds the chunk without being told.
+/// the chunk is dropped from this list. Sync compares ledgers, so it finds the chunk on its own.
 struct MissingChunks: Sendable {
     private struct Entry: Sendable {
         /// Distinct, in the order of their announcements.

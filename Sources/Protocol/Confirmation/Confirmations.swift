@@ -87,9 +87,9 @@ struct Confirmations: Sendable {
         var wait = Wait(request: request, deadline: now + request.patience, peers: peers, next: now + Bounds.firstPause)
         guard waits.count < Bounds.waits else {
             effects.measure(.dropped(.confirmations))
-            return tell(wait, into: &effects)
+            return complete(wait, into: &effects)
         }
-        guard !wait.isOver else { return tell(wait, into: &effects) }
+        guard !wait.isOver else { return complete(wait, into: &effects) }
         var count = peers.count
         if case .atLeast(let wanted) = request.wanted { count = min(count, max(Bounds.firstAsked, 2 * wanted)) }
         ask(&wait, upTo: count, into: &effects)
@@ -176,10 +176,10 @@ struct Confirmations: Sendable {
     }
 
     private mutating func endIfOver(_ index: Int, into effects: inout some EffectSink) {
-        if waits[index].isOver { tell(waits.remove(at: index), into: &effects) }
+        if waits[index].isOver { complete(waits.remove(at: index), into: &effects) }
     }
 
-    private func tell(_ wait: Wait, into effects: inout some EffectSink) {
+    private func complete(_ wait: Wait, into effects: inout some EffectSink) {
         var missing = wait.peers.filter { $0.state != .confirmed }
         // Members whose confirmation was not needed are not reported as missing.
         if case .atLeast(let count) = wait.request.wanted, wait.holders.count >= count { missing = [] }
@@ -192,7 +192,7 @@ struct Confirmations: Sendable {
         timerAt = nil
         for index in waits.indices.reversed() {
             if waits[index].deadline <= now {
-                tell(waits.remove(at: index), into: &effects)
+                complete(waits.remove(at: index), into: &effects)
             } else if waits[index].next <= now {
                 var wait = waits[index]
                 ask(&wait, upTo: wait.peers.count, isRepeated: true, into: &effects)

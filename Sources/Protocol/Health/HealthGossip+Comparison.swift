@@ -103,14 +103,14 @@ extension HealthGossip {
 
     mutating func give(_ members: [ActorID], to peer: Address, now: Instant, context: HealthContext, into effects: inout some EffectSink) {
         var items: [HealthUpdate] = []
-        var room = min(Self.answerBytes, limits.messageBytes) - HealthMessage.headBytes
+        var remaining = min(Self.answerBytes, limits.messageBytes) - HealthMessage.headBytes
         for member in members {
             guard let entry = entries[member] else { continue }
             // Otherwise two nodes could keep the report of an unknown member alive between them forever.
             if case .unknown = entry.standing { continue }
             let item = item(entry, of: member, now: now)
-            guard item.size <= room else { break }
-            room -= item.size
+            guard item.size <= remaining else { break }
+            remaining -= item.size
             items.append(item)
         }
         if !items.isEmpty { answer(.repairs(items), to: peer, now: now, context: context, into: &effects) }

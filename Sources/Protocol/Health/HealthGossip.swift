@@ -152,7 +152,7 @@ struct HealthGossip: Sendable {
         let known = entries[item.actor]?.stamp
         let published: Standing = item.state.isPresent ? .present : .gone(item.state, since: now - item.goneFor)
         guard known.map({ $0 < item.stamp }) ?? true,
-            let standing = standing(of: item.actor, item.stamp, formerly: published, now: now, context: context)
+            let standing = standing(of: item.actor, item.stamp, previously: published, now: now, context: context)
         else { return false }
         // The last entry is reserved for this node's own report.
         guard known != nil || entries.count + (entries[actor] == nil ? 1 : 0) < limits.members else {
@@ -172,9 +172,9 @@ struct HealthGossip: Sendable {
 
     /// Nil if the report is obsolete: a newer run has replaced the member, or it departed too long ago.
     private func standing(
-        of member: ActorID, _ stamp: HealthStamp, formerly: Standing, now: Instant, context: HealthContext
+        of member: ActorID, _ stamp: HealthStamp, previously: Standing, now: Instant, context: HealthContext
     ) -> Standing? {
-        var standing = formerly == .present ? .unknown(since: now) : formerly
+        var standing = previously == .present ? .unknown(since: now) : previously
         if let place = context.members.place(of: member) {
             let known = context.members[place]
             guard known.record.generation <= stamp.generation else { return nil }
@@ -190,12 +190,12 @@ struct HealthGossip: Sendable {
 
     private mutating func review(now: Instant, context: HealthContext) {
         for index in (0..<entries.count).reversed() where entries.keys[index] != actor {
-            let (member, stamp, former) = (entries.keys[index], entries.values[index].stamp, entries.values[index].standing)
-            guard let standing = standing(of: member, stamp, formerly: former, now: now, context: context) else {
+            let (member, stamp, previous) = (entries.keys[index], entries.values[index].stamp, entries.values[index].standing)
+            guard let standing = standing(of: member, stamp, previously: previous, now: now, context: context) else {
                 entries[member] = nil
                 continue
             }
-            if standing != former { entries[member]?.standing = standing }
+            if standing != previous { entries[member]?.standing = standing }
         }
     }
 
@@ -223,12 +223,12 @@ struct HealthGossip: Sendable {
 
     private mutating func takeUpdates(now: Instant) -> [(item: HealthUpdate, informant: ActorID)] {
         var batch: [(item: HealthUpdate, informant: ActorID)] = []
-        var room = min(Self.updateBytes, limits.messageBytes) - HealthMessage.headBytes
+        var remaining = min(Self.updateBytes, limits.messageBytes) - HealthMessage.headBytes
         while let member = updates.first {
             if let entry = entries[member], let informant = entry.informant {
                 let item = item(entry, of: member, now: now)
-                guard item.size <= room || batch.isEmpty else { break }
-                room -= item.size
+                guard item.size <= remaining || batch.isEmpty else { break }
+                remaining -= item.size
                 batch.append((item, informant))
                 entries[member]?.informant = nil
             }

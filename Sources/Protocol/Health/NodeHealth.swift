@@ -155,11 +155,11 @@ extension ByteReader {
 func plainText(_ text: String, limit: Int) -> String {
     if text.utf8.count <= limit, text.utf8.allSatisfy({ $0 >= 0x20 && $0 < 0x7F }) { return text }
     let mark = text.utf8.count > limit ? "..." : ""
-    var room = limit - mark.utf8.count
+    var remaining = limit - mark.utf8.count
     var plain = String.UnicodeScalarView()
     for scalar in text.unicodeScalars {
-        room -= UTF8.width(scalar)
-        guard room >= 0 else { break }
+        remaining -= UTF8.width(scalar)
+        guard remaining >= 0 else { break }
         switch scalar.value {
         case ..<0x20, 0x7F...0x9F, 0x61C, 0x200B...0x200F, 0x2028...0x202E, 0x2060...0x206F, 0xFEFF, 0xE0000...0xE007F: plain.append(" ")
         default: plain.append(scalar)

@@ -117,11 +117,11 @@ struct MemberTable: Sendable {
             place = reused
             entries[Int(place)] = entry
         } else {
-            MemberTable.makeRoom(&entries)
+            MemberTable.makeSpace(&entries)
             place = Place(entries.count)
             entries.append(entry)
         }
-        MemberTable.makeRoom(&present)
+        MemberTable.makeSpace(&present)
         present.insert(place, at: insertion(of: entry.record.actor, in: present))
         if 3 * remembered > 2 * index.count { rebuildIndex(count: 2 * index.count) } else { enter(place) }
         return place
@@ -172,7 +172,7 @@ struct MemberTable: Sendable {
     }
 
     /// Grows an array by a quarter instead of doubling it.
-    private static func makeRoom<Element>(_ array: inout [Element]) {
+    private static func makeSpace<Element>(_ array: inout [Element]) {
         if array.count == array.capacity { array.reserveCapacity(array.count + Swift.max(8, array.count / 4)) }
     }
 

@@ -8,11 +8,11 @@ enum RoundTripClass {
     /// The mean round-trip times at which the classes 1 to 5 begin.
     static let limits: [Duration] = [6, 15, 50, 100, 200].map { .milliseconds($0) }
 
-    /// The new class of a member that was in class `former` and now has the round-trip time `mean`.
-    static func next(after former: UInt8, mean: Duration) -> UInt8 {
+    /// The new class of a member that was in class `previous` and now has the round-trip time `mean`.
+    static func next(after previous: UInt8, mean: Duration) -> UInt8 {
         let plain = UInt8(limits.count { mean >= $0 })
-        guard former != unknown, plain != former else { return plain }
-        let isBeyond = plain > former ? mean >= limits[Int(former)] * 6 / 5 : mean < limits[Int(former) - 1] * 4 / 5
-        return isBeyond ? plain : former
+        guard previous != unknown, plain != previous else { return plain }
+        let isBeyond = plain > previous ? mean >= limits[Int(previous)] * 6 / 5 : mean < limits[Int(previous) - 1] * 4 / 5
+        return isBeyond ? plain : previous
     }
 }

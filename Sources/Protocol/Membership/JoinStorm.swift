@@ -30,7 +30,7 @@ struct JoinStorm: Sendable {
     /// A member that is newly known to be alive, or has a new generation, incarnation or attributes.
     struct Arrival: Sendable {
         let place: MemberTable.Place
-        /// The member that reported the arrival, which need not be told about it.
+        /// The member that reported the arrival, which need not be notified of it.
         let informant: MemberTable.Place
     }
 

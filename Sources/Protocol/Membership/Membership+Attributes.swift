@@ -75,14 +75,14 @@ extension Membership {
 
     /// True while the member is new to the cluster: it has not refuted anything yet.
     private func includesAttributes(of place: MemberTable.Place) -> Bool {
-        guard hasRoomForAttributes else { return false }
+        guard hasSpaceForAttributes else { return false }
         if place == MemberTable.own { return identity.state == .alive && identity.incarnation == 0 }
         return members[place].state == .alive && members[place].incarnation == 0
     }
 
     /// True if a datagram can hold its header and one update, both with maximal attributes. Otherwise attributes travel only in reliable
     /// messages.
-    var hasRoomForAttributes: Bool { limits.datagramBytes >= 2 * (MembershipPacket.headBytes + MemberAttributes.byteLimit + 2) }
+    var hasSpaceForAttributes: Bool { limits.datagramBytes >= 2 * (MembershipPacket.headBytes + MemberAttributes.byteLimit + 2) }
 
     static func attributesElement(_ record: MemberRecord, _ attributes: MemberAttributes) -> Fingerprint {
         guard !attributes.isEmpty else { return .zero }

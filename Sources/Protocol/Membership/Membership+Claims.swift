@@ -68,22 +68,22 @@ extension Membership {
     mutating func adopt(
         _ claim: MemberClaim, at place: MemberTable.Place?, shouldGossip: Bool = true, now: Instant, into outputs: inout [Output]
     ) {
-        let former = place.map { members[$0] }
-        let wasPresent = former?.state.isPresent ?? false
+        let previous = place.map { members[$0] }
+        let wasPresent = previous?.state.isPresent ?? false
         let isPresent = claim.state.isPresent
-        if wasPresent, let former {
-            view -= Membership.viewElement(former.record, incarnation: former.incarnation)
-            attributesView -= Membership.attributesElement(former.record, attributes[former.attributes])
-            countFeatures(former.attributes, -1)
+        if wasPresent, let previous {
+            view -= Membership.viewElement(previous.record, incarnation: previous.incarnation)
+            attributesView -= Membership.attributesElement(previous.record, attributes[previous.attributes])
+            countFeatures(previous.attributes, -1)
         }
         if isPresent { view += Membership.viewElement(claim.record, incarnation: claim.incarnation) }
-        var entry = former ?? MemberTable.Entry(record: claim.record, state: claim.state, incarnation: claim.incarnation)
+        var entry = previous ?? MemberTable.Entry(record: claim.record, state: claim.state, incarnation: claim.incarnation)
         if entry.record.address != claim.record.address {
             entry.roundTrip = RoundTripEstimate()
             entry.roundTripClass = RoundTripClass.unknown
         }
-        if former != nil, wasPresent != isPresent { goneSince[claim.record.actor] = isPresent ? nil : now }
-        renewAttributes(of: &entry, by: claim, isKnown: former != nil, into: &outputs)
+        if previous != nil, wasPresent != isPresent { goneSince[claim.record.actor] = isPresent ? nil : now }
+        renewAttributes(of: &entry, by: claim, isKnown: previous != nil, into: &outputs)
         entry.record = claim.record
         entry.incarnation = claim.incarnation
         entry.state = claim.state
@@ -92,7 +92,7 @@ extension Membership {
             countFeatures(entry.attributes, 1)
         }
         // A refutation must reach every node that saw the suspicion, and in time.
-        let isRefutation = former?.state == .suspect && suspicions[claim.record.actor]?.isPrivate == false
+        let isRefutation = previous?.state == .suspect && suspicions[claim.record.actor]?.isPrivate == false
         let known: MemberTable.Place
         if let place {
             known = place
@@ -105,23 +105,23 @@ extension Membership {
         if wasPresent, !isPresent { prober.remove(known) }
         if claim.state == .suspect {
             beginSuspicion(of: claim.record.actor, by: claim.marks, now: now, into: &outputs)
-        } else if former?.state == .suspect {
+        } else if previous?.state == .suspect {
             suspicions.end(claim.record.actor)
         }
         pendingChanges.note(known, isUrgent: wasPresent != isPresent, now: now)
-        notify(claim, over: former, into: &outputs)
-        let staysAlive = claim.state == .alive && wasPresent && former?.record == claim.record
+        notify(claim, over: previous, into: &outputs)
+        let staysAlive = claim.state == .alive && wasPresent && previous?.record == claim.record
         if staysAlive, isRefutation { prober.noteRefutation(now: now) }
         // Slow members fall behind and recover at the same time. That must not count as a join storm, whose links would overload the
         // remaining members.
-        let isOfPace = staysAlive && (Pace.indicatesBehind(claim.incarnation) || Pace.indicatesBehind(former?.incarnation ?? 0))
+        let isOfPace = staysAlive && (Pace.indicatesBehind(claim.incarnation) || Pace.indicatesBehind(previous?.incarnation ?? 0))
         let goesByLinks = claim.state == .alive && !isOfPace && noteArrival(known, now: now) && !isRefutation
-        if shouldGossip, !goesByLinks { spread(known, now: now, into: &outputs) } else if former != nil { updates.remove(known) }
+        if shouldGossip, !goesByLinks { spread(known, now: now, into: &outputs) } else if previous != nil { updates.remove(known) }
     }
 
-    private func notify(_ claim: MemberClaim, over former: MemberTable.Entry?, into outputs: inout [Output]) {
-        let wasPresent = former?.state.isPresent ?? false
-        let isNew = !wasPresent || former?.record.generation != claim.record.generation
+    private func notify(_ claim: MemberClaim, over previous: MemberTable.Entry?, into outputs: inout [Output]) {
+        let wasPresent = previous?.state.isPresent ?? false
+        let isNew = !wasPresent || previous?.record.generation != claim.record.generation
         switch claim.state {
         case .alive:
             if isNew { outputs.append(.notify(.memberUp(claim.record))) }

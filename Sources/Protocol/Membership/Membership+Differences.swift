@@ -86,7 +86,7 @@ extension Membership {
         if joinStorm.awaited?.peer == peer.actor { joinStorm.awaited = nil }
         // Departed members that the sender still considers present. Its keys cannot reveal this.
         var gone: [MemberTable.Place] = []
-        var doubts = 0
+        var questioned = 0
         for index in 0..<(entries.members.rows.count + items.count) {
             let isItem = index >= entries.members.rows.count
             let claim = isItem ? items[index - entries.members.rows.count] : entries.members.claim(entries.members.rows[index])
@@ -95,7 +95,7 @@ extension Membership {
                 let known = members[place].precedence
                 if !known.state.isPresent, claim.state.isPresent, known > claim.precedence { gone.append(place) }
                 if known.state.isPresent, claim.state == .down {
-                    if doubts < Self.questionedLimit, question(claim, at: place, by: peer.actor, now: now, into: &outputs) { doubts += 1 }
+                    if questioned < Self.questionedLimit, question(claim, at: place, by: peer.actor, now: now, into: &outputs) { questioned += 1 }
                     continue
                 }
             }

@@ -23,16 +23,16 @@ extension Membership {
     mutating func announcePeriodPassed(now: Instant, into outputs: inout [Output]) {
         announce(into: &outputs)
         let delay = discovery.nextDelay(hasSeenPeers: members.remembered > 1, configuration, random: &timingRandom)
-        outputs.append(.schedule(.announce(life: announceLife), at: now + delay))
+        outputs.append(.schedule(.announce(life: announceProcessRun), at: now + delay))
     }
 
     /// Identifies the current announcement timer, so that stale ones are ignored.
-    var announceLife: UInt64 { life + discovery.backoffResets }
+    var announceProcessRun: UInt64 { life + discovery.backoffResets }
 
     /// A clone of this node has responded. It will soon have its own actor ID and can then be joined, so the backoff restarts.
     mutating func hastenJoining(now: Instant, into outputs: inout [Output]) {
         guard members.remembered == 1, discovery.resetBackoff() else { return }
-        outputs.append(.schedule(.announce(life: announceLife), at: now + configuration.joinRetryFloor))
+        outputs.append(.schedule(.announce(life: announceProcessRun), at: now + configuration.joinRetryFloor))
     }
 
     /// Announces this node to the addresses that `Discovery` chooses. A member that receives an announcement replies with its member list.

@@ -160,12 +160,12 @@ extension Membership {
     ) {
         let budget = max(256, limits.datagramBytes, bulk)
         let expected = MembershipPacket.headBytes + min(updates.bytes, budget)
-        let includesAttributes = (introducing || isIntroducing) && (reliably || hasRoomForAttributes)
+        let includesAttributes = (introducing || isIntroducing) && (reliably || hasSpaceForAttributes)
         var writer = packet(body, withAttributes: includesAttributes, capacity: min(expected, budget))
         if let subject, state(of: subject) != .alive { claim(about: subject).write(to: &writer) }
-        if !updates.isEmpty, !chaos.point(.newsHeldBack) {
-            let room = budget - (writer.count - prefix.count)
-            for update in updates.take(bytes: room, limit: transmissionLimit, withAttributes: attributeTransmissionLimit)
+        if !updates.isEmpty, !chaos.point(.updatesHeldBack) {
+            let remaining = budget - (writer.count - prefix.count)
+            for update in updates.take(bytes: remaining, limit: transmissionLimit, withAttributes: attributeTransmissionLimit)
             where update.place != subject {
                 claim(about: update.place, withAttributes: update.hasAttributes).write(to: &writer)
             }

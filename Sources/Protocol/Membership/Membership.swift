@@ -263,7 +263,7 @@ public struct Membership {
         case .exchange(let life):
             if life == self.life { exchange(now: now, into: &outputs) }
         case .announce(let life):
-            if life == announceLife { announcePeriodPassed(now: now, into: &outputs) }
+            if life == announceProcessRun { announcePeriodPassed(now: now, into: &outputs) }
         case .forget(let life):
             if life == self.life { forget(now: now, into: &outputs) }
         }

@@ -7,7 +7,7 @@ struct Suspicion: Hashable, Sendable {
     var deadline: Instant
     /// The factor by which this suspicion outlasts a normal one.
     let stretch: Int
-    /// The suspicion is based only on a peer's member list, and only the suspect has been told.
+    /// The suspicion is based only on a peer's member list, and only the suspect has been notified.
     var isPrivate = false
     /// This node is overloaded and may have missed the refutation, so it has asked the suspect directly.
     var isAsked = false

@@ -11,27 +11,27 @@ struct CloneResolver {
     private var lastClone: FormerIdentity?
 
     /// The resolution for a running clone; nil if it has already been issued.
-    mutating func meet(_ twin: Membership.Twin, beside own: MemberRecord, _ life: MemberLife) -> CloneResolution? {
+    mutating func meet(_ clone: Membership.Twin, beside own: MemberRecord, _ life: MemberLife) -> CloneResolution? {
         ask(
             CloneResolution(
-                step: twin.keepsIdentity(beside: own, life) ? .giveUpIdentity : .renumber, floor: life.floorSinceCopy(twin.life),
-                copy: twin.life.startedAt, address: twin.record.address))
+                step: clone.keepsIdentity(beside: own, life) ? .giveUpIdentity : .renumber, floor: life.floorSinceCopy(clone.life),
+                copy: clone.life.startedAt, address: clone.record.address))
     }
 
     /// - Parameter copies: the clones that now have their own actor IDs, newest last. This node may never have been in contact with them.
-    mutating func hear(of copies: [FormerIdentity]) -> [CloneResolution] {
+    mutating func observe(of copies: [FormerIdentity]) -> [CloneResolution] {
         guard copies.last != lastClone else { return [] }
         lastClone = copies.last
         return copies.compactMap { ask(CloneResolution(step: .renumber, floor: $0.floor, copy: $0.startedAt, address: nil)) }
     }
 
-    private mutating func ask(_ parting: CloneResolution) -> CloneResolution? {
+    private mutating func ask(_ resolution: CloneResolution) -> CloneResolution? {
         let isCovered = asked.contains { known in
-            known.copy == parting.copy && known.floor <= parting.floor && (known.step == .giveUpIdentity || parting.step == .renumber)
+            known.copy == resolution.copy && known.floor <= resolution.floor && (known.step == .giveUpIdentity || resolution.step == .renumber)
         }
         guard !isCovered else { return nil }
         if asked.count == Self.limit { asked.removeFirst() }
-        asked.append(parting)
-        return parting
+        asked.append(resolution)
+        return resolution
     }
 }

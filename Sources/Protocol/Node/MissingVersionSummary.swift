@@ -18,7 +18,7 @@ extension Node {
     package var lack: MissingVersionSummary {
         var lack = MissingVersionSummary()
         (lack.queued, lack.stored) = (applyQueue.taken, applyQueue.answeredFor)
-        let actors = sync.absent.doubtfulActors(beside: ledger)
+        let actors = sync.absent.uncertainActors(beside: ledger)
         let absent = sync.absent.believing(actors.compactMap { membership.member($0) })
         for actor in actors {
             let missing = absent.missing(ledger[actor] ?? LedgerEntry(), of: actor)

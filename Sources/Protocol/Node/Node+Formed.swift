@@ -20,12 +20,12 @@ extension Node {
     /// - Parameter members: distinct and in ascending order of actor. This node may be among them.
     package mutating func know(_ members: [FormedMember], now: Instant) {
         var unheard: [Membership.Output] = []
-        var room = configuration.limits.members - 1
+        var remaining = configuration.limits.members - 1
         membership.members.reserve(min(members.count, configuration.limits.members))
-        for member in members where member.actor != configuration.actor && room > 0 {
+        for member in members where member.actor != configuration.actor && remaining > 0 {
             membership.adopt(member.claim, at: nil, shouldGossip: false, now: now, into: &unheard)
             unheard.removeAll(keepingCapacity: true)
-            room -= 1
+            remaining -= 1
         }
         // These members must not count towards a join storm.
         membership.joinStorm.clearArrivals()

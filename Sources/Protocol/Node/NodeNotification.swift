@@ -45,8 +45,8 @@ extension Node {
     private mutating func appendCloneResolutions(into effects: inout Effects) {
         if let twin = membership.twin, let life = configuration.attributes.life {
             let own = MemberRecord(actor: configuration.actor, address: configuration.address, generation: configuration.generation)
-            if let parting = notified.cloneResolver.meet(twin, beside: own, life) { effects.append(notification: .resolveClone(parting)) }
+            if let resolution = notified.cloneResolver.meet(twin, beside: own, life) { effects.append(notification: .resolveClone(resolution)) }
         }
-        for parting in notified.cloneResolver.hear(of: membership.copies) { effects.append(notification: .resolveClone(parting)) }
+        for resolution in notified.cloneResolver.observe(of: membership.copies) { effects.append(notification: .resolveClone(resolution)) }
     }
 }

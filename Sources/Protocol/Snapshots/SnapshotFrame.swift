@@ -20,7 +20,7 @@ enum SnapshotFrame: Hashable, Sendable {
     struct Ask: Hashable, Sendable {
         /// As in `SnapshotEstimate`.
         var shape: UInt64
-        var room: UInt64
+        var freeSpace: UInt64
         var pieceBytes: Int
         /// The snapshot of which the receiver already has the first `offset` bytes; both are 0 if it has none.
         var snapshot: UInt64 = 0
@@ -30,7 +30,7 @@ enum SnapshotFrame: Hashable, Sendable {
 
     enum Reason: UInt8, Hashable, Sendable, CaseIterable {
         case busy = 1
-        case notWorth, unable, otherShape, noRoom
+        case notWorth, unable, otherShape, noSpace
 
         var text: String {
             switch self {
@@ -38,7 +38,7 @@ enum SnapshotFrame: Hashable, Sendable {
             case .notWorth: "estimates that syncing the versions is cheaper"
             case .unable: "cannot make a snapshot now"
             case .otherShape: "has different tables or columns"
-            case .noRoom: "has a database that is too large for the free disk space on this node"
+            case .noSpace: "has a database that is too large for the free disk space on this node"
             }
         }
     }
@@ -47,14 +47,14 @@ enum SnapshotFrame: Hashable, Sendable {
     static func read(from reader: inout ByteReader) throws(MalformedInput) -> SnapshotFrame? {
         switch Kind(rawValue: try reader.readByte()) {
         case .ask:
-            let (shape, room) = (try reader.readUInt64(), try reader.readVarint())
+            let (shape, freeSpace) = (try reader.readUInt64(), try reader.readVarint())
             let pieceBytes = try reader.readCount(limit: SnapshotLimits.pieceBytes.upperBound, of: "snapshot piece size")
             guard SnapshotLimits.pieceBytes.contains(pieceBytes) else {
                 throw MalformedInput("snapshot piece size of \(pieceBytes) bytes is too small")
             }
             let (snapshot, offset) = (try reader.readUInt64(), try reader.readVarint())
             let wants = try reader.readWants(limit: SnapshotLimits.wants)
-            return .ask(Ask(shape: shape, room: room, pieceBytes: pieceBytes, snapshot: snapshot, offset: offset, wants: wants))
+            return .ask(Ask(shape: shape, freeSpace: freeSpace, pieceBytes: pieceBytes, snapshot: snapshot, offset: offset, wants: wants))
         case .decline: return .decline(Reason(rawValue: try reader.readByte()))
         case .offer:
             return .offer(snapshot: try reader.readUInt64(), offset: try reader.readVarint(), databaseBytes: try reader.readVarint())
@@ -71,7 +71,7 @@ enum SnapshotFrame: Hashable, Sendable {
         case .ask(let ask):
             writer.write(Kind.ask.rawValue)
             writer.write(ask.shape)
-            writer.writeVarint(ask.room)
+            writer.writeVarint(ask.freeSpace)
             writer.writeVarint(UInt64(ask.pieceBytes))
             writer.write(ask.snapshot)
             writer.writeVarint(ask.offset)

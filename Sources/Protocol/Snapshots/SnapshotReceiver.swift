@@ -179,7 +179,7 @@ struct SnapshotReceiver: Sendable {
     private mutating func declined(_ request: Request, reason: SnapshotFrame.Reason?, now: Instant, into actions: inout [SnapshotAction]) {
         fallBack(on: request.session, "\(request.server.address) \(reason?.text ?? "declined")", into: &actions)
         switch reason {
-        case .notWorth, .noRoom: pause(for: SnapshotLimits.pause, now: now)
+        case .notWorth, .noSpace: pause(for: SnapshotLimits.pause, now: now)
         case _ where tried.count >= 2 * SnapshotLimits.detours: pause(for: SnapshotLimits.pause, now: now)
         case .busy, .unable, .otherShape, nil:
             if !tried.contains(request.server.actor) { tried.append(request.server.actor) }
@@ -267,10 +267,10 @@ struct SnapshotReceiver: Sendable {
         }
         let (name, offset) = part.map { ($0.name, $0.bytes) } ?? (0, 0)
         // The part on disk already occupies some of the space that the snapshot needs.
-        let room = min(facts.room, .max - offset) + offset
-        phase = .asking(request, limit: room / SnapshotLimits.receiverSpaceFactor)
+        let freeSpace = min(facts.freeSpace, .max - offset) + offset
+        phase = .asking(request, limit: freeSpace / SnapshotLimits.receiverSpaceFactor)
         let ask = SnapshotFrame.Ask(
-            shape: facts.shape, room: room, pieceBytes: pieceBytes, snapshot: name, offset: offset, wants: request.wants)
+            shape: facts.shape, freeSpace: freeSpace, pieceBytes: pieceBytes, snapshot: name, offset: offset, wants: request.wants)
         actions.append(.send(.ask(ask), to: id))
     }
 

@@ -184,7 +184,7 @@ struct SnapshotSender: Sendable {
         guard case .facts(let facts) = estimate else { return .unable }
         guard facts.shape == request.shape else { return .otherShape }
         guard facts.isWorthwhile(least: thresholdBytes) else { return .notWorth }
-        guard facts.databaseBytes <= request.room / SnapshotLimits.receiverSpaceFactor else { return .noRoom }
+        guard facts.databaseBytes <= request.freeSpace / SnapshotLimits.receiverSpaceFactor else { return .noSpace }
         var offset: UInt64 = 0
         switch source(for: request, now: now) {
         case nil: return .busy
@@ -193,7 +193,7 @@ struct SnapshotSender: Sendable {
             guard snapshot?.shape == request.shape else { return .busy }
             snapshot?.pace.hurry()
         case .new:
-            guard facts.databaseBytes <= facts.room / SnapshotLimits.senderSpaceFactor, now >= notBefore else { return .unable }
+            guard facts.databaseBytes <= facts.freeSpace / SnapshotLimits.senderSpaceFactor, now >= notBefore else { return .unable }
             let pace = SnapshotPacer(copyBytes: thresholdBytes, pieceBytes: request.pieceBytes, now: now)
             snapshot = Snapshot(name: random.next() | 1, shape: facts.shape, begunAt: now, usedAt: now, pace: pace, onlyReceiver: address)
             actions.append(.report(.making(databaseBytes: facts.databaseBytes)))

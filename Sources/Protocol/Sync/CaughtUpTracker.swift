@@ -25,7 +25,7 @@ struct CaughtUpTracker: Sendable {
     /// The peers that have reported more versions, furthest ahead first.
     private var leads: [Lead] = []
     /// The number of sessions that reported more versions, up to `wanted`.
-    private var told = 0
+    private var behindSessions = 0
     /// The node started empty, has met no peer that is far ahead, and the timeout has not passed.
     private var isNew: Bool
     private var firstRound: Instant?
@@ -46,9 +46,9 @@ struct CaughtUpTracker: Sendable {
     /// only a large lead counts.
     mutating func isBehind(_ peer: ActorID, lacking: UInt64, isFar: Bool, _ ledger: VersionLedger, now: Instant) {
         if let known = leads.firstIndex(where: { $0.peer == peer }) { leads[known].askedAt = now }
-        guard told < Self.wanted || isFar else { return }
+        guard behindSessions < Self.wanted || isFar else { return }
         if isFar { isNew = false }
-        told = min(told + 1, Self.wanted)
+        behindSessions = min(behindSessions + 1, Self.wanted)
         let (sum, overflow) = ledger.completeCount.addingReportingOverflow(lacking)
         leads.removeAll { $0.peer == peer }
         leads.append(Lead(peer: peer, versions: overflow ? .max : sum, askedAt: now))
@@ -76,7 +76,7 @@ struct CaughtUpTracker: Sendable {
         let needed = min(members.count - 1, isNew ? Self.wantedWhenNew : Self.wanted)
         guard needed > 0, peers.count >= needed, peers.count(where: { members.member($0) != nil }) >= needed else { return false }
         // Some peer has new versions, but none has reported how many yet.
-        if told == 0, hasDifferences, refusedAt != nil || ledger.fingerprint == .zero { return false }
+        if behindSessions == 0, hasDifferences, refusedAt != nil || ledger.fingerprint == .zero { return false }
         guard let most = leads.first(where: { members.member($0.peer) != nil }) else { return true }
         return ledger.completeCount >= most.versions
     }

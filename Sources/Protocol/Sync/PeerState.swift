@@ -61,12 +61,12 @@ extension LedgerEntry {
 
     fileprivate func state(of actor: ActorID) -> ActorState {
         var state = ActorState(actor: actor, head: head, gaps: gaps)
-        let told = partials.suffix(Self.holesLimit)
-        if told.count < partials.count, let oldest = told.first { state.gaps.insert(1...(oldest.key - 1)) }
+        let listed = partials.suffix(Self.holesLimit)
+        if listed.count < partials.count, let oldest = listed.first { state.gaps.insert(1...(oldest.key - 1)) }
         if state.gaps.ranges.count > Self.holesLimit {
             state.gaps.insert(1...state.gaps.ranges[state.gaps.ranges.count - Self.holesLimit].upperBound)
         }
-        for (version, partial) in told where !state.gaps.contains(version) {
+        for (version, partial) in listed where !state.gaps.contains(version) {
             state.partials.append(PartialState(version: version, lastSequence: partial.lastSequence, missing: partial.missing))
         }
         return state

@@ -69,8 +69,8 @@ struct RefusalTracker: Sendable {
         let (actor, versions) = (chunk.id.actor, IntervalSet(chunk.id.versions))
         guard entries[actor] != nil || entries.count < Self.actorLimit else { return false }
         entries.update(actor, initial: Entry(example: chunk, since: now)) { entry in
-            if chunk.cause != .noRoomToWait { Self.add(versions, to: &entry.rejected) }
-            if chunk.cause != .noRoomToWait || entry.rejected.isEmpty { entry.example = chunk }
+            if chunk.cause != .deferralLimit { Self.add(versions, to: &entry.rejected) }
+            if chunk.cause != .deferralLimit || entry.rejected.isEmpty { entry.example = chunk }
             guard !entry.versions.contains(chunk.id.version) else { return }
             Self.add(versions, to: &entry.versions)
             // Assume that the writer holds its own version until its state shows otherwise.

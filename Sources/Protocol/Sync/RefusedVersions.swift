@@ -5,7 +5,7 @@ struct RefusedVersions: Sendable {
     private struct Refusal: Sendable {
         /// The versions refused since the last pause ended, and those refused in the period before.
         var versions = IntervalSet()
-        var former = IntervalSet()
+        var previous = IntervalSet()
         var pause: Duration
         var since: Instant
         var hasGrown = false
@@ -29,9 +29,9 @@ struct RefusedVersions: Sendable {
         var refusal = refusals[actor] ?? Refusal(pause: Self.firstPause, since: now)
         if now >= refusal.end {
             if !refusal.hasGrown { refusal.pause = Self.firstPause }
-            refusal = Refusal(former: refusal.versions, pause: refusal.pause, since: now)
+            refusal = Refusal(previous: refusal.versions, pause: refusal.pause, since: now)
         }
-        if !refusal.hasGrown, refusal.former.contains(version) {
+        if !refusal.hasGrown, refusal.previous.contains(version) {
             refusal.hasGrown = true
             refusal.pause = min(refusal.pause * 2, Self.longestPause)
         }

@@ -104,7 +104,7 @@ extension Sync {
         let shift = VersionLedger.bucketBits - bits
         absent.agree(ledger) { ours[$0 >> shift] == greeting.buckets[$0 >> shift] }
         let state = ledger.state { ours[$0 >> shift] != greeting.buckets[$0 >> shift] }
-        tell(state, behind: writer, at: index, ledger: ledger, into: &outputs)
+        sendState(state, behind: writer, at: index, ledger: ledger, into: &outputs)
     }
 
     /// True if the state of all actors fits the budget for the difference, and is about as cheap as a sketch with its extra round trip.
@@ -151,7 +151,7 @@ extension Sync {
             actors = all.filter { rest.mayHold(Sketch.key(of: $0)) || found.contains(Sketch.key(of: $0)) }
         }
         absent.agree(ledger, but: actors)
-        tell(ledger.state(of: actors), behind: ByteWriter(), at: index, ledger: ledger, into: &outputs)
+        sendState(ledger.state(of: actors), behind: ByteWriter(), at: index, ledger: ledger, into: &outputs)
     }
 
     /// Whether a wider sketch is cheaper than the states of all actors that `rest` does not rule out. At least three actors per column
@@ -162,7 +162,7 @@ extension Sync {
             && bytes < (rest.suspects(among: actors) - 3 * rest.width) * Self.stateBytes
     }
 
-    private mutating func tell(
+    private mutating func sendState(
         _ state: PeerState, behind start: ByteWriter, at index: Int, ledger: VersionLedger, into outputs: inout [Output]
     ) {
         served[index].state = .idle

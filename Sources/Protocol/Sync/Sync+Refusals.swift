@@ -7,7 +7,7 @@ extension Sync {
             let (actor, version) = (chunk.id.actor, chunk.id.version)
             switch chunk.cause {
             case .incomplete: incomplete.lacked(version, of: actor, now: now)
-            case .noRoomToWait, .quarantined: refused.add(unfitting: version, of: actor, beside: ledger[actor])
+            case .deferralLimit, .quarantined: refused.add(unfitting: version, of: actor, beside: ledger[actor])
             case .forgottenDeletion, .other: refused.add(actor, version, now: now)
             }
             if chunk.mayHaveOverwritten, refusals.add(chunk, now: now) { absent.storeRefused(IntervalSet(chunk.id.versions), of: actor) }

@@ -56,7 +56,7 @@ extension Run {
     }
 
     /// The most items that `reserve(items:)` accepts.
-    var itemRoom: Int { min(limits.arraySize > 0 ? limits.arraySize : .max, budget.freeBytes / Self.bytesPerNewItem) }
+    var itemCapacity: Int { min(limits.arraySize > 0 ? limits.arraySize : .max, budget.freeBytes / Self.bytesPerNewItem) }
 
     /// Fails unless a new array may have this many items.
     func reserve(items count: Int, _ position: ScriptPosition) throws(Stop) {

@@ -126,7 +126,7 @@ extension NativeFunctions {
         },
         NativeFunction("split", .string) { text, _, call in
             if text.string.isEmpty { return .array([text]) }
-            let words = text.string.unicodeScalars.split(maxSplits: call.run.itemRoom + 1) { $0.properties.isWhitespace }
+            let words = text.string.unicodeScalars.split(maxSplits: call.run.itemCapacity + 1) { $0.properties.isWhitespace }
             try call.run.reserve(items: words.count, call.position)
             return .array(words.map { .string(String($0)) })
         },
@@ -167,7 +167,7 @@ extension NativeFunctions {
     ]
 
     private static func pieces(_ text: String, _ separator: String, _ most: Int64, _ call: NativeCall) throws(Stop) -> [ScriptValue] {
-        let places = text.isEmpty ? [] : text.occurrences(of: separator, limit: min(Int(max(1, most) - 1), call.run.itemRoom))
+        let places = text.isEmpty ? [] : text.occurrences(of: separator, limit: min(Int(max(1, most) - 1), call.run.itemCapacity))
         try call.run.reserve(items: places.count + 1, call.position)
         return text.pieces(between: places).map { .string($0) }
     }

@@ -9,7 +9,7 @@ struct RepeatedFailureLog {
     static let causeLimit = 64
 
     private struct Cause {
-        var toldAt: Instant
+        var loggedAt: Instant
         /// Occurrences since the last line.
         var count = 0
     }
@@ -28,12 +28,12 @@ struct RepeatedFailureLog {
         var line = details
         line["reason"] = "\(reason)"
         guard let known = causes[key] else {
-            causes[key] = Cause(toldAt: now)
+            causes[key] = Cause(loggedAt: now)
             return line
         }
         causes[key]?.count += 1
-        guard now - known.toldAt >= Self.pause else { return nil }
-        causes[key] = Cause(toldAt: now)
+        guard now - known.loggedAt >= Self.pause else { return nil }
+        causes[key] = Cause(loggedAt: now)
         line["times since the last such line"] = "\(known.count + 1)"
         return line
     }

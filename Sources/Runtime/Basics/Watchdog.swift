@@ -94,7 +94,7 @@ final class InterruptGate: Sendable {
         /// The running SQL, as the client wrote it.
         var text: String?
         /// When the job was first interrupted.
-        var toldAt: Instant?
+        var reportedAt: Instant?
         var isReported = false
         /// The last job that was interrupted because others waited. This outlives the job.
         var evicted: JobID?
@@ -187,7 +187,7 @@ final class InterruptGate: Sendable {
             // Under the lock, so that `leave` cannot intervene.
             interrupter.interrupt()
             state.isInterrupted = true
-            state.toldAt = state.toldAt ?? now
+            state.reportedAt = state.reportedAt ?? now
             state.deadline = now + Self.repetition
             return state.deadline
         }
@@ -196,9 +196,9 @@ final class InterruptGate: Sendable {
     /// The running statement and the time since its interrupt, if that was before `instant`.
     fileprivate func overdue(since instant: Instant) -> (text: String, time: Duration)? {
         state.withLock { state in
-            guard let toldAt = state.toldAt, toldAt <= instant else { return nil }
+            guard let reportedAt = state.reportedAt, reportedAt <= instant else { return nil }
             let text = state.text ?? "internal work of the agent"
-            return (text.utf8.count > Self.shownText ? String(text.prefix(Self.shownText)) + "…" : text, .now - toldAt)
+            return (text.utf8.count > Self.shownText ? String(text.prefix(Self.shownText)) + "…" : text, .now - reportedAt)
         }
     }
 

@@ -35,14 +35,14 @@ final class BlockCodec {
     private static func blockHeader(_ count: Int) -> Int { count << 3 | 0b101 }
 
     /// Scratch memory: space for a frame, followed by space for its content.
-    private var room: UnsafeMutableRawBufferPointer {
+    private var scratch: UnsafeMutableRawBufferPointer {
         if let memory { return memory }
         let new = UnsafeMutableRawBufferPointer.allocate(byteCount: Self.frameBytes + CompressionLimits.pieceBytes, alignment: 16)
         memory = new
         return new
     }
 
-    private var content: UnsafeMutableRawBufferPointer { UnsafeMutableRawBufferPointer(rebasing: room[Self.frameBytes...]) }
+    private var content: UnsafeMutableRawBufferPointer { UnsafeMutableRawBufferPointer(rebasing: scratch[Self.frameBytes...]) }
 
     /// Compresses at most `CompressionLimits.pieceBytes`. Returns nil if the result would not be smaller.
     ///
@@ -69,7 +69,7 @@ final class BlockCodec {
         guard let compressor, (prepared == nil) == (dictionary == nil) else { return nil }
         ZSTD_CCtx_reset(compressor, ZSTD_reset_session_only)
         ZSTD_CCtx_refCDict(compressor, prepared)
-        let frame = room
+        let frame = scratch
         let count = withExtendedLifetime(dictionary) {
             ZSTD_compress2(compressor, frame.baseAddress, Self.frameBytes, bytes.baseAddress, bytes.count)
         }
@@ -86,7 +86,7 @@ final class BlockCodec {
         guard (1...CompressionLimits.pieceBytes).contains(block.count) else { throw MalformedInput("a block of \(block.count) bytes") }
         if decompressor == nil { decompressor = ZSTD_createDCtx() }
         guard let decompressor else { throw MalformedInput("out of memory while decompressing") }
-        let (frame, content) = (room, content)
+        let (frame, content) = (scratch, content)
         Self.frameHeader.withUnsafeBytes { frame.copyMemory(from: $0) }
         for place in 0..<3 { frame[6 + place] = UInt8(truncatingIfNeeded: Self.blockHeader(block.count) >> (8 * place)) }
         block.withUnsafeBytes { UnsafeMutableRawBufferPointer(rebasing: frame[Self.headerBytes...]).copyMemory(from: $0) }

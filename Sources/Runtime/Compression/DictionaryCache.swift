@@ -25,7 +25,7 @@ struct DictionaryCache {
 
     init(_ files: DictionaryFiles) { replace(files) }
 
-    /// Replaces the operator's dictionaries. A peer that still uses a removed one is told so, and then offers it.
+    /// Replaces the operator's dictionaries. A peer that still uses a removed one is notified, and then offers it.
     mutating func replace(_ files: DictionaryFiles) {
         let chosen = files.chosen.flatMap(CompressionDictionary.init)
         self.chosen = chosen.map { Named(name: DictionaryName(fingerprint: $0.fingerprint, epoch: 0), dictionary: $0) }
@@ -93,7 +93,7 @@ struct DictionaryCache {
         else { return nil }
         func isIdle(_ place: Int) -> Bool { now - learned[place].usedAt >= CompressionLimits.idleDictionary }
         let others = learned.indices.filter { learned[$0].dictionary !== best?.dictionary }
-        if !name.isTrained, let former = others.first(where: { learned[$0].owner == peer }) { return isIdle(former) ? former : nil }
+        if !name.isTrained, let previous = others.first(where: { learned[$0].owner == peer }) { return isIdle(previous) ? previous : nil }
         if learned.count < CompressionLimits.learnedDictionaries { return learned.count }
         return others.min { learned[$0].usedAt < learned[$1].usedAt }.flatMap { name.isTrained || isIdle($0) ? $0 : nil }
     }

@@ -28,8 +28,8 @@ struct DictionaryTraining: Sendable {
 
     /// The sample as zstd will see it. Releases without packed digits can still use the resulting dictionary.
     private static func packed(_ sample: [UInt8]) -> [UInt8] {
-        withUnsafeTemporaryAllocation(byteCount: sample.count, alignment: 1) { room in
-            sample.withUnsafeBytes { PackedDigits.pack($0, into: room).map(Array.init) } ?? sample
+        withUnsafeTemporaryAllocation(byteCount: sample.count, alignment: 1) { scratch in
+            sample.withUnsafeBytes { PackedDigits.pack($0, into: scratch).map(Array.init) } ?? sample
         }
     }
 

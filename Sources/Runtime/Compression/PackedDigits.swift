@@ -28,10 +28,10 @@ enum PackedDigits {
 
     /// Returns nil if there is no run, or if the result would not be smaller.
     ///
-    /// - Parameter room: a buffer at least as long as `bytes`. The result points into it.
-    static func pack(_ bytes: UnsafeRawBufferPointer, into room: UnsafeMutableRawBufferPointer) -> UnsafeRawBufferPointer? {
+    /// - Parameter scratch: a buffer at least as long as `bytes`. The result points into it.
+    static func pack(_ bytes: UnsafeRawBufferPointer, into scratch: UnsafeMutableRawBufferPointer) -> UnsafeRawBufferPointer? {
         var next = run(in: bytes, from: 0)
-        guard next != nil, let source = bytes.baseAddress, let target = room.baseAddress else { return nil }
+        guard next != nil, let source = bytes.baseAddress, let target = scratch.baseAddress else { return nil }
         // The text grows from the front, and the digits from the back.
         var (read, front, back) = (0, 0, bytes.count)
         while read < bytes.count {
@@ -45,17 +45,17 @@ enum PackedDigits {
             let form = run?.form ?? markItself
             back -= packedBytes(of: form)
             guard front + 2 < back else { return nil }
-            (room[front], room[front + 1]) = (mark, form)
+            (scratch[front], scratch[front + 1]) = (mark, form)
             front += 2
             for place in back..<back + packedBytes(of: form) {
                 if bytes[read] == UInt8(ascii: "-") { read += 1 }
-                room[place] = value(ofDigit: bytes[read]) << 4 | value(ofDigit: bytes[read + 1])
+                scratch[place] = value(ofDigit: bytes[read]) << 4 | value(ofDigit: bytes[read + 1])
                 read += 2
             }
             if run == nil { read += 1 } else { next = Self.run(in: bytes, from: read) }
         }
         (target + front).copyMemory(from: target + back, byteCount: bytes.count - back)
-        return UnsafeRawBufferPointer(rebasing: room[..<(front + bytes.count - back)])
+        return UnsafeRawBufferPointer(rebasing: scratch[..<(front + bytes.count - back)])
     }
 
     /// Finds the first run at or after `start`. Every run has twelve consecutive digits, so most bytes can be skipped.
@@ -94,15 +94,15 @@ enum PackedDigits {
 
     // MARK: Unpacking
 
-    /// - Returns: a prefix of `room`.
-    /// - Throws: if the bytes are truncated, or expand beyond `room`.
+    /// - Returns: a prefix of `scratch`.
+    /// - Throws: if the bytes are truncated, or expand beyond `scratch`.
     static func unpack(
-        _ bytes: UnsafeRawBufferPointer, into room: UnsafeMutableRawBufferPointer
+        _ bytes: UnsafeRawBufferPointer, into scratch: UnsafeMutableRawBufferPointer
     ) throws(MalformedInput) -> UnsafeRawBufferPointer {
         var (front, back, written) = (0, bytes.count, 0)
-        while front < back, let source = bytes.baseAddress, let target = room.baseAddress {
+        while front < back, let source = bytes.baseAddress, let target = scratch.baseAddress {
             let plain = countBeforeMark(source + front, back - front)
-            guard plain <= room.count - written else { throw MalformedInput("more than \(room.count) bytes") }
+            guard plain <= scratch.count - written else { throw MalformedInput("more than \(scratch.count) bytes") }
             (target + written).copyMemory(from: source + front, byteCount: plain)
             (front, written) = (front + plain, written + plain)
             guard front < back else { break }
@@ -110,18 +110,18 @@ enum PackedDigits {
             else { throw MalformedInput("truncated: packed digits are incomplete") }
             (front, back) = (front + 2, back - count)
             let (isUUID, start) = (form & ~capitals == uuid, written)
-            guard (isUUID ? uuidCharacters : max(1, 2 * count)) <= room.count - written else {
-                throw MalformedInput("more than \(room.count) bytes")
+            guard (isUUID ? uuidCharacters : max(1, 2 * count)) <= scratch.count - written else {
+                throw MalformedInput("more than \(scratch.count) bytes")
             }
-            if count == 0 { (room[written], written) = (mark, written + 1) }
+            if count == 0 { (scratch[written], written) = (mark, written + 1) }
             let digits: StaticString = form & capitals == 0 ? "0123456789abcdef" : "0123456789ABCDEF"
             for place in back..<back + count {
-                if isUUID, isDashOfUUID(at: written - start) { (room[written], written) = (UInt8(ascii: "-"), written + 1) }
-                (room[written], room[written + 1]) = (digits.utf8Start[Int(bytes[place] >> 4)], digits.utf8Start[Int(bytes[place] & 15)])
+                if isUUID, isDashOfUUID(at: written - start) { (scratch[written], written) = (UInt8(ascii: "-"), written + 1) }
+                (scratch[written], scratch[written + 1]) = (digits.utf8Start[Int(bytes[place] >> 4)], digits.utf8Start[Int(bytes[place] & 15)])
                 written += 2
             }
         }
-        return UnsafeRawBufferPointer(rebasing: room[..<written])
+        return UnsafeRawBufferPointer(rebasing: scratch[..<written])
     }
 
     // MARK: Characters

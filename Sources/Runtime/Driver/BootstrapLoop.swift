@@ -14,7 +14,7 @@ final class BootstrapLoop: @unchecked Sendable {
     private let logger: Logger
     private var isResolving = false
     private var isStopped = false
-    private var told: [Address]
+    private var delivered: [Address]
     private var failures = RepeatedFailureLog()
     private var next: Deadline?
 
@@ -24,7 +24,7 @@ final class BootstrapLoop: @unchecked Sendable {
         self.configuration = configuration
         self.logger = logger
         loop = driver.loop
-        told = resolver.literal
+        delivered = resolver.literal
     }
 
     /// Resolves now, unless a lookup is running, and then periodically. Does nothing if the list has no names.
@@ -44,7 +44,7 @@ final class BootstrapLoop: @unchecked Sendable {
     private func resolved(_ resolution: BootstrapResolver.Resolution) {
         isResolving = false
         guard !isStopped, let driver else { return }
-        tell(resolution, to: driver)
+        deliver(resolution, to: driver)
         let period = driver.isAlone ? configuration.resolvePeriodAlone : configuration.resolvePeriod
         next = loop.schedule(after: max(period, .milliseconds(10))) { [weak self] in self?.resolve() }
     }
@@ -56,14 +56,14 @@ final class BootstrapLoop: @unchecked Sendable {
         next?.cancel()
     }
 
-    private func tell(_ resolution: BootstrapResolver.Resolution, to driver: NodeDriver) {
+    private func deliver(_ resolution: BootstrapResolver.Resolution, to driver: NodeDriver) {
         for (host, reason) in resolution.failures {
             guard let line = failures.line("\(reason)", of: host, ["host": "\(host)"], now: .now) else { continue }
             logger.warning("failed to resolve a bootstrap name", metadata: line)
         }
         // Keep the known addresses while the resolver is unavailable.
-        guard !resolution.addresses.isEmpty, resolution.addresses != told else { return }
-        told = resolution.addresses
-        driver.resolved(told, resolution.entries)
+        guard !resolution.addresses.isEmpty, resolution.addresses != delivered else { return }
+        delivered = resolution.addresses
+        driver.resolved(delivered, resolution.entries)
     }
 }

@@ -17,11 +17,11 @@ extension NodeDriver {
 }
 
 extension WriterThread {
-    /// Runs in order with the node's store tasks. `told` receives `Store.longAbsence` even if the write fails; the next report retries.
-    fileprivate func noteProgress(hasFullHistory: Bool, isAudited: Bool, told: @escaping @Sendable (Duration?) -> Void) {
+    /// Runs in order with the node's store tasks. `completion` receives `Store.longAbsence` even if the write fails; the next report retries.
+    fileprivate func noteProgress(hasFullHistory: Bool, isAudited: Bool, completion: @escaping @Sendable (Duration?) -> Void) {
         let ignore: @Sendable (StoreError?) -> Void = { _ in }
         write(ignore) { store throws(StoreError) in
-            defer { told(store.longAbsence) }
+            defer { completion(store.longAbsence) }
             try store.noteProgress(hasFullHistory: hasFullHistory, isAudited: isAudited)
         }
     }

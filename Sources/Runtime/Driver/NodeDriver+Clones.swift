@@ -6,13 +6,13 @@ import PatinaStore
 extension NodeDriver {
     /// Has the writer take the step that the node decided on. It retries, for example while the disk is full, because the node asks only
     /// once.
-    func carryOut(_ parting: CloneResolution, _ writer: WriterThread, _ logger: Logger) {
+    func carryOut(_ resolution: CloneResolution, _ writer: WriterThread, _ logger: Logger) {
         Task { [self] in
             var isAdvertisable = false
             while true {
                 do throws(StoreError) {
                     let parted = try await writer.request(lane: .control, timeout: nil) { (store: Store) throws(StoreError) in
-                        try store.part(parting)
+                        try store.resolveClone(resolution)
                     }
                     switch parted {
                     case .identityGivenUp: writer.end(because: .identityTaken)

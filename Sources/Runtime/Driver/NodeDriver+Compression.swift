@@ -6,7 +6,7 @@ extension NodeDriver: CompressionOutlet {
 
     func refuse(_ session: SessionID?, from address: Address, reason: String) {
         if let session { running?.transport.resetSession(session) }
-        tell(.malformed(from: address, reason: reason), now: .now)
+        publishNotice(.malformed(from: address, reason: reason), now: .now)
     }
 
     func train(_ training: DictionaryTraining) {

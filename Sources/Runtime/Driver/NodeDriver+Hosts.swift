@@ -56,11 +56,11 @@ extension NodeDriver {
     }
 
     private func report() {
-        var told = condition(now: .now)
+        var published = condition(now: .now)
         // Every node detects failed members itself. If all reported them, one failure would change the health report of the whole cluster.
-        told.healthProblems.removeAll { $0.kind == .cutOff }
+        published.healthProblems.removeAll { $0.kind == .cutOff }
         let lags = monitor?.origins.lags(now: .now) ?? []
-        send(.report(told, lags: lags))
+        send(.report(published, lags: lags))
     }
 
     private func condition(now: Instant) -> NodeHealth {
@@ -98,7 +98,7 @@ extension NodeDriver {
                 hosts[known.record.actor] = host
             }
             hosts[known.record.actor]?.condition = known.health
-            hosts[known.record.actor]?.toldAt = time(of: known.publishedAt)
+            hosts[known.record.actor]?.reportedAt = time(of: known.publishedAt)
             hosts[known.record.actor]?.lags = known.lags
         }
         for record in running?.node.unheardMembers ?? [] where hosts[record.actor] == nil {
@@ -106,7 +106,7 @@ extension NodeDriver {
         }
         hosts[actor]?.isSelf = true
         hosts[actor]?.condition = condition(now: now)
-        hosts[actor]?.toldAt = time(of: ownHealth.sampledAt ?? now)
+        hosts[actor]?.reportedAt = time(of: ownHealth.sampledAt ?? now)
         hosts[actor]?.obstacles = monitor?.obstacles(observation).map(\.text) ?? []
         hosts[actor]?.lags = monitor?.origins.lags(now: now) ?? []
         hosts[actor]?.lagTotals = monitor?.origins.totals ?? [:]

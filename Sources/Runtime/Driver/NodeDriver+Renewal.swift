@@ -11,8 +11,8 @@ extension NodeDriver {
     /// Leaves the cluster gracefully and joins another at the same addresses. Does nothing for the current cluster.
     func join(cluster: UInt16, stored: VersionLedger) {
         loop.preconditionCurrent()
-        let former = self.cluster.withLock { $0 }
-        guard running != nil, former != cluster, left.current == nil else { return }
+        let previous = self.cluster.withLock { $0 }
+        guard running != nil, previous != cluster, left.current == nil else { return }
         self.cluster.withLock { $0 = cluster }
         let others = members.filter { $0.record.actor != actor && $0.state.isPresent }
         history?.move(to: cluster, leaving: others, now: .now)
@@ -20,7 +20,7 @@ extension NodeDriver {
         deliver(.commanded(.leave))
         isRenewing = false
         renewNode(network: configuration.network(of: cluster), ledger: stored)
-        logger.notice("moved to another cluster", metadata: ["cluster_id": "\(cluster)", "before": "\(former)"])
+        logger.notice("moved to another cluster", metadata: ["cluster_id": "\(cluster)", "before": "\(previous)"])
     }
 
     /// Makes the node's ledger equal to the store's.
@@ -58,34 +58,34 @@ extension NodeDriver {
     }
 
     private func renewNode(network: UInt16, ledger: VersionLedger) {
-        guard let former = running.take() else { return }
-        var settings = former.node.configuration
-        let remembered = former.node.members
+        guard let previous = running.take() else { return }
+        var settings = previous.node.configuration
+        let remembered = previous.node.members
         let others = remembered.filter { $0.record.actor != settings.actor }
         settings.cluster = network
-        settings.generation = (former.node.member(settings.actor)?.record.generation ?? settings.generation) + 1
-        settings.bootstrap = former.node.bootstrap
+        settings.generation = (previous.node.member(settings.actor)?.record.generation ?? settings.generation) + 1
+        settings.bootstrap = previous.node.bootstrap
         settings.seed &+= 1
         // Keep the old members as contacts: they may move to the new cluster too, those that left may already be there, and no bootstrap
         // address may lead to them.
-        let isMoving = network != former.node.configuration.cluster
-        let contacts = others.filter { isMoving || $0.state != .left }.map(\.record) + former.node.unheardMembers
+        let isMoving = network != previous.node.configuration.cluster
+        let contacts = others.filter { isMoving || $0.state != .left }.map(\.record) + previous.node.unheardMembers
         var node = Node(configuration: settings, ledger: ledger, members: contacts)
-        node.recall(absentVersions: former.node.absentVersions.bytes)
-        node.nextSession = former.node.nextSession
-        for session in former.node.sessions { former.transport.resetSession(session) }
-        if let recorder = former.recorder {
+        node.recall(absentVersions: previous.node.absentVersions.bytes)
+        node.nextSession = previous.node.nextSession
+        for session in previous.node.sessions { previous.transport.resetSession(session) }
+        if let recorder = previous.recorder {
             logger.warning("recording stopped: an event log covers one node, and this node is being replaced")
             recorder.end()
         }
         // The new node knows of no snapshot and would never drop one. A partial snapshot blocks WAL checkpoints, and both kinds use disk
         // space.
-        former.snapshots.stop()
-        former.writer.perform(.snapshot(.dropTaken)) { _ in }
+        previous.snapshots.stop()
+        previous.writer.perform(.snapshot(.dropTaken)) { _ in }
         monitor?.observe(SnapshotTask.dropTaken, now: .now)
-        let snapshots = SnapshotThread(former.readers.source)
+        let snapshots = SnapshotThread(previous.readers.source)
         running = Running(
-            node: node, transport: former.transport, writer: former.writer, readers: former.readers, recorder: nil, members: former.members,
+            node: node, transport: previous.transport, writer: previous.writer, readers: previous.readers, recorder: nil, members: previous.members,
             snapshots: snapshots)
         forgetNode(missing: others.isEmpty ? [.unmet] : others.map(\.record.actor))
         ownHealth.lagMeter = ReplicationLagMeter()

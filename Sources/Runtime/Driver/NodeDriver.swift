@@ -107,7 +107,7 @@ final class NodeDriver: @unchecked Sendable {
         let notes = MemberDetails(cluster: cluster, member: configuration.member, hasCorrosionForms: configuration.hasCorrosionForms)
         history = MemberHistory(notes: notes, wallClock: configuration.store.wallClock)
         start.readers.source.show(notes)
-        start.writer.tell { [commits] in $0.answered = { commits.ring() } }
+        start.writer.updateState { [commits] in $0.answered = { commits.ring() } }
         compression = PeerCompression(
             configuration.compression, files: start.dictionaries, actor: start.node.actor, cluster: start.node.cluster,
             messageBytes: start.node.limits.messageBytes, now: .now, outlet: self)
@@ -311,7 +311,7 @@ final class NodeDriver: @unchecked Sendable {
         case .store(let operation, let token): store(StoreTask(operation), token)
         case .showMembers(let changes): if !isRenewing { show(changes) }
         case .schedule(let timer, let deadline): timers.insert(timer, at: deadline)
-        case .notify(let notice): if !isRenewing { tell(notice, now: now) }
+        case .notify(let notice): if !isRenewing { publishNotice(notice, now: now) }
         case .measure(let measurement):
             if case .probed(let member, _) = measurement { monitor?.catchUpFilter.answered(member, at: now) }
             monitor?.counters.add(measurement)
@@ -364,7 +364,7 @@ final class NodeDriver: @unchecked Sendable {
         handleBacklog()
     }
 
-    func tell(_ notice: Notice, now: Instant) {
+    func publishNotice(_ notice: Notice, now: Instant) {
         monitor?.observe(notice, among: members, now: now)
         switch notice {
         case .memberUp(let member):
@@ -393,7 +393,7 @@ final class NodeDriver: @unchecked Sendable {
         monitor?.observe(notification, now: now)
         switch notification {
         case .absentVersionsChanged: passOnAbsentVersions()
-        case .resolveClone(let parting): if let writer = running?.writer { carryOut(parting, writer, logger) }
+        case .resolveClone(let resolution): if let writer = running?.writer { carryOut(resolution, writer, logger) }
         case .audited: if monitor?.auditLog.isBehind == true { repeatAuditLater() }
         case .caughtUp, .foreignNodeSeen, .snapshot: break
         }

@@ -45,7 +45,7 @@ private struct RuntimeSQLAccess: SQLAccess {
 
     func subscribeToChanges(after last: UInt64?, into sink: any ChangeFeedSink) async throws(StoreError) -> @Sendable () -> Void {
         // The first subscriber makes the node start keeping a change history.
-        if let rights = bearer?.rights, rights.followsNothing {
+        if let rights = bearer?.rights, rights.hasNoSubscribers {
             throw .forbidden("the token \(rights.name) may not follow any table", sql: nil)
         }
         try await node.writer.request(lane: .control, timeout: nil) { (store: Store) throws(StoreError) in try store.keepChangeHistory() }

@@ -61,7 +61,7 @@ struct VersionWaits {
 
     /// Fails all confirmation requests, because their node has stopped or was replaced.
     mutating func endConfirmations(missing: [ActorID]) {
-        // unordered: each is told the same.
+        // unordered: each gets the same result.
         for (_, promise) in confirmations { promise.complete(ConfirmedVersion(version: 0, holders: [], missing: missing)) }
         confirmations = [:]
     }

@@ -13,7 +13,7 @@ extension Symptom {
         let symptoms = writes.compactMap { each -> Symptom? in
             let (actor, cause) = (each.example.id.actor, each.example.cause)
             // The quarantine reports its versions itself.
-            guard now - each.since >= refusalDelay, cause != .quarantined, cause != .noRoomToWait || !isWaitingNamed else { return nil }
+            guard now - each.since >= refusalDelay, cause != .quarantined, cause != .deferralLimit || !isWaitingNamed else { return nil }
             let writer = members.first { $0.record.actor == actor }?.attributes.host.map { "\($0) (\(actor))" } ?? "\(actor)"
             let count = each.versions == 1 ? "1 transaction" : "\(each.versions) transactions"
             let text = "this host refuses \(count) from \(writer), so its rows differ from that host's: \(explanation(each.example))"
@@ -28,7 +28,7 @@ extension Symptom {
         case .forgottenDeletion:
             "that host changed a row whose tombstone has expired here, probably after being offline too long. Stop it, restore "
                 + "it from a backup of another host (`patina restore --self-actor-id`), and repeat the writes that only it had"
-        case .noRoomToWait:
+        case .deferralLimit:
             "\(refusal.reason). Give this host the schema files of the others and run `patina reload`, or resume the paused table"
         case .incomplete, .quarantined, .other:
             // The reason can quote a value, and health problems reach tokens that may not read its table.

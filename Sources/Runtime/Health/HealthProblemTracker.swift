@@ -28,13 +28,13 @@ struct HealthProblemTracker {
 
     /// - Parameters:
     ///   - wall: milliseconds since 1970.
-    ///   - doubted: a kind for which no new problem is opened now.
-    mutating func enter(_ symptoms: [Symptom], doubting doubted: HealthProblem.Kind? = nil, now: Instant, wall: Int64, _ logger: Logger) {
+    ///   - ignored: a kind for which no new problem is opened now.
+    mutating func enter(_ symptoms: [Symptom], ignoring ignored: HealthProblem.Kind? = nil, now: Instant, wall: Int64, _ logger: Logger) {
         for index in entries.indices { entries[index].missed = entries[index].missed ?? now }
         for symptom in symptoms {
             if let index = entries.firstIndex(where: { $0.symptom.kind == symptom.kind && $0.symptom.subject == symptom.subject }) {
                 Self.renew(&entries[index], with: symptom, now: now)
-            } else if symptom.kind != doubted {
+            } else if symptom.kind != ignored {
                 entries.append(Entry(symptom: symptom, since: wall - symptom.age.milliseconds, began: now - symptom.age, worded: now))
                 logger.warning("health problem: \(symptom.text)", metadata: ["kind": symptom.kind.rawValue])
             }

@@ -4,14 +4,14 @@ import PatinaProtocol
 /// Logs each node of another cluster once.
 struct ForeignNodeLog {
     /// The number of addresses logged. The first is enough to show a wrong cluster ID.
-    private static let toldMaximum = 16
+    private static let maximumLogged = 16
 
-    private var told: Set<Address> = []
+    private var logged: Set<Address> = []
 
-    mutating func update(with stranger: Address, _ logger: Logger) {
-        guard told.count < Self.toldMaximum, told.insert(stranger).inserted else { return }
+    mutating func update(with foreignNode: Address, _ logger: Logger) {
+        guard logged.count < Self.maximumLogged, logged.insert(foreignNode).inserted else { return }
         logger.warning(
             "ignoring a node of another cluster: its gossip.cluster_id or gossip.member_id differs from this node's",
-            metadata: ["address": "\(stranger)"])
+            metadata: ["address": "\(foreignNode)"])
     }
 }

@@ -15,7 +15,7 @@ struct MemberHistory {
     private struct Entry {
         var report: MemberReport
         /// The timestamp of the member's previous generation.
-        var former = HybridTimestamp.zero
+        var previous = HybridTimestamp.zero
         /// When the member was last considered alive, in milliseconds since 1970; nil if it always has been.
         var lastAlive: Int64?
     }
@@ -111,10 +111,10 @@ struct MemberHistory {
         if before.state == .alive, member.state != .alive { entry.lastAlive = wall / 1_000_000 }
         if before.record.address != member.record.address { entry.report.roundTrips = [] }
         let isNew = known == nil || before.record.generation != member.record.generation
-        if isNew { entry.former = entry.report.identity }
+        if isNew { entry.previous = entry.report.identity }
         if let stamp = Self.stamp(of: member) ?? (isNew ? HybridTimestamp(unixNanoseconds: wall) : nil) {
             // Keep the timestamp increasing even if the member's clock was set back.
-            entry.report.identity = max(stamp, HybridTimestamp(ntp64: min(entry.former.ntp64, .max - 1) + 1))
+            entry.report.identity = max(stamp, HybridTimestamp(ntp64: min(entry.previous.ntp64, .max - 1) + 1))
         }
         return entry
     }

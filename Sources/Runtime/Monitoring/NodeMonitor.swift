@@ -103,14 +103,14 @@ struct NodeMonitor {
             logger.info("caught up with the cluster")
         case .foreignNodeSeen(let address): foreignNodes.update(with: address, logger)
         case .audited(let status): auditLog.update(with: status, now: now, logger)
-        case .resolveClone(let parting):
+        case .resolveClone(let resolution):
             hadClone = true
-            guard let address = parting.address else {
+            guard let address = resolution.address else {
                 return logger.error(
                     "another process had this node's actor ID: the machine or its database was cloned",
                     metadata: ["actor": "\(actor)", "consequence": "the other process has taken a new actor ID"])
             }
-            let loser = parting.step == .giveUpIdentity ? "this node" : "the other process"
+            let loser = resolution.step == .giveUpIdentity ? "this node" : "the other process"
             logger.error(
                 "another process has this node's actor ID: the machine or its database was cloned",
                 metadata: ["address": "\(address)", "actor": "\(actor)", "consequence": "\(loser) takes a new actor ID"])

@@ -10,7 +10,7 @@ struct NodeObservation {
     /// The other node that a peer found at this node's advertised address.
     var addressHolder: ActorID?
     /// The address of the last node of another cluster that sent a message.
-    var stranger: Address?
+    var foreignNode: Address?
     /// A hint about the advertised address.
     var addressHint: String?
     /// The number of deferred versions, and what one of them needs from the schema.
@@ -31,8 +31,8 @@ struct NodeObservation {
             return "this node advertises the address of \(addressHolder), so no peer can reach it: give each node its own "
                 + "gossip.external_addr"
         }
-        if let stranger {
-            return "no other member responds, but a node of another cluster does, at \(stranger): its gossip.cluster_id or "
+        if let foreignNode {
+            return "no other member responds, but a node of another cluster does, at \(foreignNode): its gossip.cluster_id or "
                 + "gossip.member_id differs from this node's"
         }
         return "no other member responds, although gossip.bootstrap or the previous run lists some: local writes are not replicated "

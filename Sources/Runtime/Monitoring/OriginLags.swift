@@ -14,7 +14,7 @@ struct OriginLags {
     /// One for each origin with recent writes.
     private var windows: [(origin: ArrivalLag.Origin, window: LagWindow, total: LagTotal)] = []
     /// The totals of discarded windows, for at most `regionLimit` regions.
-    private var formerTotals: [String: LagTotal] = [:]
+    private var previousTotals: [String: LagTotal] = [:]
     /// Each member's indexes in `windows`, so that a write costs one lookup.
     private var places: [ActorID: [Int]] = [:]
 
@@ -61,8 +61,8 @@ struct OriginLags {
         }
         if lags.count < windows.count {
             for (origin, _, total) in windows where !lags.contains(where: { $0.origin == origin }) {
-                guard case .region(let name) = origin, formerTotals[name] != nil || formerTotals.count < Self.regionLimit else { continue }
-                formerTotals[name, default: LagTotal()].add(total)
+                guard case .region(let name) = origin, previousTotals[name] != nil || previousTotals.count < Self.regionLimit else { continue }
+                previousTotals[name, default: LagTotal()].add(total)
             }
             windows.removeAll { each in !lags.contains { $0.origin == each.origin } }
             places.removeAll()
@@ -72,7 +72,7 @@ struct OriginLags {
 
     /// The totals since startup, by region.
     var totals: [String: LagTotal] {
-        var totals = formerTotals
+        var totals = previousTotals
         for (origin, _, total) in windows {
             if case .region(let name) = origin { totals[name, default: LagTotal()].add(total) }
         }

@@ -9,24 +9,24 @@ struct SnapshotMonitor {
 
     /// The snapshot that the node is receiving.
     private(set) var progress: IncomingSnapshot?
-    private var toldAt = Instant.zero
+    private var loggedAt = Instant.zero
 
-    mutating func observe(_ news: SnapshotNotification, now: Instant, _ logger: Logger) {
-        switch news {
-        case .begun(let giver, let offset, let databaseBytes):
+    mutating func observe(_ notification: SnapshotNotification, now: Instant, _ logger: Logger) {
+        switch notification {
+        case .begun(let sender, let offset, let databaseBytes):
             if offset == 0, let progress, progress.bytes > 0 {
-                let reason = progress.giver == giver ? "the sender no longer has it" : "another member is sending one"
+                let reason = progress.sender == sender ? "the sender no longer has it" : "another member is sending one"
                 logger.warning(
                     "discarding the partial snapshot: \(reason)",
-                    metadata: ["from": "\(progress.giver)", "bytes": "\(progress.bytes)"])
+                    metadata: ["from": "\(progress.sender)", "bytes": "\(progress.bytes)"])
             }
-            (progress, toldAt) = (IncomingSnapshot(giver: giver, databaseBytes: databaseBytes, bytes: offset), now)
+            (progress, loggedAt) = (IncomingSnapshot(sender: sender, databaseBytes: databaseBytes, bytes: offset), now)
             logger.info(
                 offset == 0 ? "receiving a snapshot" : "resuming the snapshot transfer",
-                metadata: ["from": "\(giver)", "database_bytes": "\(databaseBytes)", "offset": "\(offset)"])
-        case .installed(let giver, let bytes):
+                metadata: ["from": "\(sender)", "database_bytes": "\(databaseBytes)", "offset": "\(offset)"])
+        case .installed(let sender, let bytes):
             progress = nil
-            logger.info("snapshot installed", metadata: ["from": "\(giver)", "bytes": "\(bytes)"])
+            logger.info("snapshot installed", metadata: ["from": "\(sender)", "bytes": "\(bytes)"])
         case .declined(let reason): logger.info("catching up by sync, without a snapshot", metadata: ["reason": "\(reason)"])
         case .abandoned(let reason):
             progress = nil
@@ -42,11 +42,11 @@ struct SnapshotMonitor {
         switch task {
         case .write(let offset, let piece):
             progress?.bytes = offset + UInt64(piece.count)
-            guard let progress, now - toldAt >= Self.pause else { return }
-            toldAt = now
+            guard let progress, now - loggedAt >= Self.pause else { return }
+            loggedAt = now
             logger.info(
                 "snapshot transfer in progress",
-                metadata: ["from": "\(progress.giver)", "bytes": "\(progress.bytes)", "database_bytes": "\(progress.databaseBytes)"])
+                metadata: ["from": "\(progress.sender)", "bytes": "\(progress.bytes)", "database_bytes": "\(progress.databaseBytes)"])
         case .install:
             progress?.isInstalling = true
             logger.info("installing the snapshot; local transactions wait until it is done")

@@ -27,9 +27,9 @@ extension TLSIdentity {
     fileprivate func rejections(at address: Address) -> [String] {
         guard verifiesServers else { return [] }
         guard let shown = serverCredentials.certificates, let caller = clientCredentials.certificates else { return [] }
-        let authorities = clientCredentials.authorities
+        let caCertificates = clientCredentials.caCertificates
         var rejections: [String] = []
-        if let reason = shown.rejection(to: GNUTLS_KP_TLS_WWW_SERVER, by: authorities) {
+        if let reason = shown.rejection(to: GNUTLS_KP_TLS_WWW_SERVER, by: caCertificates) {
             rejections.append("peers will reject the certificate in gossip.tls.cert_file: \(reason)")
         } else if !shown.names(address) {
             rejections.append(
@@ -37,7 +37,7 @@ extension TLSIdentity {
                     + "peers will reject it; generate one with `patina tls server generate \(address.host)`, or correct "
                     + "gossip.external_addr")
         }
-        if let reason = caller.rejection(to: GNUTLS_KP_TLS_WWW_CLIENT, by: authorities) {
+        if let reason = caller.rejection(to: GNUTLS_KP_TLS_WWW_CLIENT, by: caCertificates) {
             rejections.append("peers will reject this node's client certificate: \(reason)")
         }
         return rejections
@@ -51,7 +51,7 @@ extension TLSCredentials {
     /// Copies of the certificates that are presented.
     fileprivate var certificates: TLSCertificateList? { TLSCertificateList(presentedBy: handle) }
 
-    fileprivate var authorities: gnutls_x509_trust_list_t? {
+    fileprivate var caCertificates: gnutls_x509_trust_list_t? {
         var list: gnutls_x509_trust_list_t?
         gnutls_certificate_get_trust_list(handle, &list)
         return list
@@ -64,12 +64,12 @@ extension TLSCertificateList {
     }
 
     /// Why the chain is invalid for a purpose; nil if it is valid. Expiry is checked elsewhere.
-    fileprivate func rejection(to purpose: String, by authorities: gnutls_x509_trust_list_t?) -> String? {
+    fileprivate func rejection(to purpose: String, by caCertificates: gnutls_x509_trust_list_t?) -> String? {
         var status: UInt32 = 0
         let flags = GNUTLS_VERIFY_DISABLE_TIME_CHECKS.rawValue | GNUTLS_VERIFY_DISABLE_TRUSTED_TIME_CHECKS.rawValue
         let result = withBytes(of: purpose) { purpose in
             var wanted = gnutls_typed_vdata_st(type: GNUTLS_DT_KEY_PURPOSE_OID, data: purpose, size: 0)
-            return gnutls_x509_trust_list_verify_crt2(authorities, pointer, count, &wanted, 1, flags, &status, nil)
+            return gnutls_x509_trust_list_verify_crt2(caCertificates, pointer, count, &wanted, 1, flags, &status, nil)
         }
         guard result == 0 else { return tlsError(result) }
         guard status != 0 else { return nil }

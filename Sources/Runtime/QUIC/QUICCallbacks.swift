@@ -36,12 +36,12 @@ extension QUICConnection {
         table.get_path_challenge_data = ngtcp2_crypto_get_path_challenge_data_cb
         table.version_negotiation = ngtcp2_crypto_version_negotiation_cb
         table.rand = { destination, count, _ in fillRandom(UnsafeMutableRawBufferPointer(start: destination, count: count)) }
-        setLifeCallbacks(&table)
+        setLifecycleCallbacks(&table)
         setStreamCallbacks(&table)
         return table
     }()
 
-    private static func setLifeCallbacks(_ table: inout ngtcp2_callbacks) {
+    private static func setLifecycleCallbacks(_ table: inout ngtcp2_callbacks) {
         table.get_new_connection_id = { _, id, token, count, data in
             guard let id, let token else { return NGTCP2_ERR_CALLBACK_FAILURE }
             return connection(data).giveOutConnectionID(id, token: token, count: count)

@@ -2,11 +2,11 @@ import PatinaProtocol
 
 /// How a QUIC endpoint authenticates itself and verifies its peers. Paths name PEM files, or DER files if they end in `.der`.
 public enum QUICSecurity: Hashable, Sendable {
-    /// Mutual TLS. Both sides present a member certificate (`MemberCertificate`) that chains to the CA in `authority`, and the server's
+    /// Mutual TLS. Both sides present a member certificate (`MemberCertificate`) that chains to the CA in `ca`, and the server's
     /// must name the IP address that was dialled. `client` is used for outgoing connections if it has the member name.
-    case mutualTLS(certificate: String, key: String, authority: String, client: QUICKeyPair? = nil)
-    /// Servers are verified as above, or not at all if `authority` is nil. Clients are not verified.
-    case serverTLS(certificate: String, key: String, authority: String?)
+    case mutualTLS(certificate: String, key: String, ca: String, client: QUICKeyPair? = nil)
+    /// Servers are verified as above, or not at all if `ca` is nil. Clients are not verified.
+    case serverTLS(certificate: String, key: String, ca: String?)
     /// Encrypted with an ephemeral certificate, without verifying peers. For tests and trusted networks.
     case plaintext
 

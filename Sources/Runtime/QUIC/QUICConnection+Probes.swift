@@ -19,7 +19,7 @@ extension QUICConnection {
     private static let probePeriod = Duration.milliseconds(100)
     /// The part of the congestion window reserved for probes, in bytes. A new connection's window is 12,000; a smaller window is left
     /// entirely to probes.
-    private static let probeRoom: UInt64 = 9_600
+    private static let probeSpace: UInt64 = 9_600
 
     /// When to send the next probe, never sooner than the path could respond; nil if nothing is unacknowledged.
     var probeDue: Instant? {
@@ -43,7 +43,7 @@ extension QUICConnection {
     var isUnanswered: Bool { streams.values.contains { $0.buffer.sent > $0.buffer.acknowledged } }
 
     /// Whether more stream data may be sent. On a silent path, the congestion window must keep space for our probes and ngtcp2's.
-    var hasRoomForData: Bool { silence?.hasProbed != true || ngtcp2_conn_get_cwnd_left(handle) >= Self.probeRoom }
+    var hasSpaceForData: Bool { silence?.hasProbed != true || ngtcp2_conn_get_cwnd_left(handle) >= Self.probeSpace }
 
     /// The time after which an acknowledgement is overdue.
     private var answerTime: Duration { .nanoseconds(2 * Int64(clamping: ngtcp2_conn_get_pto(handle))) }

@@ -23,7 +23,7 @@ struct PacketBatch {
     }
 
     /// Returns the buffer for one more packet of at most `size` bytes.
-    mutating func room(for size: Int) -> UnsafeMutablePointer<UInt8> {
+    mutating func reserve(for size: Int) -> UnsafeMutablePointer<UInt8> {
         if end + size > PacketBatch.capacity { flush() }
         return endpoint.scratch + end
     }
@@ -67,7 +67,7 @@ extension QUICConnection {
         let quantum = max(ngtcp2_conn_get_send_quantum(handle), 10 * packetCapacity)
         var failure: CInt = 0
         while batch.total < quantum {
-            let destination = batch.room(for: packetCapacity)
+            let destination = batch.reserve(for: packetCapacity)
             let written = withProbe { writePacket(to: destination, now: now) }
             if written == 0 { break }
             if written < 0 {
@@ -102,7 +102,7 @@ extension QUICConnection {
             makeReady(stream)
         }
         while messageCount < endpoint.configuration.messagesUnderWay, let bytes = peer.messages.first,
-            ngtcp2_conn_get_max_data_left(handle) > 0, let lane = laneWithRoom(peer)
+            ngtcp2_conn_get_max_data_left(handle) > 0, let lane = laneWithCapacity(peer)
         {
             peer.messages.popFirst()
             messageCount += 1
@@ -122,7 +122,7 @@ extension QUICConnection {
     private static let laneBytes: UInt64 = 65_536
 
     /// The lane for the next message: an idle one, else a new one, else the least loaded one if it is not full.
-    private func laneWithRoom(_ peer: QUICPeer) -> SendStream? {
+    private func laneWithCapacity(_ peer: QUICPeer) -> SendStream? {
         let least = lanes.filter { !$0.isAbandoned }.min { ($0.buffer.unsent, $0.id) < ($1.buffer.unsent, $1.id) }
         if let least, least.buffer.unsent == 0 { return least }
         if lanes.count < endpoint.configuration.messageLanes, ngtcp2_conn_get_streams_uni_left(handle) > 0 {
@@ -156,7 +156,7 @@ extension QUICConnection {
             let written: Int
             if hasCompleted, let datagram = nextDatagram() {
                 written = writeDatagram(datagram, to: destination, now: now.timestamp)
-            } else if hasCompleted, hasRoomForData, let stream = nextStream() {
+            } else if hasCompleted, hasSpaceForData, let stream = nextStream() {
                 written = writeStream(stream, to: destination, now: now)
             } else {
                 var information = ngtcp2_pkt_info()

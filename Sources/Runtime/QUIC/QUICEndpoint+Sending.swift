@@ -30,7 +30,7 @@ extension QUICEndpoint {
             return
         }
         let peer = isClosing ? nil : peer(at: address)
-        guard let peer, peer.messages.count < configuration.queuedMessages, peer.hasRoom(for: bytes.count + MessageLane.headerBytes) else {
+        guard let peer, peer.messages.count < configuration.queuedMessages, peer.hasCapacity(for: bytes.count + MessageLane.headerBytes) else {
             counters.messagesDropped += 1
             return
         }
@@ -64,7 +64,7 @@ extension QUICEndpoint {
     public func writeSession(_ session: SessionID, _ bytes: [UInt8]) {
         loop.preconditionCurrent()
         guard let entry = sessions[session], !entry.stream.isFinished, !bytes.isEmpty else { return }
-        guard entry.peer.hasRoom(for: bytes.count) else {
+        guard entry.peer.hasCapacity(for: bytes.count) else {
             drop(entry)
             counters.sessionsLost += 1
             note(.sessionLost(session))

@@ -40,7 +40,7 @@ final class QUICPeer {
     }
 
     /// Whether `count` more bytes fit both this peer's queue limit and the endpoint's.
-    func hasRoom(for count: Int) -> Bool {
+    func hasCapacity(for count: Int) -> Bool {
         bytes + count <= endpoint.configuration.queuedBytes && endpoint.queuedBytes + count <= endpoint.configuration.allQueuedBytes
     }
 

@@ -22,23 +22,23 @@ final class TLSIdentity: @unchecked Sendable {
         serverCredentials = try TLSCredentials(reading: files)
         clientCredentials = try TLSCredentials(reading: files)
         switch security {
-        case .mutualTLS(let certificate, let key, let authority, let client):
+        case .mutualTLS(let certificate, let key, let ca, let client):
             let server = QUICKeyPair(certificate: certificate, key: key)
             try serverCredentials.present(server)
-            try serverCredentials.trust(authorityFile: authority)
+            try serverCredentials.trust(caFile: ca)
             try clientCredentials.present(try Self.caller(server, client, files))
-            try clientCredentials.trust(authorityFile: authority)
+            try clientCredentials.trust(caFile: ca)
             verifiesClients = true
             verifiesServers = true
             resetSecret = Self.secret(from: try files.read(key))
-        case .serverTLS(let certificate, let key, let authority):
+        case .serverTLS(let certificate, let key, let ca):
             let server = QUICKeyPair(certificate: certificate, key: key)
             try serverCredentials.present(server)
             // Peers may require a client certificate even though this node does not.
             try clientCredentials.present(server)
-            if let authority { try clientCredentials.trust(authorityFile: authority) }
+            if let ca { try clientCredentials.trust(caFile: ca) }
             verifiesClients = false
-            verifiesServers = authority != nil
+            verifiesServers = ca != nil
             resetSecret = Self.secret(from: try files.read(key))
         case .plaintext:
             try serverCredentials.present(try EphemeralCertificate())

@@ -20,7 +20,7 @@ final class TLSCredentials {
     deinit { gnutls_certificate_free_credentials(handle) }
 
     /// Trusts every certificate in a file.
-    func trust(authorityFile path: String) throws(QUICError) {
+    func trust(caFile path: String) throws(QUICError) {
         let count = withDatum(try files.read(path)) { datum in
             withUnsafePointer(to: datum) { gnutls_certificate_set_x509_trust_mem(handle, $0, certificateFormat(of: path)) }
         }

@@ -9,7 +9,7 @@ struct DeferredVersionMonitor {
     private static let interval = Duration.milliseconds(250)
 
     /// The values that were last published.
-    private var told: (versions: Int, reason: String?, held: Int) = (0, nil, 0)
+    private var logged: (versions: Int, reason: String?, held: Int) = (0, nil, 0)
     /// The tables that were paused or resuming at the last count.
     private var stopped: [TableReplication] = []
     private var next = Instant.zero
@@ -20,12 +20,12 @@ struct DeferredVersionMonitor {
             guard !store.isPausing || stopped.isEmpty || Instant.now >= next, let spreads = try? store.tableReplication() else { return }
             next = .now + Self.interval
             paused = spreads.waitingVersions
-            tell(spreads.tables.filter { $0.state != .flowing }, writer)
+            reportPauses(spreads.tables.filter { $0.state != .flowing }, writer)
         }
         // After startup, the number of deferred versions is known before their reason.
         let now = (store.waitingVersions - paused, store.waitingReason, store.heldValues)
-        guard now != told else { return }
-        told = now
+        guard now != logged else { return }
+        logged = now
         let missingTables = store.missingTables
         writer.state.withLock { state in
             (state.waitingVersions, state.waitingReason, state.heldValues) = now
@@ -33,7 +33,7 @@ struct DeferredVersionMonitor {
         }
     }
 
-    private mutating func tell(_ tables: [TableReplication], _ writer: WriterThread) {
+    private mutating func reportPauses(_ tables: [TableReplication], _ writer: WriterThread) {
         let logger = writer.state.withLock { state in
             state.pauseProblems = tables.compactMap { table in table.problem.map { Symptom(.other, $0, about: "table \(table.name)") } }
             return state.maintenance?.logger

@@ -22,7 +22,7 @@ extension WriterThread {
         var hasMore = false
         let isDone = measured("maintenance (\(step.purpose))") { () throws(StoreError) in
             switch step {
-            case .upkeep:
+            case .schemaWork:
                 let done = try store.upkeep()
                 hasMore = done.hasMore
                 if !done.update.isEmpty { changed?(done.update) }
@@ -65,11 +65,11 @@ extension WriterThread {
 
     /// Starts maintenance, which runs when the writer is idle or a step is overdue. Called once.
     func beginMaintenance(_ checkpoints: CheckpointThread, logger: Logger, changed: @escaping @Sendable (StoreUpdate) -> Void) {
-        tell { $0.maintenance = Maintenance(checkpoints: checkpoints, changed: changed, logger: logger) }
+        updateState { $0.maintenance = Maintenance(checkpoints: checkpoints, changed: changed, logger: logger) }
     }
 
     /// Asks the writer to checkpoint the few remaining pages.
-    func finishCheckpoint() { tell { $0.isCheckpointUnfinished = true } }
+    func finishCheckpoint() { updateState { $0.isCheckpointUnfinished = true } }
 
     /// Sets the throttling delay per page written.
     func pace(_ pause: Duration) { state.withLock { $0.pagePause = pause } }
@@ -82,7 +82,7 @@ extension MaintenancePlan.Step {
     /// For the log.
     fileprivate var purpose: String {
         switch self {
-        case .upkeep: "after a schema change or a snapshot"
+        case .schemaWork: "after a schema change or a snapshot"
         case .task(.clocks): "flushing clocks"
         case .task(.tombstones): "removing old tombstones"
         case .task(.keyLists): "removing key lists"

@@ -57,7 +57,7 @@ extension WriterThread {
     }
 
     /// Changes the state and wakes the thread, whether it waits on the condition or on a socket.
-    func tell(_ change: (inout State) -> Void) {
+    func updateState(_ change: (inout State) -> Void) {
         state.withLockSignalling { state in
             change(&state)
             state.loan.take()?.recall()

@@ -14,7 +14,7 @@ public struct ServiceFile: Hashable, Sendable {
     /// - Throws: a description of the error, with its position if it is a syntax error.
     public init(_ bytes: [UInt8]) throws(RegistryError) {
         let text: String
-        do throws(SavedText.Mistake) { text = try SavedText.decode(bytes) } catch { throw RegistryError(error.description) }
+        do throws(SavedText.DecodingError) { text = try SavedText.decode(bytes) } catch { throw RegistryError(error.description) }
         let document = try Self.document(text)
         guard case .object(let members) = document else {
             throw RegistryError("a service must be an object, such as { \"name\": \"web\", \"port\": 80 }")

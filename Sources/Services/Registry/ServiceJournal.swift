@@ -40,7 +40,7 @@ final class ServiceJournal: Sendable {
     private struct Contents {
         /// As JSON.
         var entries: [Key: [UInt8]] = [:]
-        /// The current and former names of this host in the tables.
+        /// The current and previous names of this host in the tables.
         var hosts: [String] = []
         /// Whether rows were synced from Consul under these names.
         var hasCopies = false
@@ -132,11 +132,11 @@ final class ServiceJournal: Sendable {
     /// - Throws: if they cannot be stored. The file is then unchanged.
     func write(_ entries: [Entry]) throws(SystemError) -> [Entry] {
         try contents.withLock { contents throws(SystemError) in
-            var (former, changed): ([Entry], [Entry]) = ([], [])
+            var (previous, changed): ([Entry], [Entry]) = ([], [])
             for (key, value) in entries {
                 let (old, new) = (contents.entries[key], value?.json())
                 guard old != new else { continue }
-                former.insert((key, old.flatMap { try? JSONValue(json: $0) }), at: 0)
+                previous.insert((key, old.flatMap { try? JSONValue(json: $0) }), at: 0)
                 changed.append((key, value))
                 contents.entries[key] = new
                 contents.entryBytes += (new?.count ?? 0) - (old?.count ?? 0)
@@ -146,7 +146,7 @@ final class ServiceJournal: Sendable {
                 // Leave space for the document and as many bytes of lines: a file over the limit could not be read back.
                 let isNew = changed.contains { $0.value != nil }
                 // Nor could JSON that is nested too deeply.
-                for (_, value) in changed where value.map({ JSONReader.mistake(in: JSONValue.array([.array([$0])]).json()) != nil }) == true
+                for (_, value) in changed where value.map({ JSONReader.syntaxError(in: JSONValue.array([.array([$0])]).json()) != nil }) == true
                 {
                     throw SystemError("write \(path)", code: EINVAL)
                 }
@@ -155,11 +155,11 @@ final class ServiceJournal: Sendable {
                 }
                 try keep(changed, &contents)
             } catch {
-                for (key, value) in former { contents.entries[key] = value?.json() }
+                for (key, value) in previous { contents.entries[key] = value?.json() }
                 contents.entryBytes = contents.entries.values.reduce(0) { $0 + $1.count }
                 throw error
             }
-            return former
+            return previous
         }
     }
 

@@ -14,7 +14,7 @@ extension ServiceRegistry {
         try? await carryMaintenance()
         let others = journal.hosts.filter { $0 != rows.host }
         await keep(
-            names: others.suffix(Limits.formerNames - 1) + [rows.host], hasCopies: journal.hasCopies || syncsConsul,
+            names: others.suffix(Limits.previousNames - 1) + [rows.host], hasCopies: journal.hasCopies || syncsConsul,
             isShared: isSame && journal.isShared)
     }
 
@@ -32,7 +32,7 @@ extension ServiceRegistry {
         }
     }
 
-    /// Deletes the rows under former names, and checks whether another host uses the current name.
+    /// Deletes the rows under previous names, and checks whether another host uses the current name.
     func checkHostNames() async {
         // The member list is incomplete before that.
         guard !isEnding, await backend.hasCaughtUp() else { return }
@@ -46,7 +46,7 @@ extension ServiceRegistry {
                     try await write(deletions(under: name, "source = 'patina'"))
                     if journal.hasCopies { try await write(deletions(under: name, "source IS NULL")) }
                     logger.notice(
-                        "removed the services registered under this host's former name", metadata: ["former": name, "new": rows.host])
+                        "removed the services registered under this host's previous name", metadata: ["former": name, "new": rows.host])
                 }
                 await keep(names: journal.hosts.filter { $0 != name })
             }

@@ -17,8 +17,8 @@ public actor ServiceRegistry {
         static let textPause: Duration = .seconds(15)
         /// The minimum time that a service must be critical before it is deregistered, as in Consul.
         static let minimumDeregisterDelay: Duration = .seconds(60)
-        /// Former host names whose rows have yet to be deleted.
-        static let formerNames = 64
+        /// Previous host names whose rows have yet to be deleted.
+        static let previousNames = 64
         /// Statements per transaction during reconciliation.
         static let statements = 500
     }
@@ -249,9 +249,9 @@ public actor ServiceRegistry {
         guard checks.count + change.checks.count(where: { checks[$0.id] == nil }) <= Limits.checks else {
             throw RegistryError("more than \(Limits.checks) checks are registered here")
         }
-        let former = try await keep(entries(of: change))
+        let previous = try await keep(entries(of: change))
         do throws(RegistryError) { try await write(rows(of: change)) } catch {
-            _ = try? await keep(former)
+            _ = try? await keep(previous)
             throw error
         }
         if var service = change.service {

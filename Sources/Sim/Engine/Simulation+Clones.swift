@@ -26,21 +26,21 @@ extension Simulation {
     }
 
     /// Queues clone resolution for the writer.
-    func schedule(_ parting: CloneResolution, at host: Host) {
-        guard mutant != .twinOverlooked, mutant != .twinUnheardOf || parting.address != nil else { return }
-        timeline.heap.push(.resolvesClone(host: host.index, processID: host.processID, parting), at: write(at: host).nanoseconds)
+    func schedule(_ resolution: CloneResolution, at host: Host) {
+        guard mutant != .twinOverlooked, mutant != .twinUnheardOf || resolution.address != nil else { return }
+        timeline.heap.push(.resolvesClone(host: host.index, processID: host.processID, resolution), at: write(at: host).nanoseconds)
     }
 
-    func carryOut(_ parting: CloneResolution, at host: Host, processID: Int) {
+    func carryOut(_ resolution: CloneResolution, at host: Host, processID: Int) {
         guard host.processID == processID, let store = host.process?.store else { return }
         timeline.trace.record(.schemaWork, host: host.index, at: clock.now)
-        var parting = parting
-        let floor = parting.floor
-        if mutant == .twinStays { parting.step = .renumber }
-        if mutant == .twinForgets, parting.step == .giveUpIdentity { parting.floor = .max }
-        if parting.step == .giveUpIdentity { stores.origins.note(host.identity, store.ledger.head(of: host.identity)) }
+        var resolution = resolution
+        let floor = resolution.floor
+        if mutant == .twinStays { resolution.step = .renumber }
+        if mutant == .twinForgets, resolution.step == .giveUpIdentity { resolution.floor = .max }
+        if resolution.step == .giveUpIdentity { stores.origins.note(host.identity, store.ledger.head(of: host.identity)) }
         do throws(StoreError) {
-            switch try store.part(parting) {
+            switch try store.resolveClone(resolution) {
             case .identityGivenUp:
                 referee.acknowledged.renumbered(host: host.writer, above: floor)
                 crash(host)
@@ -56,7 +56,7 @@ extension Simulation {
         } catch {
             noteFailure(of: error, at: host, "clone resolution")
             timeline.heap.push(
-                .resolvesClone(host: host.index, processID: processID, parting), at: (clock.now + Store.partingPause).nanoseconds)
+                .resolvesClone(host: host.index, processID: processID, resolution), at: (clock.now + Store.partingPause).nanoseconds)
         }
     }
 }

@@ -52,7 +52,7 @@ extension Simulation {
             adopt(store.actor, at: host)
             let node = makeNode(at: host, store: store, generation: store.generation, ledger: store.ledger, members: members)
             let queries = try options.feed.map { feed throws(StoreError) in try subscribers.openSubscriptions(at: host, store, feed) }
-            if mutant == .formerRowsForgotten { queries?.subscriptions.mutant = .forgetsFormerRows }
+            if mutant == .formerRowsForgotten { queries?.subscriptions.mutant = .forgetsPreviousRows }
             host.process = Process(node: node, store: store, queries: queries)
             host.upSince = clock.now
             host.diskFree = clock.now

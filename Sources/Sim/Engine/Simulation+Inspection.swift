@@ -19,7 +19,7 @@ extension Simulation {
             guard case .metric(let name, let atMost?, _) = check, let value = ReportMetrics.counts[name]?.value(referee.metrics) else {
                 return nil
             }
-            guard let facts = MetricBound.judge(value, atMost: atMost, atLeast: nil).facts else { return nil }
+            guard let facts = MetricBound.evaluate(value, atMost: atMost, atLeast: nil).facts else { return nil }
             var result = SimulationReport.CheckResult(
                 name: check.name, valid: false, detail: "\(facts.observation) as early as \(clock.now)")
             result.facts = facts
@@ -63,9 +63,9 @@ extension Simulation {
             for node in nodes {
                 guard let reader = try? hosts[node].process?.store?.makeReader() else { continue }
                 defer { reader.close() }
-                if let answer = try? QueryAnswer(to: question, from: reader) { board.hear(.rows(answer), of: node, to: index) }
+                if let answer = try? QueryAnswer(to: question, from: reader) { board.record(.rows(answer), of: node, to: index) }
             }
-            board.judge(index, at: clock.now)
+            board.evaluate(index, at: clock.now)
         }
         return board.results(in: self, hasWrites: true).first { !$0.valid }?.facts
     }

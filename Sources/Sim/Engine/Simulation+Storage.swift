@@ -41,8 +41,8 @@ extension Simulation {
         if let mutant {
             let asked = injector.mutated(task, by: mutant)
             let answer = asked.map { host.perform($0) } ?? injector.pretended(task)
-            guard let told = injector.mutated(answer, at: host, by: mutant) else { return }
-            reply = told
+            guard let delivered = injector.mutated(answer, at: host, by: mutant) else { return }
+            reply = delivered
         } else {
             reply = host.perform(task)
         }

@@ -167,7 +167,7 @@ public final class Simulation {
         case .storeBreaks(let host, let processID, let reason): storeBreaks(at: hosts[host], processID: processID, reason)
         case .schemaWork(let host, let processID): schemaWork(at: hosts[host], processID: processID)
         case .storeMaintains(let host, let processID): storeMaintains(at: hosts[host], processID: processID)
-        case .resolvesClone(let host, let processID, let parting): carryOut(parting, at: hosts[host], processID: processID)
+        case .resolvesClone(let host, let processID, let resolution): carryOut(resolution, at: hosts[host], processID: processID)
         case .checkpoint(let host, let processID): checkpoint(at: hosts[host], processID: processID)
         case .transactionArrives(let source): transactionArrives(source: source)
         case .transactionFinishes(let host, let processID): transactionFinishes(at: hosts[host], processID: processID)
@@ -236,8 +236,8 @@ public final class Simulation {
 
     private func handle(notification: NodeNotification, at host: Host) {
         switch notification {
-        case .resolveClone(let parting): schedule(parting, at: host)
-        case .snapshot(let news): referee.copied(news, at: host.index, now: clock.now)
+        case .resolveClone(let resolution): schedule(resolution, at: host)
+        case .snapshot(let progress): referee.copied(progress, at: host.index, now: clock.now)
         case .caughtUp, .foreignNodeSeen, .audited, .absentVersionsChanged: break
         }
     }

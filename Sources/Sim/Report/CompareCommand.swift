@@ -65,11 +65,11 @@ public enum CompareCommand {
                 throw ScenarioError(file: file, line: nil, message: "not a valid metrics file: \(error)")
             }
         }
-        return Comparison.Side(name: path, runs: runs, shortcomings: files.compactMap(shortcoming))
+        return Comparison.Side(name: path, runs: runs, unusableReasons: files.compactMap(unusableReason))
     }
 
     /// Why a run was unusable, according to the report next to its `metrics.json`. Nil if it was usable or has no report.
-    private static func shortcoming(of file: String) -> String? {
+    private static func unusableReason(of file: String) -> String? {
         guard let text = try? FileAccess.read(FileAccess.resolve("report.json", besides: file)) else { return nil }
         return try? JSONDocument.parse(text).required("shortcomings").elements().first?.string()
     }

@@ -1,6 +1,6 @@
 import PatinaCore
 
-/// Decides whether this node is unable to judge a row that differs in an audit. That is the case when it has dropped a part of the table,
+/// Decides whether this node is unable to verify a row that differs in an audit. That is the case when it has dropped a part of the table,
 /// has garbage-collected tombstones, or caught up after its peers had collected theirs.
 struct AuditEvidence {
     let connection: Connection
@@ -24,7 +24,7 @@ struct AuditEvidence {
         }
     }
 
-    /// Returns why this node cannot judge a row that differs on other nodes, or nil when the difference must have another cause.
+    /// Returns why this node cannot verify a row that differs on other nodes, or nil when the difference must have another cause.
     ///
     /// - Parameters:
     ///   - own: the row on this node.
@@ -32,7 +32,7 @@ struct AuditEvidence {
     ///   - causalLength: the row's causal length on the other nodes; nil when it is unknown.
     ///   - times: the timestamps of the relevant versions, where the other nodes know them better.
     ///   - reach: the longest delay of a change, in nanoseconds. A node that lacked some of the row's changes may have deleted it.
-    func doubt(
+    func uncertainty(
         about own: AuditedRow, madeOf marks: [AuditedRow.Mark], causalLength: UInt64? = nil, times: [AuditedRow.Origin] = [],
         reach: Int64 = 0
     ) throws(StoreError) -> AuditUncertainty? {

@@ -58,8 +58,8 @@ struct RowAuditor {
         let evidence = question.keys.isEmpty ? nil : try AuditEvidence(table, clocks)
         for key in question.keys where bytes < byteLimit {
             guard let row = try row(key.key, of: audited, withOrigins: true), row.bytes <= byteLimit else { continue }
-            if let doubt = try evidence?.doubt(about: row, madeOf: key.needs) {
-                answer.doubts.append(AuditAnswer.Doubt(key: key.key, reason: doubt))
+            if let uncertainty = try evidence?.uncertainty(about: row, madeOf: key.needs) {
+                answer.uncertainRows.append(AuditAnswer.UncertainRow(key: key.key, reason: uncertainty))
                 continue
             }
             bytes += row.bytes

@@ -326,11 +326,11 @@ enum Bookkeeping {
     ///   are sorted by actor.
     static func writeMembers(_ connection: Connection, _ members: [MemberRecord], over written: [MemberRecord]?) throws(StoreError) {
         if written == nil { try connection.statement("DELETE FROM __patina_contacts").run() }
-        var former = (written ?? [])[...]
+        var previous = (written ?? [])[...]
         let insert = try connection.statement("INSERT OR REPLACE INTO __patina_contacts VALUES (?1, ?2, ?3)")
         for member in members {
-            while let first = former.first, first.actor < member.actor { try deleteMember(connection, former.removeFirst().actor) }
-            if former.first?.actor == member.actor, former.removeFirst() == member { continue }
+            while let first = previous.first, first.actor < member.actor { try deleteMember(connection, previous.removeFirst().actor) }
+            if previous.first?.actor == member.actor, previous.removeFirst() == member { continue }
             var address = member.address.description
             // Both parameters are bound again before the statement's next run.
             try withUnsafeBytes(of: (member.actor.high.bigEndian, member.actor.low.bigEndian)) { (actor) throws(StoreError) in
@@ -345,7 +345,7 @@ enum Bookkeeping {
                 try result.get()
             }
         }
-        for member in former { try deleteMember(connection, member.actor) }
+        for member in previous { try deleteMember(connection, member.actor) }
     }
 
     private static func deleteMember(_ connection: Connection, _ actor: ActorID) throws(StoreError) {

@@ -31,9 +31,9 @@ struct ChangeHistory {
     }
 
     /// Continues the history in a new generation. If a release that did not maintain it has run in between, it has a gap and is dropped.
-    static func advance(on connection: Connection, from former: Int64, to generation: UInt64) throws(StoreError) {
+    static func advance(on connection: Connection, from previous: Int64, to generation: UInt64) throws(StoreError) {
         guard try Bookkeeping.readMeta(connection, floorKey) != nil else { return }
-        if try Bookkeeping.readMeta(connection, generationKey) == former {
+        if try Bookkeeping.readMeta(connection, generationKey) == previous {
             try Bookkeeping.writeMeta(connection, generationKey, Int64(generation))
         } else {
             try end(connection)

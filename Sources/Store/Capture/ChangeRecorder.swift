@@ -196,7 +196,7 @@ final class ChangeRecorder {
                 }
                 if column.hook.oldReadsAsReal, case .real(let number) = value, number == number.rounded() {
                     // The value may be an integer that the hook shows as REAL. A large one has lost precision. In a column without
-                    // affinity, an unchanged REAL cannot be told from an integer that becomes that REAL.
+                    // affinity, an unchanged REAL cannot be distinguished from an integer that becomes that REAL.
                     if number.magnitude >= 0x1p53 || column.affinity == .blob && hasAfter && value.isEqual(values.updated(column.hook)) {
                         noteIncomplete(index)
                     } else if column.affinity != .blob {

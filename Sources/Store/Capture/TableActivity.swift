@@ -157,13 +157,13 @@ final class WriteTally {
         activity.entries.withLock { entries in
             let known = Dictionary(entries.map { ($0.name, $0) }) { first, _ in first }
             entries = descriptions.map { description in
-                guard let former = known[description.name] else {
+                guard let previous = known[description.name] else {
                     return TableActivity.Entry(description: description, life: number, shape: number)
                 }
-                let isSame = !areReplaced && former.description.id == description.id
+                let isSame = !areReplaced && previous.description.id == description.id
                 return TableActivity.Entry(
-                    description: description, sums: former.sums, lastWriter: former.lastWriter, lastWritten: former.lastWritten,
-                    life: isSame ? former.life : number, shape: number)
+                    description: description, sums: previous.sums, lastWriter: previous.lastWriter, lastWritten: previous.lastWritten,
+                    life: isSame ? previous.life : number, shape: number)
             }
         }
     }

@@ -7,8 +7,8 @@ enum CloneRecord {
     /// While this key exists, the next opening assigns a new identity.
     static let floorKey = "twin_floor"
     /// The previous identity, until that opening has reissued its versions.
-    static let formerSiteKey = "former_site"
-    static let formerFloorKey = "former_floor"
+    static let previousSiteKey = "former_site"
+    static let previousFloorKey = "former_floor"
     /// The permanent record of the previous identity, for the node that kept it.
     static let leftSiteKey = "left_site"
     static let leftFloorKey = "left_floor"
@@ -21,7 +21,7 @@ enum CloneRecord {
 
     static func key(_ name: String, _ place: Int) -> String { place == 0 ? name : "\(name)_\(place)" }
 
-    /// Adjusts `drawn` to be greater than the former identity. The greater actor wins a tie between equal writes. If that were the former
+    /// Adjusts `drawn` to be greater than the previous identity. The greater actor wins a tie between equal writes. If that were the previous
     /// one, the write would keep a number that the clone has used for something else, and would never be replicated.
     static func identity(_ drawn: ActorID, above former: ActorID) -> ActorID {
         let taken = former.bytes

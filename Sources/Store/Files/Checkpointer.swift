@@ -183,11 +183,11 @@ extension Connection {
     /// that the WAL and the next start need, without shortening the WAL.
     var hasSpaceForCheckpoint: Bool {
         var bytes: sqlite3_int64 = 0
-        var room = statvfs()
+        var fileSystem = statvfs()
         guard let index = WALIndex(self), let file = databaseFile, file.pointee.pMethods.pointee.xFileSize(file, &bytes) == SQLITE_OK,
-            Int64(index.pages) * index.pageBytes > bytes, statvfs(name, &room) == 0
+            Int64(index.pages) * index.pageBytes > bytes, statvfs(name, &fileSystem) == 0
         else { return true }
-        return Int64(clamping: room.f_bavail) * Int64(clamping: room.f_frsize) >= Int64(index.pages) * index.pageBytes - bytes
+        return Int64(clamping: fileSystem.f_bavail) * Int64(clamping: fileSystem.f_frsize) >= Int64(index.pages) * index.pageBytes - bytes
     }
 
     private func checkpoint() throws(StoreError) -> Checkpointer.Outcome {

@@ -24,7 +24,7 @@ struct FileGuard {
     /// Nil when no other program can reach the database.
     let pages: PageWatch?
     /// The WAL that the current transaction may reset, or that the last one may have reset before it was rolled back.
-    private var formerLog: (salts: UInt64, frames: UInt32)?
+    private var previousLog: (salts: UInt64, frames: UInt32)?
     private var commits: Commits
 
     init(_ connection: Connection, lock: DatabaseLock?, fileLock: FileLock?, pages: PageWatch?) throws(StoreError) {
@@ -68,9 +68,9 @@ struct FileGuard {
 
     /// Called once a transaction holds the write lock.
     mutating func willWrite(_ connection: Connection, _ reservation: ReservationFile?) {
-        if formerLog != nil, connection.takeWALReset() { witnessNewLog(connection, reservation) }
-        formerLog = pages?.willWrite(connection)
-        if formerLog != nil { _ = connection.takeWALReset() }
+        if previousLog != nil, connection.takeWALReset() { witnessNewLog(connection, reservation) }
+        previousLog = pages?.willWrite(connection)
+        if previousLog != nil { _ = connection.takeWALReset() }
     }
 
     mutating func hasCommitted(_ connection: Connection, _ reservation: ReservationFile?) {
@@ -80,9 +80,9 @@ struct FileGuard {
 
     /// Stores a `PageWitness` if the transaction has reset the WAL.
     private mutating func witnessNewLog(_ connection: Connection, _ reservation: ReservationFile?) {
-        guard let former = formerLog else { return }
-        formerLog = nil
-        if let witness = pages?.hasWritten(connection, former: former) { reservation?.write(witness) }
+        guard let previous = previousLog else { return }
+        previousLog = nil
+        if let witness = pages?.hasWritten(connection, previous: previous) { reservation?.write(witness) }
     }
 
     // MARK: Other connections

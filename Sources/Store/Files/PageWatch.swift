@@ -90,14 +90,14 @@ final class PageWatch: Sendable {
     /// Called after that commit, or after a rollback if the transaction has reset the WAL.
     ///
     /// - Returns: the witness for the new WAL, if the WAL was reset and the pages are known for certain.
-    func hasWritten(_ connection: Connection, former: (salts: UInt64, frames: UInt32)) -> PageWitness? {
-        guard let salts = WALIndex(connection)?.salts, WALIndex.isNext(salts, to: former.salts) else { return nil }
+    func hasWritten(_ connection: Connection, previous: (salts: UInt64, frames: UInt32)) -> PageWitness? {
+        guard let salts = WALIndex(connection)?.salts, WALIndex.isNext(salts, to: previous.salts) else { return nil }
         return state.withLock { state in
-            if let note = state.note, note.salts == former.salts, note.moved == former.frames, note.isSettled {
+            if let note = state.note, note.salts == previous.salts, note.moved == previous.frames, note.isSettled {
                 state.note?.salts = salts
                 state.note?.moved = 0
             }
-            return state.isOverwritten ? nil : state.witness?.found(by: salts, after: former)
+            return state.isOverwritten ? nil : state.witness?.found(by: salts, after: previous)
         }
     }
 

@@ -51,8 +51,8 @@ struct PageWitness: Hashable {
 
     /// Carries the witness over to the next WAL. Returns nil unless the previous WAL ended with this checkpoint, since another program has
     /// then checkpointed the later frames.
-    func found(by next: UInt64, after former: (salts: UInt64, frames: UInt32)) -> PageWitness? {
-        guard former == (salts, frames), WALIndex.isNext(next, to: salts) else { return nil }
+    func found(by next: UInt64, after previous: (salts: UInt64, frames: UInt32)) -> PageWitness? {
+        guard previous == (salts, frames), WALIndex.isNext(next, to: salts) else { return nil }
         var found = self
         (found.salts, found.frames) = (next, 0)
         return found

@@ -24,7 +24,7 @@ public struct MaintenanceConfiguration: Hashable, Sendable {
 package struct MaintenancePlan: Sendable {
     package enum Step: Hashable, Sendable {
         /// Background schema work.
-        case upkeep
+        case schemaWork
         case task(MaintenanceTask)
     }
 
@@ -34,9 +34,9 @@ package struct MaintenancePlan: Sendable {
     private let configuration: MaintenanceConfiguration
     /// When each task is due again.
     private var due: [(task: MaintenanceTask, at: Instant)]
-    private var isUpkeepNeeded = false
+    private var hasSchemaWork = false
     /// Failed background schema work waits until then, so that a full disk does not cause a busy loop.
-    private var upkeepWait: Instant
+    private var schemaWorkDue: Instant
     private var last: Instant
 
     package init(_ configuration: MaintenanceConfiguration, now: Instant) {
@@ -45,16 +45,16 @@ package struct MaintenancePlan: Sendable {
         let calm = configuration.vacuumInterval
         let first = configuration.tombstoneInterval.map { min(calm, max($0, Self.shortestStart)) } ?? calm
         due = MaintenanceTask.allCases.map { ($0, now + ($0 == .clocks || $0 == .tombstones ? first : calm)) }
-        upkeepWait = now
+        schemaWorkDue = now
         last = now
     }
 
-    package mutating func needsUpkeep() { isUpkeepNeeded = true }
+    package mutating func needsUpkeep() { hasSchemaWork = true }
 
     /// When the next step is due if the writer is idle.
     package var earliest: Instant {
         let task = due.lazy.map { $0.at }.min() ?? last
-        return isUpkeepNeeded ? min(task, max(last, upkeepWait)) : task
+        return hasSchemaWork ? min(task, max(last, schemaWorkDue)) : task
     }
 
     /// When the next step is due even if the writer is busy.
@@ -64,14 +64,14 @@ package struct MaintenancePlan: Sendable {
     package mutating func next(now: Instant) -> Step? {
         guard earliest <= now else { return nil }
         last = now
-        if isUpkeepNeeded, upkeepWait <= now { return .upkeep }
+        if hasSchemaWork, schemaWorkDue <= now { return .schemaWork }
         return due.first { $0.at <= now }.map { .task($0.task) }
     }
 
     /// Records a failed step. It is not retried before its next due time.
     package mutating func failed(_ step: Step, now: Instant) {
-        if step == .upkeep {
-            upkeepWait = now + min(configuration.vacuumInterval, configuration.retryInterval ?? configuration.vacuumInterval)
+        if step == .schemaWork {
+            schemaWorkDue = now + min(configuration.vacuumInterval, configuration.retryInterval ?? configuration.vacuumInterval)
         }
         done(step, hasMore: false, now: now)
     }
@@ -81,7 +81,7 @@ package struct MaintenancePlan: Sendable {
     package mutating func done(_ step: Step, hasMore: Bool, now: Instant) {
         last = now
         switch step {
-        case .upkeep: isUpkeepNeeded = hasMore
+        case .schemaWork: hasSchemaWork = hasMore
         case .task(let task):
             guard !hasMore, let index = due.firstIndex(where: { $0.task == task }) else { return }
             switch task {

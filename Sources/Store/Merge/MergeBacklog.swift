@@ -66,7 +66,7 @@ final class MergeBacklog {
             deferred.bytes += chunk.body.count
             if known == nil { deferred.versions += 1 }
         } catch {
-            if case .statementRefused(let message, _) = error { throw .deferred(message, .noRoomToWait) }
+            if case .statementRefused(let message, _) = error { throw .deferred(message, .deferralLimit) }
             throw .store(error)
         }
     }

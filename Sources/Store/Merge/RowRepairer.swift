@@ -10,7 +10,7 @@ struct RowRepairer {
 
     /// Replaces a row and its clock with the audit's majority state, unless the row has changed since the audit read it.
     ///
-    /// - Returns: `repaired`, `outdated`, or `unproven` when this node lacks the evidence to judge the row.
+    /// - Returns: `repaired`, `outdated`, or `unproven` when this node lacks the evidence to verify the row.
     func repair(_ tableName: String, present: UInt64, _ wanted: AuditedRow, _ owner: some TransactionOwner) throws(StoreError)
         -> AuditResult
     {
@@ -19,7 +19,7 @@ struct RowRepairer {
         guard let key = try? KeyFit.values(wanted.key, in: table), !key.isEmpty else { return .repaired("the key does not fit the table") }
         let audited = AuditedTable(table)
         var isOutdated = false
-        var doubt: AuditUncertainty?
+        var uncertainty: AuditUncertainty?
         do throws(StoreError) {
             try owner.write(changesMemory: true) { () throws(StoreError) in
                 guard replica.crashGuard.admit(GuardedWork(table: table.name, key: wanted.key)) else {
@@ -30,10 +30,10 @@ struct RowRepairer {
                     return
                 }
                 guard wanted.stamp != present else { return }
-                doubt = try AuditEvidence(table, clocks).doubt(
+                uncertainty = try AuditEvidence(table, clocks).uncertainty(
                     about: own, madeOf: wanted.isThere ? wanted.marks : [], causalLength: wanted.causalLength, times: wanted.origins,
                     reach: tombstoneReach(of: table))
-                if doubt != nil { return }
+                if uncertainty != nil { return }
                 replica.context.stopCapturing()
                 defer { replica.context.setCapturing(true) }
                 replica.tally?.noteRepair(table.place)
@@ -48,7 +48,7 @@ struct RowRepairer {
             guard case .statementRefused(let message, _) = error else { throw error }
             return .repaired(message)
         }
-        if let doubt { return .unproven(doubt) }
+        if let uncertainty { return .unproven(uncertainty) }
         return isOutdated ? .outdated : .repaired(nil)
     }
 

@@ -67,8 +67,8 @@ struct DatabaseOpener {
             let former = try Bookkeeping.readMeta(connection, "site"),
             let generation = try Bookkeeping.readMeta(connection, "generation")
         else { return }
-        try Bookkeeping.writeMeta(connection, CloneRecord.formerSiteKey, former)
-        try Bookkeeping.writeMeta(connection, CloneRecord.formerFloorKey, floor)
+        try Bookkeeping.writeMeta(connection, CloneRecord.previousSiteKey, former)
+        try Bookkeeping.writeMeta(connection, CloneRecord.previousFloorKey, floor)
         try Bookkeeping.writeMeta(connection, CloneRecord.leftSiteKey, former)
         try Bookkeeping.writeMeta(connection, CloneRecord.leftFloorKey, floor)
         try connection.execute("DELETE FROM __patina_meta WHERE key = '\(CloneRecord.floorKey)'")

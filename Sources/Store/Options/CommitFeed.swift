@@ -92,19 +92,19 @@ public final class CommitFeed: Sendable {
 
     /// - Parameter changes: nil when the commit failed.
     func didCommit(_ changes: CommittedChanges?) {
-        let isNews = state.withLock { state in
+        let hasChanges = state.withLock { state in
             state.isCommitting = false
-            let isNews = changes.map { !$0.isEmpty } ?? false
-            if let changes, isNews { state.append(changes, limit: limit) }
+            let hasChanges = changes.map { !$0.isEmpty } ?? false
+            if let changes, hasChanges { state.append(changes, limit: limit) }
             if !state.waiting.isEmpty {
                 let (first, others) = (state.waiting.removeFirst(), state.waiting)
                 state.waiting = []
                 first(state.take())
                 for body in others { body([]) }
             }
-            return isNews
+            return hasChanges
         }
-        if isNews { published() }
+        if hasChanges { published() }
     }
 }
 

@@ -88,18 +88,18 @@ package final class EvaluationConnection {
         var known: [String] = []
         while try names.step() { known.append(names.text(0)) }
         let listing = try SchemaListing(connection)
-        var followed: [QueryTable] = []
+        var subscribed: [QueryTable] = []
         for name in known + ["__patina_members"] where name != PauseSwitches.table {
             guard let shape = try listing.shape(of: name) else { continue }
-            followed.append(table(shape))
+            subscribed.append(table(shape))
         }
         let others = try connection.prepareUncached(
             "SELECT lower(name) FROM sqlite_schema WHERE type = 'table' UNION SELECT lower(name) FROM pragma_module_list")
         var uncapturedTables: Set<String> = []
         while try others.step() { uncapturedTables.insert(others.text(0)) }
-        authorizer.uncapturedTables = uncapturedTables.subtracting(followed.map { folded($0.name) }).subtracting(
+        authorizer.uncapturedTables = uncapturedTables.subtracting(subscribed.map { folded($0.name) }).subtracting(
             QueryAuthorizer.tableFunctions)
-        return followed
+        return subscribed
     }
 
     private func table(_ shape: TableShape) -> QueryTable {

@@ -9,7 +9,7 @@ struct IntegrityCheck {
     private let connection: Connection
     private let pragma: String
     /// The verdicts on type complaints, by their text, which names the column but not the row.
-    private var judged: [String: Bool] = [:]
+    private var verified: [String: Bool] = [:]
 
     /// The error that an index or a generated column raised for some row. It ends the check of the rows; the pages were checked before.
     private(set) var expressionError: StoreError?
@@ -60,16 +60,16 @@ struct IntegrityCheck {
     }
 
     private mutating func isTrue(_ message: String) throws(StoreError) -> Bool {
-        if let known = judged[message] { return known }
-        guard let complaint = try ValueComplaint(message, connection) else { return true }
-        let isTrue = try complaint.isTrue(connection)
-        judged[message] = isTrue
+        if let known = verified[message] { return known }
+        guard let violation = try IntegrityViolation(message, connection) else { return true }
+        let isTrue = try violation.isTrue(connection)
+        verified[message] = isTrue
         return isTrue
     }
 }
 
 /// A finding such as `TEXT value in table.column`, which claims that a value's type does not fit its column.
-private struct ValueComplaint {
+private struct IntegrityViolation {
     private let kind: String
     private let table: TableShape
     private let column: ColumnShape

@@ -7,7 +7,7 @@ extension Rights {
     }()
 
     /// The name in the write log for a client without a token.
-    package static let nobody = "(none)"
+    package static let anonymous = "(none)"
 
     private static let members = "__patina_members"
 
@@ -28,8 +28,8 @@ extension Rights {
     package func mayKnow(_ table: String) -> Bool { mayRead(table) || mayWrite(table) || maySubscribe(table) }
 
     package var readsEverything: Bool { administers && read == .all }
-    package var followsEverything: Bool { administers && follow == .all }
-    package var followsNothing: Bool { !administers && follow == .named([]) }
+    package var subscribesToAll: Bool { administers && follow == .all }
+    package var hasNoSubscribers: Bool { !administers && follow == .named([]) }
     var transactsFreely: Bool { readsEverything && write == .all }
 
     /// Whether both tokens see the same tables and may read the same ones for this purpose. It may return false for equivalent rights.

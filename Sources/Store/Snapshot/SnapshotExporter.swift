@@ -90,7 +90,7 @@ package final class SnapshotExporter {
     private func facts(about wants: [ReadRequest.Want], _ clocks: ClockTables) throws(StoreError) -> SnapshotEstimate {
         try clocks.checkSnapshotPreconditions()
         let connection = clocks.connection
-        var facts = SnapshotEstimate(shape: clocks.catalog.snapshotShape, room: SpoolBytes.freeSpace(beside: location))
+        var facts = SnapshotEstimate(shape: clocks.catalog.snapshotShape, freeSpace: SpoolBytes.freeSpace(beside: location))
         let pages = try connection.integer("PRAGMA page_count") - connection.integer("PRAGMA freelist_count")
         facts.databaseBytes = UInt64(clamping: pages * (try connection.integer("PRAGMA page_size")))
         // The versions are collected by id, so that overlapping requests count each only once.

@@ -84,19 +84,19 @@ public final class ServerTrust: Hashable, Sendable {
     /// Reads the files, blocking the calling thread.
     ///
     /// - Parameters:
-    ///   - authority: the PEM file of the trusted CA. Nil uses the system trust store.
+    ///   - ca: the PEM file of the trusted CA. Nil uses the system trust store.
     ///   - client: the certificate to present if the server requests one.
-    public init(name: String, authority: String? = nil, client: TLSKeyFiles? = nil) throws(TLSFault) {
+    public init(name: String, ca: String? = nil, client: TLSKeyFiles? = nil) throws(TLSFault) {
         self.name = name
         isVerified = true
         takesOldServers = false
-        guard authority != nil || client != nil else {
+        guard ca != nil || client != nil else {
             credentials = try Self.systemCredentials()
             return
         }
         credentials = try StreamCredentials()
-        if let authority {
-            try credentials.trust(authority, try StreamCredentials.read(authority))
+        if let ca {
+            try credentials.trust(ca, try StreamCredentials.read(ca))
         } else {
             credentials.trustSystem()
         }

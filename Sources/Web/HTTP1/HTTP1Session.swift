@@ -105,10 +105,10 @@ final class HTTP1Session: WebSession {
         var held = 0
         if case .head = phase, pending.count - pendingStart > Self.shortHead { held = pending.count - pendingStart }
         guard held != heldHead else { return }
-        let hasRoom = budget.addHead(held - heldHead)
+        let hasCapacity = budget.addHead(held - heldHead)
         let isLonger = held > heldHead
         heldHead = held
-        guard isLonger, !hasRoom else { return }
+        guard isLonger, !hasCapacity else { return }
         pending = []
         pendingStart = 0
         _ = budget.addHead(-heldHead)

@@ -13,7 +13,7 @@ public final class WebServer: SocketConnection.Owner, @unchecked Sendable {
     /// The delay between the HTTP/2 shutdown notice and the final GOAWAY, in which requests in flight can arrive.
     private static let notice = Duration.milliseconds(100)
     /// The minimum interval between warnings about dropped connections.
-    private static let troublePause = Duration.seconds(60)
+    private static let errorLogInterval = Duration.seconds(60)
 
     /// All listening servers. They share the process's file descriptors, so one may have to close another's connections.
     private static let serving = Mutex<[WebServer]>([])
@@ -41,7 +41,7 @@ public final class WebServer: SocketConnection.Owner, @unchecked Sendable {
     private var dispensable: [SocketConnection]?
     private var clock: Deadline?
     private var lastTick = Instant.zero
-    private var lastTrouble: Instant?
+    private var lastErrorLog: Instant?
     private var isDraining = false
 
     private enum Reach { case loopback, others, both }
@@ -114,7 +114,7 @@ public final class WebServer: SocketConnection.Owner, @unchecked Sendable {
             do throws(SystemError) {
                 acceptor = try Acceptor(
                     listener, on: loop, connected: { [self] in connected($0) }, overloaded: { [self] in overloaded($0) })
-                acceptor?.makeRoom = { [self] in makeRoomAnywhere() }
+                acceptor?.makeSpace = { [self] in makeSpaceAnywhere() }
                 Self.serving.withLock { $0.append(self) }
             } catch {
                 logger.error("cannot accept connections", metadata: ["address": address, "reason": error.reason])
@@ -147,7 +147,7 @@ public final class WebServer: SocketConnection.Owner, @unchecked Sendable {
     // MARK: On the loop
 
     private func connected(_ descriptor: CInt) {
-        if let most = limits.guestConnections, sockets.count >= most, dismissGuest() { crowded(most) }
+        if let most = limits.guestConnections, sockets.count >= most, dismissGuest() { logGuestLimit(most) }
         let socket = SocketConnection(descriptor, on: loop, owner: self, identity: identity, isLendable: lendsSockets)
         do throws(SystemError) {
             try socket.start(
@@ -165,10 +165,10 @@ public final class WebServer: SocketConnection.Owner, @unchecked Sendable {
         }
     }
 
-    private func makeRoomAnywhere() -> Bool {
+    private func makeSpaceAnywhere() -> Bool {
         let servers = Self.serving.withLock(\.self).filter { $0.loop === loop }
-        if limits.guestConnections != nil { return servers.contains { $0.makeRoom() } || dismissGuest() }
-        return servers.contains { $0.dismissGuest() } || servers.contains { $0.makeRoom() }
+        if limits.guestConnections != nil { return servers.contains { $0.makeSpace() } || dismissGuest() }
+        return servers.contains { $0.dismissGuest() } || servers.contains { $0.makeSpace() }
     }
 
     /// On a low-priority server, closes the connection that has been idle longest, or else the oldest. Busy ones are not spared, because an
@@ -183,7 +183,7 @@ public final class WebServer: SocketConnection.Owner, @unchecked Sendable {
     }
 
     /// Closes the least valuable idle connection, so that a client that leaks connections cannot lock out the others.
-    private func makeRoom() -> Bool {
+    private func makeSpace() -> Bool {
         // Without sockets, no tick would reset the list.
         guard !sockets.isEmpty else { return false }
         if dispensable == nil {
@@ -223,17 +223,17 @@ public final class WebServer: SocketConnection.Owner, @unchecked Sendable {
 
     private func overloaded(_ error: SystemError) {
         let now = Instant.now
-        if let lastTrouble, now - lastTrouble < Self.troublePause { return }
-        lastTrouble = now
+        if let lastErrorLog, now - lastErrorLog < Self.errorLogInterval { return }
+        lastErrorLog = now
         logger.warning(
             "out of file descriptors; closing connections, idle ones first: raise the limit on open files (ulimit -n)",
             metadata: ["address": address, "reason": error.reason])
     }
 
-    private func crowded(_ most: Int) {
+    private func logGuestLimit(_ most: Int) {
         let now = Instant.now
-        if let lastTrouble, now - lastTrouble < Self.troublePause { return }
-        lastTrouble = now
+        if let lastErrorLog, now - lastErrorLog < Self.errorLogInterval { return }
+        lastErrorLog = now
         logger.warning("this port allows \(most) connections; closing old ones to accept new ones", metadata: ["address": address])
     }
 

@@ -6,13 +6,13 @@ public final class ServerIdentity: Sendable {
     public struct Files: Hashable, Sendable {
         public var server: TLSKeyFiles
         /// The PEM file of the CA that must have signed any client certificate.
-        public var authority: String?
-        /// Rejects clients without a certificate. Requires `authority`.
+        public var ca: String?
+        /// Rejects clients without a certificate. Requires `ca`.
         public var demandsClients = false
 
-        public init(server: TLSKeyFiles, authority: String? = nil, demandsClients: Bool = false) {
+        public init(server: TLSKeyFiles, ca: String? = nil, demandsClients: Bool = false) {
             self.server = server
-            self.authority = authority
+            self.ca = ca
             self.demandsClients = demandsClients
         }
     }
@@ -28,7 +28,7 @@ public final class ServerIdentity: Sendable {
     fileprivate struct Content: Hashable {
         var certificate: [UInt8]
         var key: [UInt8]
-        var authority: [UInt8]?
+        var ca: [UInt8]?
     }
 
     public let files: Files
@@ -70,15 +70,15 @@ public final class ServerIdentity: Sendable {
             return try StreamCredentials.read(path)
         }
         var content = Content(certificate: try bytes(of: files.server.certificate), key: try bytes(of: files.server.key))
-        if let authority = files.authority { content.authority = try bytes(of: authority) }
+        if let ca = files.ca { content.ca = try bytes(of: ca) }
         return content
     }
 
     private static func load(_ files: Files, _ content: Content) throws(TLSFault) -> Current {
         let credentials = try StreamCredentials()
         try credentials.present(files.server, (content.certificate, content.key))
-        if let path = files.authority, let authority = content.authority { try credentials.trust(path, authority) }
-        let clients: SecureStream.Clients = files.demandsClients ? .demanded : files.authority == nil ? .anybody : .checked
+        if let path = files.ca, let ca = content.ca { try credentials.trust(path, ca) }
+        let clients: SecureStream.Clients = files.demandsClients ? .demanded : files.ca == nil ? .anybody : .checked
         return Current(credentials: credentials, clients: clients, content: content)
     }
 }

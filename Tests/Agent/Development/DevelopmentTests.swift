@@ -92,10 +92,10 @@ private func withFolder<Value>(_ body: (String) async throws -> Value) async thr
     func folders() async throws {
         try await withFolder { folder in
             let first = try DevelopmentLayout(.init(nodes: 1, directory: folder, executable: "/bin/true"))
-            let authority = try String(contentsOfFile: folder + "/ca_cert.pem", encoding: .utf8)
+            let ca = try String(contentsOfFile: folder + "/ca_cert.pem", encoding: .utf8)
             first.remove()
             _ = try DevelopmentLayout(.init(nodes: 1, directory: folder, executable: "/bin/true"))
-            #expect(try String(contentsOfFile: folder + "/ca_cert.pem", encoding: .utf8) == authority)
+            #expect(try String(contentsOfFile: folder + "/ca_cert.pem", encoding: .utf8) == ca)
         }
         let temporary = try DevelopmentLayout(.init(nodes: 1, executable: "/bin/true"))
         #expect(FileManager.default.fileExists(atPath: temporary.root))

@@ -83,7 +83,7 @@ import Testing
         answer.rows = [AuditedRow(key: [1, 9, 1], causalLength: 0, cells: [], sentinel: nil)]
         var plain = ByteWriter()
         plain.write(answer)
-        answer.doubts = [AuditAnswer.Doubt(key: [1, 9, 2], reason: .forgotten), AuditAnswer.Doubt(key: [1, 9, 3], reason: .dropped)]
+        answer.uncertainRows = [AuditAnswer.UncertainRow(key: [1, 9, 2], reason: .forgotten), AuditAnswer.UncertainRow(key: [1, 9, 3], reason: .dropped)]
         var whole = ByteWriter()
         whole.write(answer)
         #expect(Array(whole.bytes.prefix(plain.count)) == plain.bytes)

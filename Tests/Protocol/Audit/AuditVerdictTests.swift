@@ -59,11 +59,11 @@ import Testing
     }
 
     @Test("audit: who cannot know has no vote, and a row of which only such are left is kept")
-    func doubts() {
-        func verdict(_ here: AuditedRow, _ others: [AuditedRow], _ doubts: [AuditUncertainty]) -> String {
+    func abstentions() {
+        func verdict(_ here: AuditedRow, _ others: [AuditedRow], _ abstentions: [AuditUncertainty]) -> String {
             var suspect = Audit.Suspect(table: "t", shape: 1, row: here)
             suspect.votes = others.enumerated().map { (Sample.actor($0.offset + 2), $0.element) }
-            suspect.doubts = doubts.enumerated().map { (Sample.actor($0.offset + 9), $0.element) }
+            suspect.abstentions = abstentions.enumerated().map { (Sample.actor($0.offset + 9), $0.element) }
             return "\(suspect.verdict(own: Self.own))"
         }
         #expect(verdict(row(1), [], [.dropped, .dropped]) == "ours")

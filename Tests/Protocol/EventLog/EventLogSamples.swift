@@ -27,7 +27,7 @@ enum EventLogSamples {
     static let results: [StoreResult] = [
         .applied(
             changes: [.completed(Sample.actor(1), versions: 0...far), .buffered(Sample.id(1, 5, 0...1, of: far))],
-            refused: [RefusedChunk(id: Sample.id(2, 6), reason: "no such table: ü", cause: .noRoomToWait)]),
+            refused: [RefusedChunk(id: Sample.id(2, 6), reason: "no such table: ü", cause: .deferralLimit)]),
         .read(chunks: Sample.pieces(1, 9, count: 3), empties: empties, remaining: wants), .savedMembers, .failed(reason: ""),
     ]
 

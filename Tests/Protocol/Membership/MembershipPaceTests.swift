@@ -113,7 +113,7 @@ import Testing
             let address = Bench.record(number).address
             bench.handle(.bootstrapResolved([address] + (0..<present).map { Bench.record($0 + 1).address }))
             return (0..<periods).count { _ in
-                bench.fire(.announce(life: bench.machine.announceLife), after: .seconds(8)).packets.contains { $0.address == address }
+                bench.fire(.announce(life: bench.machine.announceProcessRun), after: .seconds(8)).packets.contains { $0.address == address }
             }
         }
         // That of a member costs no tries.

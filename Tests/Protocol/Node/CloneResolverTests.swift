@@ -28,7 +28,7 @@ import Testing
             cloneResolver.meet(later, beside: own, life)
                 == CloneResolution(step: .renumber, floor: 40, copy: 3_000, address: Sample.address(2)))
         #expect(cloneResolver.meet(later, beside: own, life) == nil)
-        #expect(cloneResolver.hear(of: [copy(startedAt: 3_000)]) == [])
+        #expect(cloneResolver.observe(of: [copy(startedAt: 3_000)]) == [])
         #expect(cloneResolver.meet(twin(at: 3, startedAt: 1_000), beside: own, life)?.step == .giveUpIdentity)
         #expect(cloneResolver.meet(twin(at: 3, startedAt: 1_000), beside: own, life) == nil)
     }
@@ -36,8 +36,8 @@ import Testing
     @Test("partings: a copy does not hide another one that was started in the same millisecond")
     func sameStart() {
         var cloneResolver = CloneResolver()
-        #expect(cloneResolver.hear(of: [copy(startedAt: 1_000)]).map(\.step) == [.renumber])
-        #expect(cloneResolver.hear(of: [copy(startedAt: 1_000), copy(startedAt: 1_000, floor: 30)]).map(\.floor) == [30])
+        #expect(cloneResolver.observe(of: [copy(startedAt: 1_000)]).map(\.step) == [.renumber])
+        #expect(cloneResolver.observe(of: [copy(startedAt: 1_000), copy(startedAt: 1_000, floor: 30)]).map(\.floor) == [30])
         #expect(cloneResolver.meet(twin(at: 3, startedAt: 1_000), beside: own, life)?.step == .giveUpIdentity)
     }
 }

@@ -7,7 +7,7 @@ import Testing
 @testable import PatinaProtocol
 
 @Suite struct ClusterRefusalTests {
-    private static let causes: [RefusedChunk.Cause] = [.other, .noRoomToWait, .forgottenDeletion, .quarantined]
+    private static let causes: [RefusedChunk.Cause] = [.other, .deferralLimit, .forgottenDeletion, .quarantined]
 
     private func joined(_ count: Int) -> TestCluster {
         let cluster = TestCluster(count)
@@ -94,7 +94,7 @@ import Testing
         cluster.members[0].store.ties = .shared
         (cluster.members[1].store.refused, cluster.members[1].store.refusal) = ([Sample.actor(0)], cause)
         cluster.restart(1)
-        let limit = Duration.seconds(cause == .noRoomToWait ? 100 : 10)
+        let limit = Duration.seconds(cause == .deferralLimit ? 100 : 10)
         #expect(cluster.run(atMost: limit) { $0.members[1].node.ledger.isComplete(Sample.actor(0), 1) } != nil)
         #expect(gaps(at: 1, cluster) == 1)
     }

@@ -54,7 +54,7 @@ import Testing
     func schema() throws {
         let cluster = joined(3)
         cluster.members[2].store.refused = [Sample.actor(0)]
-        cluster.members[2].store.refusal = .noRoomToWait
+        cluster.members[2].store.refusal = .deferralLimit
         cluster.crash(2)
         for _ in 0..<200 { cluster.transact(0) }
         cluster.run(for: .seconds(1))

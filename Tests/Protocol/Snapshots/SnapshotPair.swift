@@ -7,8 +7,8 @@ final class SnapshotPair {
     let sender: SyncHarness
     /// The copy, which is made ten pieces at a time.
     let content: [UInt8]
-    var facts = SnapshotEstimate(shape: 5, room: 1 << 30)
-    var receiverEstimate = SnapshotEstimate(shape: 5, room: 1 << 30)
+    var facts = SnapshotEstimate(shape: 5, freeSpace: 1 << 30)
+    var receiverEstimate = SnapshotEstimate(shape: 5, freeSpace: 1 << 30)
     var chunkBytes = 3_000
     var isLogLong = false
     /// Answers in place of the store; nil: as a sound one.
@@ -83,7 +83,7 @@ final class SnapshotPair {
         sender.handle(.sessionOpened(id, from: Sample.address(3)))
         sender.receive(id, .greeting(.init(actor: Sample.actor(3), fingerprint: .zero, buckets: [0])), isFirst: true)
         sender.receive(
-            id, .snapshot(.ask(.init(shape: 5, room: 1 << 30, pieceBytes: 1_024, snapshot: part.snapshot, offset: part.offset, wants: []))))
+            id, .snapshot(.ask(.init(shape: 5, freeSpace: 1 << 30, pieceBytes: 1_024, snapshot: part.snapshot, offset: part.offset, wants: []))))
         if sender.outputs.contains(where: { if case .snapshot = $0 { true } else { false } }) {
             sender.handle(.snapshotAnswered(.facts(facts), .estimate(id)))
         }

@@ -60,8 +60,8 @@ import Testing
         switch reason {
         case 1: pair.facts.wantedCells = 49
         case 2: pair.facts.shape = 6
-        case 3: pair.receiverEstimate.room = 149_999
-        case 4: pair.facts.room = 99_999
+        case 3: pair.receiverEstimate.freeSpace = 149_999
+        case 4: pair.facts.freeSpace = 99_999
         case 5: pair.interfere = { $0 == .assess ? .refused("a table is paused") : nil }
         default: break
         }
@@ -171,7 +171,7 @@ import Testing
             let id = SessionID(.peer, number)
             harness.handle(.sessionOpened(id, from: Sample.address(0)))
             harness.receive(id, .greeting(.init(actor: Sample.actor(3), fingerprint: .zero, buckets: [0])), isFirst: true)
-            harness.receive(id, .snapshot(.ask(.init(shape: 5, room: 1 << 30, pieceBytes: 1_024, wants: []))))
+            harness.receive(id, .snapshot(.ask(.init(shape: 5, freeSpace: 1 << 30, pieceBytes: 1_024, wants: []))))
             if number == 1 { harness.handle(.snapshotAnswered(.made(bytes: 100, isWhole: false), .make)) }
             if number < 2 { harness.handle(.snapshotAnswered(.facts(pair.facts), .estimate(id))) }
             for case .snapshot(let frame) in try harness.written(isFirst: false) { answers.append(frame) }

@@ -77,16 +77,16 @@ import Testing
         var writer = envelope.writer()
         for _ in 0..<3 { writer.writeBytes(Array(repeating: UInt8(9), count: 3 << 20)) }
         var decoder = decoder(limit: 4 << 20)
-        var (rest, count, room) = (writer.bytes[...], 0, 0)
+        var (rest, count, freeSpace) = (writer.bytes[...], 0, 0)
         while !rest.isEmpty {
             let piece = rest.prefix(100_000)
             rest = rest.dropFirst(piece.count)
             decoder.append(Array(piece))
-            room = max(room, decoder.buffer.capacity)
+            freeSpace = max(freeSpace, decoder.buffer.capacity)
             while try decoder.next() != nil { count += 1 }
         }
         #expect(count == 3)
-        #expect(room < 4 << 20)
+        #expect(freeSpace < 4 << 20)
     }
 }
 
@@ -141,8 +141,8 @@ import Testing
             .sample(.fine(of: ledger), actors: 300),
             .sketch(Sketch(of: ledger, width: 2)),
             .wider,
-            .snapshot(.ask(.init(shape: 9, room: 1 << 40, pieceBytes: 1_024, snapshot: 3, offset: 2_048, wants: wants))),
-            .snapshot(.decline(.noRoom)), .snapshot(.offer(snapshot: 3, offset: 2_048, databaseBytes: 1 << 30)),
+            .snapshot(.ask(.init(shape: 9, freeSpace: 1 << 40, pieceBytes: 1_024, snapshot: 3, offset: 2_048, wants: wants))),
+            .snapshot(.decline(.noSpace)), .snapshot(.offer(snapshot: 3, offset: 2_048, databaseBytes: 1 << 30)),
             .snapshot(.piece([1, 2, 3], isLast: true)),
             .snapshot(.more),
         ]

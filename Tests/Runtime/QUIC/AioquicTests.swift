@@ -61,12 +61,12 @@ struct AioquicTests {
 
     @Test("foreign client: mutual TLS, datagram, session, messages, key update, new connection ID, close")
     func foreignClient() async throws {
-        let authority = try CertificateAuthority()
-        let peer = try await TestPeer.start(authority.mutualTLS(), reaction: [.echoSessions, .echoDatagrams, .echoMessages])
+        let ca = try CertificateAuthority()
+        let peer = try await TestPeer.start(ca.mutualTLS(), reaction: [.echoSessions, .echoDatagrams, .echoMessages])
         try await withPeers([peer]) {
-            let pair = try authority.issue(rsa: true)
+            let pair = try ca.issue(rsa: true)
             let script = try Script(
-                "client", "127.0.0.1", "\(peer.address.port)", authority.authorityFile, pair.certificate, pair.key)
+                "client", "127.0.0.1", "\(peer.address.port)", ca.caFile, pair.certificate, pair.key)
             try await expectSoon("the foreign client is done", within: .seconds(60)) { !script.isRunning }
             #expect(script.succeeded, "\(script.lines)")
             #expect(script.lines.last == "ok closed")
@@ -83,7 +83,7 @@ struct AioquicTests {
         try await withPeers([peer]) {
             let pair = try theirs.issue(rsa: true)
             let stranger = try Script(
-                "client", "127.0.0.1", "\(peer.address.port)", ours.authorityFile, pair.certificate, pair.key)
+                "client", "127.0.0.1", "\(peer.address.port)", ours.caFile, pair.certificate, pair.key)
             try await expectSoon("the stranger is done", within: .seconds(60)) { !stranger.isRunning }
             #expect(!stranger.succeeded)
             #expect(peer.log.warns(of: "issuer is unknown"))
@@ -98,14 +98,14 @@ struct AioquicTests {
 
     @Test("foreign server: datagram, session and messages, with Retry and without", arguments: [false, true])
     func foreignServer(retry: Bool) async throws {
-        let authority = try CertificateAuthority()
-        let pair = try authority.issue(rsa: true)
+        let ca = try CertificateAuthority()
+        let pair = try ca.issue(rsa: true)
         let script = retry ? try Script("server", pair.certificate, pair.key, "--retry") : try Script("server", pair.certificate, pair.key)
         try await expectSoon("the foreign server listens") { script.lines.contains { $0.hasPrefix("listening ") } }
         let line = try #require(script.lines.first { $0.hasPrefix("listening ") }, "\(script.lines)")
         let port = try #require(UInt16(line.dropFirst("listening ".count)))
         let target = Address(ipv4: 0x7F00_0001, port: port)
-        let peer = try await TestPeer.start(authority.mutualTLS(), reaction: [])
+        let peer = try await TestPeer.start(ca.mutualTLS(), reaction: [])
         try await withPeers([peer]) {
             try await peer.on { $0.sendDatagram(to: target, Array("a datagram".utf8)) }
             try await expectSoon("the datagram is echoed") { peer.recorder.state.datagrams == [Array("a datagram".utf8)] }

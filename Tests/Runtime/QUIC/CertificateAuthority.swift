@@ -26,7 +26,7 @@ final class CertificateAuthority {
         try check(gnutls_x509_crt_set_key_usage(certificate, UInt32(GNUTLS_KEY_KEY_CERT_SIGN | GNUTLS_KEY_CRL_SIGN)))
         for purpose in purposes { try check(gnutls_x509_crt_set_key_purpose_oid(certificate, purpose, 0)) }
         try check(gnutls_x509_crt_sign2(certificate, parent?.certificate ?? certificate, parent?.key ?? key, GNUTLS_DIG_SHA256, 0))
-        try export(certificate, to: authorityFile)
+        try export(certificate, to: caFile)
     }
 
     deinit {
@@ -35,7 +35,7 @@ final class CertificateAuthority {
         try? FileManager.default.removeItem(at: directory)
     }
 
-    var authorityFile: String { directory.appending(path: "ca.pem").path }
+    var caFile: String { directory.appending(path: "ca.pem").path }
 
     /// A certificate for an IPv4 host, and its key, in files. RSA for other implementations: half of the ECDSA keys that this
     /// GnuTLS writes are refused by Python's cryptography package for their encoding.
@@ -66,7 +66,7 @@ final class CertificateAuthority {
         try check(gnutls_x509_crt_sign2(leaf, certificate, key, GNUTLS_DIG_SHA256, 0))
         try export(leaf, to: pair.certificate)
         if isIntermediate {
-            let chain = try [pair.certificate, authorityFile].map { try String(contentsOfFile: $0, encoding: .utf8) }.joined()
+            let chain = try [pair.certificate, caFile].map { try String(contentsOfFile: $0, encoding: .utf8) }.joined()
             try chain.write(toFile: pair.certificate, atomically: true, encoding: .utf8)
         }
         var text = gnutls_datum_t()
@@ -79,7 +79,7 @@ final class CertificateAuthority {
     /// Mutual TLS under this authority.
     func mutualTLS(host: String = "127.0.0.1") throws -> QUICSecurity {
         let pair = try issue(host: host)
-        return .mutualTLS(certificate: pair.certificate, key: pair.key, authority: authorityFile)
+        return .mutualTLS(certificate: pair.certificate, key: pair.key, ca: caFile)
     }
 }
 

@@ -26,7 +26,7 @@ struct OwnCertificatesTests {
     func right() throws {
         #expect(try problems(root.mutualTLS(host: "10.0.0.3")).isEmpty)
         let pair = try root.issue(host: "10.0.0.9")
-        #expect(try problems(.serverTLS(certificate: pair.certificate, key: pair.key, authority: nil)).isEmpty, "nobody verifies")
+        #expect(try problems(.serverTLS(certificate: pair.certificate, key: pair.key, ca: nil)).isEmpty, "nobody verifies")
         #expect(try problems(.plaintext).isEmpty)
     }
 
@@ -45,15 +45,15 @@ struct OwnCertificatesTests {
     func limitedAuthority() throws {
         let between = try CertificateAuthority(name: "between", under: root, purposes: [GNUTLS_KP_TLS_WWW_SERVER])
         let pair = try between.issue(host: "10.0.0.3")
-        let problem = try problems(.mutualTLS(certificate: pair.certificate, key: pair.key, authority: root.authorityFile))
+        let problem = try problems(.mutualTLS(certificate: pair.certificate, key: pair.key, ca: root.caFile))
         #expect(problem.count == 1 && problem[0].contains("add it to gossip.tls.ca_file"), "\(problem)")
-        #expect(try problems(.mutualTLS(certificate: pair.certificate, key: pair.key, authority: between.authorityFile)).isEmpty)
+        #expect(try problems(.mutualTLS(certificate: pair.certificate, key: pair.key, ca: between.caFile)).isEmpty)
     }
 
     @Test("own certificates: one of another authority is named")
     func otherAuthority() throws {
         let other = try CertificateAuthority(name: "other")
         let pair = try other.issue(host: "10.0.0.3")
-        #expect(try problems(.mutualTLS(certificate: pair.certificate, key: pair.key, authority: root.authorityFile)).count == 2)
+        #expect(try problems(.mutualTLS(certificate: pair.certificate, key: pair.key, ca: root.caFile)).count == 2)
     }
 }

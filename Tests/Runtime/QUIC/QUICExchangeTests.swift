@@ -8,9 +8,9 @@ import Testing
 @Suite(.serialized, .timeLimit(.minutes(2))) struct QUICExchangeTests {
     @Test("exchange: message, datagram and session echo, both ways over one connection", arguments: [true, false])
     func everything(mutual: Bool) async throws {
-        let authority = try CertificateAuthority()
-        let a = try await TestPeer.start(mutual ? authority.mutualTLS() : .plaintext)
-        let b = try await TestPeer.start(mutual ? authority.mutualTLS() : .plaintext)
+        let ca = try CertificateAuthority()
+        let a = try await TestPeer.start(mutual ? ca.mutualTLS() : .plaintext)
+        let b = try await TestPeer.start(mutual ? ca.mutualTLS() : .plaintext)
         try await withPeers([a, b]) {
             for (from, to) in [(a, b), (b, a)] {
                 let target = to.address

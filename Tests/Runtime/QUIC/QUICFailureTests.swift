@@ -170,9 +170,9 @@ import Testing
 
     @Test("restart: a peer that forgot us says so at once (stateless reset), long before the idle timeout")
     func restarted() async throws {
-        let authority = try CertificateAuthority()
-        let security = try authority.mutualTLS()
-        let a = try await TestPeer.start(authority.mutualTLS())
+        let ca = try CertificateAuthority()
+        let security = try ca.mutualTLS()
+        let a = try await TestPeer.start(ca.mutualTLS())
         let b = try await TestPeer.start(security)
         let target = b.address
         try await withPeers([a]) {

@@ -38,9 +38,9 @@ struct QUICMeasurement {
 
     @Test("measurement: messages a second", arguments: [(50_000, 100), (20_000, 1_000), (2_000, 65_536), (50, 4_194_304)])
     func messages(count: Int, size: Int) async throws {
-        let authority = try CertificateAuthority()
-        let a = try await TestPeer.start(authority.mutualTLS()) { $0.queuedMessages = count }
-        let b = try await TestPeer.start(authority.mutualTLS())
+        let ca = try CertificateAuthority()
+        let a = try await TestPeer.start(ca.mutualTLS()) { $0.queuedMessages = count }
+        let b = try await TestPeer.start(ca.mutualTLS())
         try await withPeers([a, b]) {
             let target = b.address
             try await a.on { $0.sendMessage(to: target, [0]) }

@@ -50,7 +50,7 @@ import Testing
         let stranger = try theirs.issue()
         let server = try await TestPeer.start(ours.mutualTLS())
         let client = try await TestPeer.start(
-            .mutualTLS(certificate: stranger.certificate, key: stranger.key, authority: ours.authorityFile))
+            .mutualTLS(certificate: stranger.certificate, key: stranger.key, ca: ours.caFile))
         try await withPeers([server, client]) {
             try await expectRefused(client, by: server)
             #expect(server.log.warns(of: "refused the client at \(client.address)"))
@@ -61,8 +61,8 @@ import Testing
 
     @Test("mutual TLS: a client without a certificate is refused")
     func noCertificate() async throws {
-        let authority = try CertificateAuthority()
-        let server = try await TestPeer.start(authority.mutualTLS())
+        let ca = try CertificateAuthority()
+        let server = try await TestPeer.start(ca.mutualTLS())
         let client = try await TestPeer.start(.plaintext)
         try await withPeers([server, client]) {
             try await expectRefused(client, by: server)
@@ -88,7 +88,7 @@ import Testing
         let server = try await TestPeer.start(ours.mutualTLS())
         let ownMade = try own.issue()
         let client = try await TestPeer.start(
-            .serverTLS(certificate: ownMade.certificate, key: ownMade.key, authority: ours.authorityFile))
+            .serverTLS(certificate: ownMade.certificate, key: ownMade.key, ca: ours.caFile))
         try await withPeers([server, client]) {
             try await client.show(shown)
             try await expectRefused(client, by: server)
@@ -112,7 +112,7 @@ import Testing
         let (shown, purposes) = Self.nodes[index]
         let pair = try ours.issue(purposes: purposes)
         let server = try await TestPeer.start(ours.mutualTLS())
-        let client = try await TestPeer.start(.serverTLS(certificate: pair.certificate, key: pair.key, authority: ours.authorityFile))
+        let client = try await TestPeer.start(.serverTLS(certificate: pair.certificate, key: pair.key, ca: ours.caFile))
         try await withPeers([server, client]) {
             try await client.show(shown.map { try ours.issue(host: $0.host, name: $0.name, purposes: $0.purposes) })
             let (left, right) = (client.address, server.address)
@@ -131,7 +131,7 @@ import Testing
         let ours = try CertificateAuthority()
         let server = try await TestPeer.start(ours.mutualTLS())
         let web = try ours.issue(purposes: [GNUTLS_KP_TLS_WWW_SERVER])
-        let client = try await TestPeer.start(.serverTLS(certificate: web.certificate, key: web.key, authority: ours.authorityFile))
+        let client = try await TestPeer.start(.serverTLS(certificate: web.certificate, key: web.key, ca: ours.caFile))
         try await withPeers([server, client]) {
             try await client.show(nil)
             try await expectRefused(client, by: server)
@@ -139,26 +139,26 @@ import Testing
         }
         // A node that has no other would get in nowhere.
         let error = await #expect(throws: QUICError.self) {
-            try await TestPeer.start(.mutualTLS(certificate: web.certificate, key: web.key, authority: ours.authorityFile))
+            try await TestPeer.start(.mutualTLS(certificate: web.certificate, key: web.key, ca: ours.caFile))
         }
         #expect("\(error as Any)".contains("extendedKeyUsage"))
         // As others make them, one for each purpose.
         let program = try ours.issue(purposes: [GNUTLS_KP_TLS_WWW_CLIENT])
         let refusal = await #expect(throws: QUICError.self) {
-            try await TestPeer.start(.mutualTLS(certificate: web.certificate, key: web.key, authority: ours.authorityFile, client: program))
+            try await TestPeer.start(.mutualTLS(certificate: web.certificate, key: web.key, ca: ours.caFile, client: program))
         }
         #expect("\(refusal as Any)".contains("needs the DNS name \(MemberCertificate.name)"))
         let member = try ours.issue(host: nil, name: MemberCertificate.name, purposes: [GNUTLS_KP_TLS_WWW_CLIENT])
         let node = try await TestPeer.start(
-            .mutualTLS(certificate: web.certificate, key: web.key, authority: ours.authorityFile, client: member))
+            .mutualTLS(certificate: web.certificate, key: web.key, ca: ours.caFile, client: member))
         try await node.stop()
     }
 
     @Test("mutual TLS: a server whose certificate names another address is refused by the client")
     func otherAddress() async throws {
-        let authority = try CertificateAuthority()
-        let server = try await TestPeer.start(authority.mutualTLS(host: "127.0.0.9"))
-        let client = try await TestPeer.start(authority.mutualTLS())
+        let ca = try CertificateAuthority()
+        let server = try await TestPeer.start(ca.mutualTLS(host: "127.0.0.9"))
+        let client = try await TestPeer.start(ca.mutualTLS())
         try await withPeers([server, client]) {
             try await expectRefused(client, by: server)
             #expect(client.log.warns(of: "does not match"))
@@ -172,11 +172,11 @@ import Testing
         // Each side trusts both authorities.
         let both = servers.directory.appending(path: "both.pem")
         let bundle =
-            try String(contentsOfFile: servers.authorityFile, encoding: .utf8)
-            + String(contentsOfFile: clients.authorityFile, encoding: .utf8)
+            try String(contentsOfFile: servers.caFile, encoding: .utf8)
+            + String(contentsOfFile: clients.caFile, encoding: .utf8)
         try bundle.write(to: both, atomically: true, encoding: .utf8)
         let security = QUICSecurity.mutualTLS(
-            certificate: serverPair.certificate, key: serverPair.key, authority: both.path, client: clientPair)
+            certificate: serverPair.certificate, key: serverPair.key, ca: both.path, client: clientPair)
         let a = try await TestPeer.start(security)
         let b = try await TestPeer.start(security)
         try await withPeers([a, b]) {
@@ -228,8 +228,8 @@ import Testing
         let (ours, theirs) = (try CertificateAuthority(), try CertificateAuthority())
         let (a, b) = (try ours.issue(), try theirs.issue())
         let trusting = try await TestPeer.start(
-            .serverTLS(certificate: a.certificate, key: a.key, authority: verifying ? ours.authorityFile : nil))
-        let other = try await TestPeer.start(.serverTLS(certificate: b.certificate, key: b.key, authority: ours.authorityFile))
+            .serverTLS(certificate: a.certificate, key: a.key, ca: verifying ? ours.caFile : nil))
+        let other = try await TestPeer.start(.serverTLS(certificate: b.certificate, key: b.key, ca: ours.caFile))
         #expect(trusting.log.warns(of: verifying ? "does not authenticate clients" : "does not authenticate peers"))
         try await withPeers([trusting, other]) {
             // `other` trusts our authority, so it may connect to us, whatever its own certificate is.
@@ -237,7 +237,7 @@ import Testing
             try await other.on { $0.sendMessage(to: left, [1]) }
             try await expectSoon("the message arrives") { trusting.recorder.state.messages == [[1]] }
             let second = try await TestPeer.start(
-                .serverTLS(certificate: a.certificate, key: a.key, authority: verifying ? ours.authorityFile : nil))
+                .serverTLS(certificate: a.certificate, key: a.key, ca: verifying ? ours.caFile : nil))
             try await withPeers([second]) {
                 try await second.on { $0.sendMessage(to: right, [2]) }
                 try await expectSoon("the server is judged") {
@@ -262,23 +262,23 @@ import Testing
 
     @Test("files: what is missing, unreadable or does not fit is named with the reason")
     func files() async throws {
-        let authority = try CertificateAuthority()
-        let (first, second) = (try authority.issue(), try authority.issue())
-        let garbage = authority.directory.appending(path: "garbage.pem").path
+        let ca = try CertificateAuthority()
+        let (first, second) = (try ca.issue(), try ca.issue())
+        let garbage = ca.directory.appending(path: "garbage.pem").path
         try "this is no certificate".write(toFile: garbage, atomically: true, encoding: .utf8)
-        let empty = authority.directory.appending(path: "empty.pem").path
+        let empty = ca.directory.appending(path: "empty.pem").path
         try "".write(toFile: empty, atomically: true, encoding: .utf8)
-        let ca = authority.authorityFile
+        let trusted = ca.caFile
         let cases: [(QUICSecurity, path: String, words: String)] = [
-            (.mutualTLS(certificate: "/nowhere/a.pem", key: first.key, authority: ca), "/nowhere/a.pem", "No such file"),
-            (.mutualTLS(certificate: first.certificate, key: "/nowhere/a.key", authority: ca), "/nowhere/a.key", "No such file"),
-            (.mutualTLS(certificate: first.certificate, key: first.key, authority: "/nowhere/ca.pem"), "/nowhere/ca.pem", "No such file"),
-            (.mutualTLS(certificate: garbage, key: first.key, authority: ca), garbage, "not a certificate"),
-            (.mutualTLS(certificate: first.certificate, key: garbage, authority: ca), garbage, "not a private key"),
-            (.mutualTLS(certificate: first.certificate, key: first.key, authority: garbage), garbage, "certificate"),
-            (.mutualTLS(certificate: first.certificate, key: first.key, authority: empty), empty, "is empty"),
-            (.mutualTLS(certificate: first.certificate, key: second.key, authority: ca), second.key, "does not match"),
-            (.serverTLS(certificate: "/", key: first.key, authority: nil), "/", "directory"),
+            (.mutualTLS(certificate: "/nowhere/a.pem", key: first.key, ca: trusted), "/nowhere/a.pem", "No such file"),
+            (.mutualTLS(certificate: first.certificate, key: "/nowhere/a.key", ca: trusted), "/nowhere/a.key", "No such file"),
+            (.mutualTLS(certificate: first.certificate, key: first.key, ca: "/nowhere/ca.pem"), "/nowhere/ca.pem", "No such file"),
+            (.mutualTLS(certificate: garbage, key: first.key, ca: trusted), garbage, "not a certificate"),
+            (.mutualTLS(certificate: first.certificate, key: garbage, ca: trusted), garbage, "not a private key"),
+            (.mutualTLS(certificate: first.certificate, key: first.key, ca: garbage), garbage, "certificate"),
+            (.mutualTLS(certificate: first.certificate, key: first.key, ca: empty), empty, "is empty"),
+            (.mutualTLS(certificate: first.certificate, key: second.key, ca: trusted), second.key, "does not match"),
+            (.serverTLS(certificate: "/", key: first.key, ca: nil), "/", "directory"),
         ]
         for (security, path, words) in cases {
             let error = await #expect(throws: QUICError.self) { _ = try await TestPeer.start(security) }
@@ -327,7 +327,7 @@ extension TestPeer {
 extension QUICSecurity {
     /// Certificate, key and authority.
     fileprivate var files: [String] {
-        guard case .mutualTLS(let certificate, let key, let authority, _) = self else { return [] }
-        return [certificate, key, authority]
+        guard case .mutualTLS(let certificate, let key, let ca, _) = self else { return [] }
+        return [certificate, key, ca]
     }
 }

@@ -25,9 +25,9 @@ import Testing
         "source: a peer sees it, is heard over that connection, and reaches the bound address as well (with certificates)",
         arguments: [false, true])
     func calls(isVerified: Bool) async throws {
-        let authority = try CertificateAuthority()
-        let caller = try await TestPeer.start(isVerified ? authority.mutualTLS() : .plaintext) { $0.source = Self.other }
-        let called = try await TestPeer.start(isVerified ? authority.mutualTLS() : .plaintext, reaction: [.echoMessages])
+        let ca = try CertificateAuthority()
+        let caller = try await TestPeer.start(isVerified ? ca.mutualTLS() : .plaintext) { $0.source = Self.other }
+        let called = try await TestPeer.start(isVerified ? ca.mutualTLS() : .plaintext, reaction: [.echoMessages])
         try await withPeers([caller, called]) {
             let (bound, target) = (caller.address, called.address)
             try await caller.on { $0.sendMessage(to: target, [1]) }

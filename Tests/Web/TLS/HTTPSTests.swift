@@ -33,7 +33,7 @@ import Testing
     @Test("https: clients without a certificate are refused where one is demanded")
     func clientCertificates() async throws {
         let certificates = try await TestCertificates()
-        try await withServer(identity: try certificates.identity(authority: true, demandsClients: true)) { address in
+        try await withServer(identity: try certificates.identity(ca: true, demandsClients: true)) { address in
             let arguments = ["--cacert", certificates.path("ca.pem"), "https://\(address)/a"]
             let shown = ["--cert", certificates.path("client.pem"), "--key", certificates.path("client.key")]
             let answer = try await curl(arguments + shown)

@@ -116,8 +116,8 @@ import Testing
             (false, nil, true), (false, certificates.files("client"), true), (false, stranger.files("client"), false), (true, nil, false),
             (true, certificates.files("client"), true), (true, stranger.files("client"), false),
         ] {
-            let trust = try ServerTrust(name: "localhost", authority: certificates.path("ca.pem"), client: shown)
-            let ends = try Ends(try certificates.identity(authority: true, demandsClients: demands), trust)
+            let trust = try ServerTrust(name: "localhost", ca: certificates.path("ca.pem"), client: shown)
+            let ends = try Ends(try certificates.identity(ca: true, demandsClients: demands), trust)
             let result = ends.handshake()
             #expect((result.server == .done) == isLetIn, "\(demands) \(shown?.certificate ?? "none"): \(result)")
             guard !isLetIn else { continue }
@@ -135,14 +135,14 @@ import Testing
         let certificates = try await TestCertificates()
         for purpose in ["serverAuth", "clientAuth"] {
             try await certificates.issue("other", purpose: purpose)
-            let trust = try ServerTrust(name: "localhost", authority: certificates.path("ca.pem"), client: certificates.files("other"))
-            let ends = try Ends(try certificates.identity(authority: true, demandsClients: demanded), trust)
+            let trust = try ServerTrust(name: "localhost", ca: certificates.path("ca.pem"), client: certificates.files("other"))
+            let ends = try Ends(try certificates.identity(ca: true, demandsClients: demanded), trust)
             let result = ends.handshake()
             #expect((result.server == .done) == (purpose == "clientAuth"), "a client with \(purpose): \(result)")
             // Whoever has the server's own key may come in.
             try await certificates.issue("server", purpose: purpose)
-            let own = try ServerTrust(name: "localhost", authority: certificates.path("ca.pem"), client: certificates.files("server"))
-            let answer = try Ends(try certificates.identity(authority: true, demandsClients: demanded), own).handshake()
+            let own = try ServerTrust(name: "localhost", ca: certificates.path("ca.pem"), client: certificates.files("server"))
+            let answer = try Ends(try certificates.identity(ca: true, demandsClients: demanded), own).handshake()
             if purpose == "serverAuth" {
                 #expect(answer.client == .done && answer.server == .done, "\(answer)")
             } else if case .failed(let reason) = answer.client {

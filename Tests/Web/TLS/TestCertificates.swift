@@ -52,11 +52,11 @@ final class TestCertificates: Sendable {
 
     func files(_ name: String) -> TLSKeyFiles { TLSKeyFiles(certificate: path("\(name).pem"), key: path("\(name).key")) }
 
-    func identity(authority: Bool = false, demandsClients: Bool = false) throws -> ServerIdentity {
-        try ServerIdentity(.init(server: files("server"), authority: authority ? path("ca.pem") : nil, demandsClients: demandsClients))
+    func identity(ca: Bool = false, demandsClients: Bool = false) throws -> ServerIdentity {
+        try ServerIdentity(.init(server: files("server"), ca: ca ? path("ca.pem") : nil, demandsClients: demandsClients))
     }
 
     func trust(name: String = "127.0.0.1", client: String? = nil) throws -> ServerTrust {
-        try ServerTrust(name: name, authority: path("ca.pem"), client: client.map(files))
+        try ServerTrust(name: name, ca: path("ca.pem"), client: client.map(files))
     }
 }

@@ -10,17 +10,17 @@ package struct LiveVerdict {
     let metrics: MetricsDocument
     let recorder: RunRecorder
     /// Why the machine's timing may have changed the result.
-    package let shortcomings: [String]
+    package let unusableReasons: [String]
 
     /// Writes `report.html`, `metrics.json`, `trace.json` (for Perfetto) and the canonical `scenario.toml` to a directory.
     ///
-    /// - Parameter shortcomings: how the machine failed to keep up. The page shows these first.
-    package func write(to directory: String, shortcomings: [String] = []) throws(ScenarioError) {
+    /// - Parameter unusableReasons: how the machine failed to keep up. The page shows these first.
+    package func write(to directory: String, unusableReasons: [String] = []) throws(ScenarioError) {
         try SimulationCommand.prepare(directory)
         try SimulationCommand.write(metrics.json, to: "\(directory)/metrics.json")
         try SimulationCommand.write(scenario.canonical, to: "\(directory)/scenario.toml")
         try SimulationCommand.write(TraceDocument.text(of: recorder, scenario: scenario), to: "\(directory)/trace.json")
-        let page = ReportPage(report: report, scenario: scenario, metrics: metrics, recorder: recorder, shortcomings: shortcomings)
+        let page = ReportPage(report: report, scenario: scenario, metrics: metrics, recorder: recorder, unusableReasons: unusableReasons)
         try SimulationCommand.write(page.html, to: "\(directory)/report.html")
     }
 }
@@ -38,7 +38,7 @@ extension LiveEvaluator {
         let extended = referee.checks.results(metrics: numbers)
         var results = Array(extended.prefix(scenario.checks.count))
         for index in results.indices {
-            guard let reason = unjudged(scenario.checks[index]) else { continue }
+            guard let reason = unevaluated(scenario.checks[index]) else { continue }
             results[index].isJudged = false
             results[index].valid = true
             results[index].detail = "not evaluated: \(reason)"
@@ -53,7 +53,7 @@ extension LiveEvaluator {
         recorder.sent(all: timings.messages, violation: referee.checks.firstViolation?.nanoseconds, leftOut: timings.messagesLeftOut)
         var report = SimulationReport(
             scenario: scenario.name, scenarioHash: scenario.hash, seed: evidence.seed, traceHash: "", simulatedTime: scenario.duration,
-            wallTime: scenario.duration, events: lives.reduce(0) { $0 + $1.steps }, messagesDelivered: metrics.deliveredMessages,
+            wallTime: scenario.duration, events: processes.reduce(0) { $0 + $1.steps }, messagesDelivered: metrics.deliveredMessages,
             bytesDelivered: metrics.deliveredBytes, checks: results, metrics: numbers)
         report.faults = referee.faultOutcomes
         NodeNames(writer: node(of:), listener: { self.nodeOf[$0] }).rename(in: &report)
@@ -65,7 +65,7 @@ extension LiveEvaluator {
         let starvation = errorAnalysis.starvation(measured: metrics.undisturbed, timings, areProcessorsScarce: evidence.areProcessorsScarce)
         return LiveVerdict(
             report: report, scenario: scenario, metrics: document, recorder: recorder,
-            shortcomings: starvation + errorAnalysis.reasons(results, uncertain: uncertain))
+            unusableReasons: starvation + errorAnalysis.reasons(results, uncertain: uncertain))
     }
 
     private func countNetwork() {
@@ -95,9 +95,9 @@ extension LiveEvaluator {
     }
 
     /// Why a check cannot be evaluated in a live run, or nil if it can.
-    private func unjudged(_ check: Check) -> String? {
+    private func unevaluated(_ check: Check) -> String? {
         switch check {
-        case .only(let check, _): unjudged(check)
+        case .only(let check, _): unevaluated(check)
         case .always(.matchesOracle): "the oracle works only with simulated stores"
         case .always(.ledgerMatchesStore): "an agent's store cannot be inspected at the time of an event"
         case .always(.noVersionFromNowhere): "the versions that an agent assigned are known only from its own event log"
@@ -110,16 +110,16 @@ extension LiveEvaluator {
 
     /// The implicit checks of every live run.
     private func ownChecks() -> [SimulationReport.CheckResult] {
-        let differing = lives.filter { $0.differences > 0 || $0.failure != nil }
-        let what = differing.first.map { life in
-            "\(differing.count) of \(lives.count) logs differ; node:\(life.node), process \(life.number): "
-                + (life.firstDifference.map { "\(life.differences) events, the first \($0)" } ?? life.failure ?? "")
+        let differing = processes.filter { $0.differences > 0 || $0.failure != nil }
+        let what = differing.first.map { process in
+            "\(differing.count) of \(processes.count) logs differ; node:\(process.node), process \(process.number): "
+                + (process.firstDifference.map { "\(process.differences) events, the first \($0)" } ?? process.failure ?? "")
         }
-        let steps = lives.reduce(UInt64(0)) { $0 + $1.steps }
+        let steps = processes.reduce(UInt64(0)) { $0 + $1.steps }
         return [
             SimulationReport.CheckResult(
                 name: "recordings replay", valid: what == nil && unreadable.isEmpty,
-                detail: what ?? unreadable.first ?? "\(steps) events of \(lives.count) processes replayed with identical effects"),
+                detail: what ?? unreadable.first ?? "\(steps) events of \(processes.count) processes replayed with identical effects"),
             SimulationReport.CheckResult(
                 name: "agents run", valid: evidence.incidents.isEmpty,
                 detail: evidence.incidents.first.map { "\(evidence.incidents.count) incidents; first: \($0)" }

@@ -10,8 +10,8 @@ import PatinaSimScenario
 /// Times are relative to the start of the scenario.
 package final class LiveEvaluator: ClusterView {
     enum Item {
-        case step(life: Int)
-        case lifeEnds(life: Int)
+        case step(process: Int)
+        case processEnds(process: Int)
         case pauseBegins(node: Int)
         case pauseEnds(node: Int)
         case faultStarts(Int)
@@ -27,7 +27,7 @@ package final class LiveEvaluator: ClusterView {
     var scenario: Scenario { evidence.scenario }
     package var now = Instant.zero
     var heap = EventHeap<Item>()
-    var lives: [RecordedProcess] = []
+    var processes: [RecordedProcess] = []
     var agents: [RecordedAgent]
     var agentOf: [ActorID: Int] = [:]
     private(set) var nodeOf: [Address: Int] = [:]
@@ -70,16 +70,16 @@ package final class LiveEvaluator: ClusterView {
     func time(_ instant: Instant) -> Instant { .zero + (instant - evidence.zero) }
 
     private func openLogs() {
-        for life in evidence.lives.sorted(by: { ($0.node, $0.number) < ($1.node, $1.number) }) {
+        for process in evidence.processes.sorted(by: { ($0.node, $0.number) < ($1.node, $1.number) }) {
             do throws(NodeReplayError) {
-                lives.append(try RecordedProcess(life))
+                processes.append(try RecordedProcess(process))
             } catch {
                 // A process that was killed while it started may have written nothing.
-                if case .noHeader = error, life.ended != nil { continue }
-                unreadable.append("node:\(life.node), process \(life.number): \(error)")
+                if case .noHeader = error, process.ended != nil { continue }
+                unreadable.append("node:\(process.node), process \(process.number): \(error)")
                 continue
             }
-            let opened = lives[lives.count - 1]
+            let opened = processes[processes.count - 1]
             agentOf[opened.actor] = opened.node
             nodeOf[opened.address] = opened.node
             if agents[opened.node].actors.last != opened.actor { agents[opened.node].actors.append(opened.actor) }
@@ -87,9 +87,9 @@ package final class LiveEvaluator: ClusterView {
     }
 
     private func schedule(_ end: Instant) {
-        for (index, life) in lives.enumerated() {
-            if let step = life.next { heap.push(.step(life: index), at: time(step.now).nanoseconds) }
-            if let ended = life.ended { heap.push(.lifeEnds(life: index), at: time(ended).nanoseconds) }
+        for (index, process) in processes.enumerated() {
+            if let step = process.next { heap.push(.step(process: index), at: time(step.now).nanoseconds) }
+            if let ended = process.ended { heap.push(.processEnds(process: index), at: time(ended).nanoseconds) }
         }
         for pause in evidence.pauses {
             heap.push(.pauseBegins(node: pause.node), at: time(pause.from).nanoseconds)
@@ -116,7 +116,7 @@ package final class LiveEvaluator: ClusterView {
     }
 
     /// Processes all recorded events and evaluates every check.
-    package func judge() -> LiveVerdict {
+    package func evaluate() -> LiveVerdict {
         let end = Instant.zero + scenario.duration
         while let time = heap.firstTime, time <= end.nanoseconds, let (_, item) = heap.pop() {
             now = Instant(nanoseconds: time)
@@ -128,8 +128,8 @@ package final class LiveEvaluator: ClusterView {
 
     private func handle(_ item: Item) {
         switch item {
-        case .step(let index): step(lives[index], index)
-        case .lifeEnds(let index): lifeEnds(lives[index])
+        case .step(let index): step(processes[index], index)
+        case .processEnds(let index): processEnds(processes[index])
         case .pauseBegins(let node):
             agents[node].pausedBy += 1
             recorder.changed(node, to: .paused, at: now)
@@ -158,23 +158,23 @@ package final class LiveEvaluator: ClusterView {
     }
 
     /// Processes one recorded event.
-    private func step(_ life: RecordedProcess, _ index: Int) {
-        guard let step = life.next else { return }
-        let agent = agents[life.node]
-        if agent.process !== life { lifeBegins(life, agent) }
+    private func step(_ process: RecordedProcess, _ index: Int) {
+        guard let step = process.next else { return }
+        let agent = agents[process.node]
+        if agent.process !== process { processStarts(process, agent) }
         if case .transactionCommitted(let chunks) = step.event, let version = chunks.first?.id.version, now >= .zero {
-            referee.committed(version: version, by: life.node, at: now)
+            referee.committed(version: version, by: process.node, at: now)
         }
         if case .commanded(.confirm(let request)) = step.event, case .atLeast(let count) = request.wanted {
-            referee.metrics.wants(count, of: request.version, by: life.node)
+            referee.metrics.wants(count, of: request.version, by: process.node)
         }
         var delay = Duration.zero
         if now >= .zero {
             let quietSince = activeFaults == 0 ? lastFaultEnd : nil
-            delay = timings.note(step, at: life.node, life: index, quietSince: quietSince, time: time) { self.nodeOf[$0] }
+            delay = timings.note(step, at: process.node, process: index, quietSince: quietSince, time: time) { self.nodeOf[$0] }
         }
         // Advance first, so that the effects are checked against the ledger after this event.
-        life.advance()
+        process.advance()
         for effect in step.replayed {
             switch effect {
             case .notify(let notice): noticed(notice, at: agent, delayedBy: delay)
@@ -182,7 +182,7 @@ package final class LiveEvaluator: ClusterView {
             default: break
             }
         }
-        if let next = life.next { heap.push(.step(life: index), at: max(now, time(next.now)).nanoseconds) }
+        if let next = process.next { heap.push(.step(process: index), at: max(now, time(next.now)).nanoseconds) }
     }
 
     /// Passes a notice to the referee. If the referee records a latency, it is also recorded here without the relay's delay error.
@@ -197,16 +197,16 @@ package final class LiveEvaluator: ClusterView {
         if referee.metrics.undisturbed.count > undisturbed { timings.corrected.record(latency) }
     }
 
-    private func lifeBegins(_ life: RecordedProcess, _ agent: RecordedAgent) {
-        agent.process = life
+    private func processStarts(_ process: RecordedProcess, _ agent: RecordedAgent) {
+        agent.process = process
         agent.isStarting = false
         agent.upSince = now
         referee.started(agent, in: self)
     }
 
-    private func lifeEnds(_ life: RecordedProcess) {
-        let agent = agents[life.node]
-        guard agent.process === life else { return }
+    private func processEnds(_ process: RecordedProcess) {
+        let agent = agents[process.node]
+        guard agent.process === process else { return }
         referee.ends(agent, isPaused: agent.pausedBy > 0, at: now)
         agent.process = nil
         agent.downSince = now
@@ -216,7 +216,7 @@ package final class LiveEvaluator: ClusterView {
     /// Marks the agents that restart at the end of a fault as starting, because they need a moment before they record anything.
     private func startsAgain(after strike: FaultPlan.Occurrence) {
         for node in strike.whole.nodes ?? [] where !agents[node].isUp && agents[node].downSince >= strike.start {
-            agents[node].isStarting = lives.contains { $0.node == node && $0.number > agents[node].lastLife }
+            agents[node].isStarting = processes.contains { $0.node == node && $0.number > agents[node].lastProcess }
         }
     }
 

@@ -11,7 +11,7 @@ package struct LiveEvidence: Sendable {
     /// When the scenario began.
     package var zero: Instant
     /// The processes, in any order.
-    package var lives: [Life] = []
+    package var processes: [AgentProcess] = []
     package var pauses: [Pause] = []
     /// Transactions that agents acknowledged, in any order.
     package var acknowledged: [Acknowledged] = []
@@ -44,7 +44,7 @@ package struct LiveEvidence: Sendable {
     }
 
     /// One process of an agent.
-    package struct Life: Sendable {
+    package struct AgentProcess: Sendable {
         package var node: Int
         /// Counts the processes of that agent from 1.
         package var number: Int

@@ -11,7 +11,7 @@ struct LiveTimings {
     }
 
     private struct Store: Hashable {
-        let life: Int
+        let process: Int
         let token: StoreToken
     }
 
@@ -57,13 +57,13 @@ struct LiveTimings {
     ///   - time: converts a recorded instant to run time.
     /// - Returns: by how much the relay delayed the event.
     mutating func note(
-        _ step: NodeReplay.Step, at node: Int, life: Int, quietSince: Instant?, time: (Instant) -> Instant, node index: (Address) -> Int?
+        _ step: NodeReplay.Step, at node: Int, process: Int, quietSince: Instant?, time: (Instant) -> Instant, node index: (Address) -> Int?
     ) -> Duration {
         let now = step.now
         var (carried, ofStore) = (Duration.zero, Duration.zero)
         switch step.event {
         case .stored(let token, _):
-            guard let start = stores.removeValue(forKey: Store(life: life, token: token)) else { break }
+            guard let start = stores.removeValue(forKey: Store(process: process, token: token)) else { break }
             applications.record(now - start.at)
             ofStore = start.carried
         case .messageReceived(let from, let bytes), .datagramReceived(let from, let bytes):
@@ -77,7 +77,7 @@ struct LiveTimings {
         }
         for effect in step.replayed {
             switch effect {
-            case .store(.apply, let token): stores[Store(life: life, token: token)] = (now, carried)
+            case .store(.apply, let token): stores[Store(process: process, token: token)] = (now, carried)
             case .sendMessage(let to, let bytes): depart(bytes, .message, from: node, to: index(to), at: now, time(now), carried)
             case .sendDatagram(let to, let bytes): depart(bytes, .datagram, from: node, to: index(to), at: now, time(now), carried)
             default: break

@@ -4,9 +4,9 @@ import PatinaSimEngine
 /// The state of one agent across all of its processes, reconstructed from the event logs of a live run.
 package final class RecordedAgent: ObservedNode {
     package let index: Int
-    var process: RecordedProcess? { didSet { lastLife = process?.number ?? lastLife } }
+    var process: RecordedProcess? { didSet { lastProcess = process?.number ?? lastProcess } }
     /// The number of its newest process so far.
-    private(set) var lastLife = 0
+    private(set) var lastProcess = 0
     package var upSince = Instant.zero
     var pausedBy = 0
     package var lastStalled = Instant(nanoseconds: -1)

@@ -23,12 +23,12 @@ final class RecordedProcess {
     private(set) var failure: String?
 
     /// - Throws: if the log has no header.
-    init(_ life: LiveEvidence.Life) throws(NodeReplayError) {
-        node = life.node
-        number = life.number
-        ended = life.ended
+    init(_ process: LiveEvidence.AgentProcess) throws(NodeReplayError) {
+        node = process.node
+        number = process.number
+        ended = process.ended
         replay =
-            switch life.log {
+            switch process.log {
             case .file(let path): try NodeReplay(file: path)
             case .bytes(let bytes): try NodeReplay(bytes)
             }

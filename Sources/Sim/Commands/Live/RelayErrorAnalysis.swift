@@ -40,8 +40,8 @@ struct RelayErrorAnalysis {
         case .eventually(let goal, let after, let within):
             return .eventually(goal, after: after, within: within + error.maximum * Bounds.chain)
         case .metric(let name, let atMost, let atLeast):
-            guard let figure = [Histogram.Statistic.p50, .p99, .max].first(where: { name.hasSuffix($0.rawValue) }) else { return nil }
-            let thousandths = Int((error.value(of: figure) * 1_000).rounded()) * Bounds.chain
+            guard let statistic = [Histogram.Statistic.p50, .p99, .max].first(where: { name.hasSuffix($0.rawValue) }) else { return nil }
+            let thousandths = Int((error.value(of: statistic) * 1_000).rounded()) * Bounds.chain
             return .metric(name, atMost: atMost.map { $0 + thousandths }, atLeast: atLeast.map { $0 + thousandths })
         case .only(let check, let condition): return relaxed(of: check, error).map { .only($0, condition) }
         case .always, .never, .sometimes: return nil
@@ -87,11 +87,11 @@ struct RelayErrorAnalysis {
     /// Evaluates a latency check on the corrected samples; nil for other checks. A single stall does not show in the percentiles of the
     /// relay's error, but can make up the whole tail when there are few writes.
     private static func verdict(of check: Check, on corrected: Histogram) -> Bool? {
-        let figures: [Histogram.Statistic] = [.p50, .p99, .max]
+        let statistics: [Histogram.Statistic] = [.p50, .p99, .max]
         guard case .metric(let name, let atMost, let atLeast) = check, corrected.count > 0,
-            let figure = figures.first(where: { name == "propagation.undisturbed.\($0.rawValue)" })
+            let statistic = statistics.first(where: { name == "propagation.undisturbed.\($0.rawValue)" })
         else { return nil }
-        let thousandths = Int((corrected.value(of: figure) * 1_000).rounded())
+        let thousandths = Int((corrected.value(of: statistic) * 1_000).rounded())
         return thousandths <= (atMost ?? Int.max) && thousandths >= (atLeast ?? 0)
     }
 

@@ -76,8 +76,8 @@ extension Simulation {
         case .schemaWork(let host, _): "node \(host): a step of background schema work"
         case .storeMaintains(let host, _): "node \(host): a step of the store's maintenance"
         case .checkpoint(let host, _): "node \(host): WAL checkpoint"
-        case .resolvesClone(let host, _, let parting):
-            parting.address.map { "node \(host) resolves a clone of itself at \($0)" }
+        case .resolvesClone(let host, _, let resolution):
+            resolution.address.map { "node \(host) resolves a clone of itself at \($0)" }
                 ?? "node \(host) learns of an earlier clone of itself"
         case .hostResumes(let host): "node \(host) processes the next item in its inbox"
         }

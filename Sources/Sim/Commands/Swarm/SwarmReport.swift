@@ -38,11 +38,11 @@ public struct SwarmReport: Hashable, Sendable {
     package var guidance: Guidance?
 
     /// The checks that some seed could not evaluate, sorted by name.
-    package var unjudged: [Unjudged] = []
+    package var unevaluated: [UnevaluatedCheck] = []
     /// The number of runs that have checks but evaluated none.
-    package var runsUnjudged: UInt64 = 0
+    package var unevaluatedRuns: UInt64 = 0
 
-    package struct Unjudged: Hashable, Sendable {
+    package struct UnevaluatedCheck: Hashable, Sendable {
         package var check: String
         package var seeds: UInt64
         /// The lowest such seed, and its reason.
@@ -118,10 +118,10 @@ public struct SwarmReport: Hashable, Sendable {
             add(Strikes(point: fired.check, on: 1, seeds: fired.count > 0 ? 1 : 0, count: fired.count))
         }
         // Two checks may have one name.
-        for (place, each) in result.unjudged.enumerated() where !result.unjudged[..<place].contains(where: { $0.check == each.check }) {
-            add(Unjudged(check: each.check, seeds: 1, seed: request.seed, detail: each.detail))
+        for (place, each) in result.unevaluated.enumerated() where !result.unevaluated[..<place].contains(where: { $0.check == each.check }) {
+            add(UnevaluatedCheck(check: each.check, seeds: 1, seed: request.seed, detail: each.detail))
         }
-        if result.judgedNothing { runsUnjudged += 1 }
+        if result.evaluatedNothing { unevaluatedRuns += 1 }
         guard !result.valid else { return }
         add(Failure(seed: request.seed, checks: result.failures.map { Failure.Check(name: $0.check, detail: $0.detail) }))
     }
@@ -135,12 +135,12 @@ public struct SwarmReport: Hashable, Sendable {
         chaos[place].count += strikes.count
     }
 
-    private mutating func add(_ more: Unjudged) {
-        guard let place = unjudged.firstIndex(where: { $0.check == more.check }) else {
-            return unjudged.insert(more, at: unjudged.count { $0.check < more.check })
+    private mutating func add(_ more: UnevaluatedCheck) {
+        guard let place = unevaluated.firstIndex(where: { $0.check == more.check }) else {
+            return unevaluated.insert(more, at: unevaluated.count { $0.check < more.check })
         }
-        unjudged[place].seeds += more.seeds
-        if more.seed < unjudged[place].seed { (unjudged[place].seed, unjudged[place].detail) = (more.seed, more.detail) }
+        unevaluated[place].seeds += more.seeds
+        if more.seed < unevaluated[place].seed { (unevaluated[place].seed, unevaluated[place].detail) = (more.seed, more.detail) }
     }
 
     private mutating func add(_ failure: Failure) {
@@ -180,8 +180,8 @@ public struct SwarmReport: Hashable, Sendable {
                 }
             }
             for strikes in report.chaos { sum.add(strikes) }
-            for check in report.unjudged { sum.add(check) }
-            sum.runsUnjudged += report.runsUnjudged
+            for check in report.unevaluated { sum.add(check) }
+            sum.unevaluatedRuns += report.unevaluatedRuns
             let listed = UInt64(report.failures.count)
             for failure in report.failures { sum.add(failure) }
             sum.failuresCount += report.failuresCount - listed
@@ -234,8 +234,8 @@ extension SwarmReport {
                     }
                 }
             }
-            $0.field("runs_unjudged", number: "\(runsUnjudged)")
-            $0.array("unjudged", of: unjudged) { each, writer in
+            $0.field("runs_unjudged", number: "\(unevaluatedRuns)")
+            $0.array("unjudged", of: unevaluated) { each, writer in
                 writer.object {
                     $0.field("check", each.check)
                     $0.field("seeds", number: "\(each.seeds)")
@@ -299,10 +299,10 @@ extension SwarmReport {
             failures.append(failure)
         }
         // Older releases wrote neither field.
-        runsUnjudged = try top["runs_unjudged"]?.whole() ?? 0
+        unevaluatedRuns = try top["runs_unjudged"]?.whole() ?? 0
         for each in try top["unjudged"]?.elements() ?? [] {
-            unjudged.append(
-                Unjudged(
+            unevaluated.append(
+                UnevaluatedCheck(
                     check: try each.required("check").string(), seeds: try each.required("seeds").whole(),
                     seed: try each.required("seed").whole(), detail: try each.required("detail").string()))
         }

@@ -63,9 +63,9 @@ struct WorkerResult: Hashable {
     /// Checks that failed; also a process that died or a scenario that could not be read.
     var failures: [Failure] = []
     /// The checks that could not be evaluated, with the reasons.
-    var unjudged: [Failure] = []
+    var unevaluated: [Failure] = []
     /// True if the run has checks but evaluated none.
-    var judgedNothing = false
+    var evaluatedNothing = false
     /// The `sometimes` checks, and how often what they ask for occurred.
     var occurrences: [Occurrence] = []
     /// The enabled chaos points, and how often each fired.
@@ -84,8 +84,8 @@ struct WorkerResult: Hashable {
         simulated = report.simulatedTime
         let failed = report.checks.filter { !$0.valid && !(isVaried && $0.name == SimulationReport.idleFaultsCheck) }
         failures = failed.map { Failure(check: $0.name, detail: $0.detail, facts: $0.facts) }
-        unjudged = report.checks.filter { !$0.isJudged }.map { Failure(check: $0.name, detail: $0.detail) }
-        judgedNothing = !unjudged.isEmpty && unjudged.count == report.checks.count
+        unevaluated = report.checks.filter { !$0.isJudged }.map { Failure(check: $0.name, detail: $0.detail) }
+        evaluatedNothing = !unevaluated.isEmpty && unevaluated.count == report.checks.count
         occurrences = report.checks.filter(\.mustOccur).map { Occurrence(check: $0.name, count: $0.occurrences ?? 0) }
         chaos = report.chaos.map { Occurrence(check: $0.point, count: $0.count) }
         faults = report.faults.map { Occurrence(check: $0.kind, count: UInt64($0.strikes)) }
@@ -106,7 +106,7 @@ struct WorkerResult: Hashable {
             occurrences.map { "[\(IndentedJSONWriter.quote($0.check)),\($0.count)]" }.joined(separator: ",")
         }
         return "{\"trace\":\(IndentedJSONWriter.quote(traceHash)),\"events\":\(events),\"nanoseconds\":\(simulated.nanoseconds),"
-            + "\"unjudged\":[\(details(unjudged))],\"judged_nothing\":\(judgedNothing ? 1 : 0),"
+            + "\"unjudged\":[\(details(unevaluated))],\"judged_nothing\":\(evaluatedNothing ? 1 : 0),"
             + "\"failures\":[\(details(failures))],\"occurrences\":[\(pairs(occurrences))],\"chaos\":[\(pairs(chaos))]"
             + (faults.isEmpty ? "}" : ",\"faults\":[\(pairs(faults))]}")
     }
@@ -117,8 +117,8 @@ struct WorkerResult: Hashable {
         events = try document.required("events").whole()
         simulated = .nanoseconds(Int64(clamping: try document.required("nanoseconds").whole()))
         failures = try Self.details(try document.required("failures"))
-        unjudged = try Self.details(try document.required("unjudged"))
-        judgedNothing = try document.required("judged_nothing").whole() == 1
+        unevaluated = try Self.details(try document.required("unjudged"))
+        evaluatedNothing = try document.required("judged_nothing").whole() == 1
         occurrences = try Self.pairs(try document.required("occurrences"))
         chaos = try Self.pairs(try document.required("chaos"))
         if let fired = document["faults"] { faults = try Self.pairs(fired) }

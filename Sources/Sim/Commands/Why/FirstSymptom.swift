@@ -40,7 +40,7 @@ struct FirstSymptom {
         let simulation = run.begin(watching: [.matchesOracle, .incarnationAscends, .noDuplicateApply])
         var ofNodes = [FirstSymptom?](repeating: nil, count: simulation.hosts.count)
         var ofRows = ofNodes
-        var objection: FirstSymptom?
+        var failedCheck: FirstSymptom?
         var inspections = 0
         func note(_ words: String?, at host: Host, step: Int, in flaws: inout [FirstSymptom?]) {
             guard host.isUp else { return }
@@ -65,14 +65,14 @@ struct FirstSymptom {
                 note(simulation.problemInRows(at: host), at: host, step: step, in: &ofRows)
             }
             let isViolated = simulation.referee.checks.firstViolation == simulation.now || !simulation.exceededCounts.isEmpty
-            if objection == nil, !hosts.isEmpty, isViolated {
-                objection = simulation.settledChecks.first { !$0.valid }.map { FirstSymptom(step: step, words: "\($0.name): \($0.detail)") }
+            if failedCheck == nil, !hosts.isEmpty, isViolated {
+                failedCheck = simulation.settledChecks.first { !$0.valid }.map { FirstSymptom(step: step, words: "\($0.name): \($0.detail)") }
             }
         }
         for host in simulation.hosts where ofRows[host.index] != nil && simulation.problemInRows(at: host) == nil {
             ofRows[host.index] = nil
         }
-        let flaws = (ofNodes + ofRows + [objection]).compactMap(\.self).filter { $0.step > 0 }
+        let flaws = (ofNodes + ofRows + [failedCheck]).compactMap(\.self).filter { $0.step > 0 }
         return flaws.filter { $0.step >= start }.min { $0.step < $1.step } ?? flaws.max { $0.step < $1.step }
     }
 }

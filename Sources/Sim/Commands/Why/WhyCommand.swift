@@ -208,7 +208,7 @@ package struct WhyCommand {
         let again = SimulationCommand.reproduction(file: file, seed: run.seed, overrides: overrides, draws: draws)
         let end = journal.steps[journal.last].at
         return Explanation(
-            scenario: run.scenario.name, seed: run.seed, check: failure.name, objection: words.readable(failure.detail),
+            scenario: run.scenario.name, seed: run.seed, check: failure.name, checkDetail: words.readable(failure.detail),
             witness: runner.witness?.words, candidates: candidates, open: open, calm: calm,
             faults: journal.strikes.filter { $0.start <= end }.map {
                 Explanation.TimedAction(id: run.scenario.faults[$0.fault].id, from: $0.start, to: min($0.end ?? end, end))

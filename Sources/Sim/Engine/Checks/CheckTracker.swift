@@ -185,10 +185,10 @@ package struct CheckTracker {
         }
     }
 
-    /// Evaluates a goal. `judge` returns why it is not reached yet, or nil if it is.
-    package mutating func evaluate(_ index: Int, at now: Instant, judge: (inout GoalTracker) -> String?) {
+    /// Evaluates a goal. `findObstacle` returns why it is not reached yet, or nil if it is.
+    package mutating func evaluate(_ index: Int, at now: Instant, findObstacle: (inout GoalTracker) -> String?) {
         guard var goal = entries[index].goal, let window = entries[index].window, entries[index].verdict == nil else { return }
-        let obstacle = judge(&goal)
+        let obstacle = findObstacle(&goal)
         entries[index].goal = goal
         if let obstacle {
             entries[index].reason = obstacle
@@ -259,7 +259,7 @@ package struct CheckTracker {
                     count == 0 ? "did not occur in this run; it must occur with at least one of the scenario's seeds" : "\(count) times"
             case .metric(let name, let atMost, let atLeast):
                 let value = entry.condition == nil ? metrics.first { $0.name == name }?.value ?? 0 : Self.value(of: name, entry.latencies)
-                (result.valid, result.detail, result.facts) = MetricBound.judge(value, atMost: atMost, atLeast: atLeast)
+                (result.valid, result.detail, result.facts) = MetricBound.evaluate(value, atMost: atMost, atLeast: atLeast)
                 if value == 0, Self.hasNoSample(name, entry.condition == nil ? metrics : [], entry.latencies) {
                     result.isJudged = !result.valid
                     result.detail = result.valid ? "not evaluated: nothing was measured" : "nothing was measured: \(result.detail)"
@@ -304,7 +304,7 @@ package struct CheckTracker {
 /// Compares a metric with the `at_most` and `at_least` bounds of a check.
 enum MetricBound {
     /// The bounds are in thousandths.
-    static func judge(_ value: Double, atMost: Int?, atLeast: Int?) -> (valid: Bool, detail: String, facts: FailureFacts?) {
+    static func evaluate(_ value: Double, atMost: Int?, atLeast: Int?) -> (valid: Bool, detail: String, facts: FailureFacts?) {
         let scaled = (value * 1_000).rounded()
         let facts: FailureFacts
         if let atMost, scaled > Double(atMost) {

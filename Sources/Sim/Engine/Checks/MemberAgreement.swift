@@ -17,8 +17,8 @@ package enum MemberAgreement {
 
     private static func missingCondition(among nodes: [some ObservedNode]) -> String? {
         for other in nodes {
-            guard let told = other.condition(of: other.identity) else { return "node:\(other.index) has not reported its health" }
-            guard let node = nodes.first(where: { $0.condition(of: other.identity) != told }) else { continue }
+            guard let reported = other.condition(of: other.identity) else { return "node:\(other.index) has not reported its health" }
+            guard let node = nodes.first(where: { $0.condition(of: other.identity) != reported }) else { continue }
             return "node:\(node.index) lacks the latest health report of node:\(other.index)"
         }
         return nil
@@ -26,12 +26,12 @@ package enum MemberAgreement {
 
     /// Skips releases without member attributes, which neither send nor store them.
     private static func missingAttributes(among nodes: [some ObservedNode]) -> String? {
-        let telling = nodes.compactMap { node in node.ownAttributes.map { (node: node, says: $0) } }
+        let publishers = nodes.compactMap { node in node.ownAttributes.map { (node: node, attributes: $0) } }
             .sorted { $0.node.identity < $1.node.identity }
-        guard telling.contains(where: { !$0.says.isEmpty }) else { return nil }
-        for (node, _) in telling {
+        guard publishers.contains(where: { !$0.attributes.isEmpty }) else { return nil }
+        for (node, _) in publishers {
             var known = node.members[...]
-            for (other, attributes) in telling {
+            for (other, attributes) in publishers {
                 while let first = known.first, first.record.actor < other.identity { known.removeFirst() }
                 guard known.first?.attributes != attributes else { continue }
                 return "node:\(node.index) lacks the attributes of node:\(other.index)"

@@ -103,12 +103,12 @@ package final class Referee {
 
     // MARK: Notices and measurements
 
-    func copied(_ news: SnapshotNotification, at node: Int, now: Instant) {
+    func copied(_ notification: SnapshotNotification, at node: Int, now: Instant) {
         let text: String
-        switch news {
-        case .begun(let giver, let offset, _):
+        switch notification {
+        case .begun(let origin, let offset, _):
             if offset > 0 { metrics.copies.resumed += 1 }
-            let sender = SimulatedAddress.index(of: giver, among: scenario.topology.nodes).map { "node:\($0)" } ?? "\(giver)"
+            let sender = SimulatedAddress.index(of: origin, among: scenario.topology.nodes).map { "node:\($0)" } ?? "\(origin)"
             text = "receives a snapshot from \(sender), starting at byte \(offset)"
         case .installed(_, let bytes):
             metrics.copies.installed += 1

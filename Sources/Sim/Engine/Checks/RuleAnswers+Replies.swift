@@ -17,30 +17,30 @@ extension RuleAnswers {
             return Table(columns: answer.columns, rows: rows, count: answer.rows.count, isCut: answer.isCut)
         }
         // Group by the complete result, not only by the rows that are shown.
-        struct Said: Hashable {
+        struct ReplyKey: Hashable {
             var answer: QueryAnswer?
             var failure: String?
         }
-        var places: [Said: Int] = [:]
+        var places: [ReplyKey: Int] = [:]
         var all: [Group] = []
         var answers: [(node: Int, answer: QueryAnswer)] = []
         for node in nodes {
-            var said = Said()
+            var key = ReplyKey()
             switch replies[node] {
-            case .rows(let answer): said.answer = answer
-            case .failure(let reason): said.failure = reason
+            case .rows(let answer): key.answer = answer
+            case .failure(let reason): key.failure = reason
             case .silence: break
             }
-            if let answer = said.answer { answers.append((node, answer)) }
-            if let place = places[said] {
+            if let answer = key.answer { answers.append((node, answer)) }
+            if let place = places[key] {
                 all[place].nodes.append(node)
             } else {
-                places[said] = all.count
+                places[key] = all.count
                 all.append(
-                    Group(nodes: [node], reply: said.answer.map { .rows(table($0)) } ?? said.failure.map { .failure($0) } ?? .silence))
+                    Group(nodes: [node], reply: key.answer.map { .rows(table($0)) } ?? key.failure.map { .failure($0) } ?? .silence))
             }
         }
-        all = all.filter(\.saysSomething) + all.filter { !$0.saysSomething }
+        all = all.filter(\.hasContent) + all.filter { !$0.hasContent }
         groups = Array(all.prefix(Self.groupsMaximum))
         nodesLeftOut = all.dropFirst(Self.groupsMaximum).reduce(0) { $0 + $1.nodes.count }
         // If the query fails, the check's detail reports the error.
@@ -51,7 +51,7 @@ extension RuleAnswers {
 }
 
 extension RuleAnswers.Group {
-    fileprivate var saysSomething: Bool {
+    fileprivate var hasContent: Bool {
         switch reply {
         case .rows(let table): table.count > 0
         case .failure: true

@@ -81,20 +81,20 @@ package struct SQLCheckTracker: Sendable {
     /// Until a check has begun, querying one node is not enough, because the others would count as down.
     package func hasBegun(_ rule: Int) -> Bool { entries[rule].hasBegun }
 
-    package mutating func hear(_ reply: Reply, of node: Int, to rule: Int) { entries[rule].replies[node] = reply }
+    package mutating func record(_ reply: Reply, of node: Int, to rule: Int) { entries[rule].replies[node] = reply }
 
     /// Evaluates a check against the latest replies.
-    package mutating func judge(_ rule: Int, at now: Instant) {
+    package mutating func evaluate(_ rule: Int, at now: Instant) {
         let entry = entries[rule]
         guard entry.verdict == nil, let window = entry.window else { return }
         let finding = self.finding(entry)
         entries[rule].hasBegun = true
         if case .failure = finding { entries[rule].isFaulty = true }
-        if finding != .nobody { entries[rule].evaluations += 1 }
+        if finding != .noReplies { entries[rule].evaluations += 1 }
         switch (entry.rule.timing, finding) {
         case (.eventually, .nothing):
             entries[rule].verdict = (true, "\(Instant.zero + (now - window.lowerBound)) after \(window.lowerBound)")
-        case (.eventually, .offence), (.eventually, .nobody):
+        case (.eventually, .offence), (.eventually, .noReplies):
             guard now >= window.upperBound else { return }
             let facts = if case .offence(let facts) = finding { facts } else { FailureFacts("no node is live") }
             entries[rule].facts = facts
@@ -106,7 +106,7 @@ package struct SQLCheckTracker: Sendable {
         case (_, .failure(let reason)):
             entries[rule].facts = FailureFacts(reason)
             entries[rule].verdict = (false, "at \(now) \(reason)")
-        case (_, .nothing), (_, .nobody): break
+        case (_, .nothing), (_, .noReplies): break
         }
         guard entries[rule].verdict?.valid == false else { return }
         entries[rule].facts?.moment = now
@@ -117,7 +117,7 @@ package struct SQLCheckTracker: Sendable {
     }
 
     private enum Finding: Equatable {
-        case nothing, nobody
+        case nothing, noReplies
         case offence(FailureFacts)
         case failure(String)
     }
@@ -131,7 +131,7 @@ package struct SQLCheckTracker: Sendable {
             case .rows(let answer): answers.append((node, answer))
             }
         }
-        guard !answers.isEmpty else { return .nobody }
+        guard !answers.isEmpty else { return .noReplies }
         guard entry.rule.isClusterWide else {
             let offending = answers.first { !$0.answer.rows.isEmpty }
             return offending.map { Self.offence("the invariant is violated on node:\($0.node)", $0.answer) } ?? .nothing
@@ -171,11 +171,11 @@ package struct SQLCheckTracker: Sendable {
     package func results(in cluster: some ClusterView, hasWrites: Bool) -> [SimulationReport.CheckResult] {
         let isAtRest = Set(cluster.observed.compactMap { $0.ledger?.fingerprint }).count <= 1
         return entries.map { entry in
-            func unjudged(_ reason: String) -> SimulationReport.CheckResult {
+            func unevaluated(_ reason: String) -> SimulationReport.CheckResult {
                 SimulationReport.CheckResult(name: entry.rule.name, valid: true, detail: "not evaluated: \(reason)", isJudged: false)
             }
             if entry.rule.timing == .atRest, !isAtRest, !entry.isFaulty {
-                return unjudged(
+                return unevaluated(
                     "the live nodes do not have the same versions at the end; increase run.drain so that faults and workloads end earlier")
             }
             if let verdict = entry.verdict, !verdict.valid {
@@ -183,9 +183,9 @@ package struct SQLCheckTracker: Sendable {
                 (result.answers, result.facts) = (entry.answers, entry.facts)
                 return result
             }
-            guard entry.window != nil else { return unjudged("\(entry.rule.timing.after?.text ?? "") is not reached in this run") }
-            guard entry.evaluations > 0 else { return unjudged("no node could be queried") }
-            guard hasWrites else { return unjudged("nothing was written") }
+            guard entry.window != nil else { return unevaluated("\(entry.rule.timing.after?.text ?? "") is not reached in this run") }
+            guard entry.evaluations > 0 else { return unevaluated("no node could be queried") }
+            guard hasWrites else { return unevaluated("nothing was written") }
             let held = entry.rule.timing == .atRest ? "no rows at the end" : "no rows in any of \(entry.evaluations) evaluations"
             return SimulationReport.CheckResult(name: entry.rule.name, valid: true, detail: entry.verdict?.detail ?? held)
         }

@@ -45,9 +45,9 @@ final class SQLRunner {
             if let changed, !nodes.contains(changed.index) || !rules.hasBegun(rule) { continue }
             for node in nodes where changed == nil || changed?.index == node || !hosts[node].isUp {
                 let reply = ask(question, at: hosts[node], within: ruleBounds[rule])
-                rules.hear(reply, of: node, to: rule)
+                rules.record(reply, of: node, to: rule)
             }
-            rules.judge(rule, at: clock.now)
+            rules.evaluate(rule, at: clock.now)
         }
         if let first = rules.firstViolation { referee.checks.violatedElsewhere(at: first) }
     }

@@ -104,8 +104,8 @@ final class SubscriberPool {
         guard client.number != nil, !client.isBehind else { return }
         do throws(StoreError) {
             let expected = try ReplayedResult.bag(of: client.subscriber.query, queries.reader)
-            let told = client.result.bag
-            if told != expected { violated("a client's \(told.count) rows differ from the \(expected.count) rows of the query result") }
+            let received = client.result.bag
+            if received != expected { violated("a client's \(received.count) rows differ from the \(expected.count) rows of the query result") }
         } catch {
             violated("the query failed: \(error)")
         }

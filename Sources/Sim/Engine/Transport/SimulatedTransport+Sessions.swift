@@ -30,13 +30,13 @@ extension SimulatedTransport {
 
     func resetSession(_ id: SessionID, at host: Host) {
         guard let own = host.sessions[id] else { return }
-        closeEnd(own.end, of: own.session, tell: false)
+        closeEnd(own.end, of: own.session, notifiesPeer: false)
         guard !removeIfOver(own.session) else { return }
         // Drop unsent items. If the opening is among them, the peer never sees the session.
         let outbox = sessions[own.session].ends[own.end].outbox
         sessions[own.session].ends[own.end].outbox = []
         if case .open? = outbox.first {
-            closeEnd(1, of: own.session, tell: false)
+            closeEnd(1, of: own.session, notifiesPeer: false)
             _ = removeIfOver(own.session)
         } else {
             send(.reset, on: own.session, from: own.end)
@@ -111,12 +111,12 @@ extension SimulatedTransport {
             timeline.trace.record(.sessionFinished, host: host.index, at: clock.now)
             deliver(.sessionFinished(id), host)
             if sessions.holds(place, serial: arrival.serial), sessions[place].ends.allSatisfy(\.finishArrived) {
-                for end in 0..<2 { closeEnd(end, of: place, tell: false) }
+                for end in 0..<2 { closeEnd(end, of: place, notifiesPeer: false) }
                 _ = removeIfOver(place)
             }
         case .reset:
             guard let id = end.id else { return }
-            closeEnd(receiver, of: place, tell: false)
+            closeEnd(receiver, of: place, notifiesPeer: false)
             _ = removeIfOver(place)
             timeline.trace.record(.sessionLost, host: host.index, at: clock.now)
             deliver(.sessionLost(id), host)
@@ -150,15 +150,15 @@ extension SimulatedTransport {
 
     // MARK: Ends
 
-    /// Closes one end if it is open. If `tell` is true, its process is notified that the session was lost.
-    func closeEnd(_ end: Int, of place: Int, tell: Bool) {
+    /// Closes one end if it is open. If `notifiesPeer` is true, its process is notified that the session was lost.
+    func closeEnd(_ end: Int, of place: Int, notifiesPeer: Bool) {
         let closing = sessions[place].ends[end]
         guard !closing.isClosed else { return }
         sessions[place].ends[end].isClosed = true
         let host = hosts[closing.host]
         guard let id = closing.id, host.isUp, host.processID == closing.processID else { return }
         host.sessions[id] = nil
-        if tell {
+        if notifiesPeer {
             timeline.heap.push(.transportEvent(host: host.index, processID: host.processID, .sessionLost(id)), at: clock.now.nanoseconds)
         }
     }

@@ -238,7 +238,7 @@ package final class SimulatedTransport {
         coldConnections.lose(between: hosts[connection.left], and: hosts[connection.right])
         referee.metrics.connectionsLost += 1
         for place in connection.sessions {
-            for end in 0..<2 { closeEnd(end, of: place, tell: true) }
+            for end in 0..<2 { closeEnd(end, of: place, notifiesPeer: true) }
             sessions.remove(place)
         }
         for (host, other) in [(connection.left, connection.right), (connection.right, connection.left)] {

@@ -8,7 +8,7 @@ public struct Comparison: Hashable, Sendable {
         public var name: String
         public var runs: [MetricsDocument]
         /// The reason for each unusable live run.
-        var shortcomings: [String] = []
+        var unusableReasons: [String] = []
 
         package var engine: String {
             let engines = MetricsDocument.Engine.allCases.filter { engine in runs.contains { $0.engine == engine } }.map(\.rawValue)
@@ -112,8 +112,8 @@ public struct Comparison: Hashable, Sendable {
         let hashes = Set((left.runs + right.runs).map(\.scenarioHash))
         if hashes.count > 1 { warnings.append("the runs use \(hashes.count) different scenarios") }
         for side in [left, right] + (floor.map { [$0] } ?? []) {
-            guard let first = side.shortcomings.first else { continue }
-            let which = side.runs.count == 1 ? "its run is" : "\(side.shortcomings.count) of its \(side.runs.count) runs are"
+            guard let first = side.unusableReasons.first else { continue }
+            let which = side.runs.count == 1 ? "its run is" : "\(side.unusableReasons.count) of its \(side.runs.count) runs are"
             warnings.append("\(side.name): \(which) unusable: \(first)")
         }
         for side in [left, right] where side.runs.count < 10 {

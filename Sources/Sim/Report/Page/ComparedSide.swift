@@ -12,7 +12,7 @@ struct ComparedSide {
         /// Distinguishes checks with the same name, counting from 0.
         let number: Int
         var held = 0
-        var unjudged = 0
+        var unevaluated = 0
         /// Ascending.
         var failingSeeds: [UInt64] = []
         /// The detail from the first failing run, or from the first run if none failed.
@@ -71,7 +71,7 @@ struct ComparedSide {
             let index = tallies.firstIndex { $0.name == check.name && $0.number == number } ?? tallies.count
             if index == tallies.count { tallies.append(Tally(name: check.name, number: number, detail: check.detail)) }
             if check.valid == nil {
-                tallies[index].unjudged += 1
+                tallies[index].unevaluated += 1
             } else if check.valid == true {
                 tallies[index].held += 1
             } else {

@@ -18,13 +18,13 @@ extension ComparisonPage {
 
     private var unusable: [String] {
         let all = [("a", left.side), ("b", right.side)] + (comparison.floor.map { [("the floor", $0)] } ?? [])
-        let void = all.filter { !$0.1.shortcomings.isEmpty }
+        let void = all.filter { !$0.1.unusableReasons.isEmpty }
         guard !void.isEmpty else { return [] }
         let which = void.map { letter, side in
-            side.runs.count == 1 ? "the run of \(letter)" : "\(side.shortcomings.count) of the \(side.runs.count) runs of \(letter)"
+            side.runs.count == 1 ? "the run of \(letter)" : "\(side.unusableReasons.count) of the \(side.runs.count) runs of \(letter)"
         }
         return ["⚠ Unusable: \(Wording.list(which)). Do not rely on the times and distances on this page."]
-            + void.map { letter, side in "In \(letter), \(side.shortcomings[0])." }
+            + void.map { letter, side in "In \(letter), \(side.unusableReasons[0])." }
             + ["Run again on a less busy machine or with fewer nodes, or remove the unusable runs from the directory."]
     }
 
@@ -49,12 +49,12 @@ extension ComparisonPage {
         if sides.contains(where: { !$0.folder.tallies.contains { $0.held > 0 } }) {
             return ("No check was evaluated on one side", "open")
         }
-        let isComplete = (left.tallies + right.tallies).allSatisfy { $0.unjudged == 0 }
+        let isComplete = (left.tallies + right.tallies).allSatisfy { $0.unevaluated == 0 }
         return ("Every \(isComplete ? "" : "evaluated ")check passes on both sides", "valid")
     }
 
     private var speedClause: String {
-        func row(_ figure: String) -> Comparison.MetricRow? { comparison.metrics.first { $0.name == "propagation.\(figure)" } }
+        func row(_ statistic: String) -> Comparison.MetricRow? { comparison.metrics.first { $0.name == "propagation.\(statistic)" } }
         guard comparison.propagationDistance != nil, let median = row("p50_ms") else { return "no write was timed on both sides" }
         // A run without a measurement has zero for its percentiles, which would drag the mean down.
         guard (left.side.runs + right.side.runs).allSatisfy({ ($0.distribution("propagation")?.count ?? 0) > 0 }) else {
@@ -62,14 +62,14 @@ extension ComparisonPage {
         }
         func time(_ value: Double) -> String { "\(Markup.number(value < 100 ? (value * 10).rounded() / 10 : value.rounded())) ms" }
         let tail = row("p99_ms")
-        let figures =
+        let statistics =
             "a typical write reaches another node in \(time(median.left)) in a and \(time(median.right)) in b"
             + (tail.map { " (p99: \(time($0.left)) and \(time($0.right)))" } ?? "")
         guard min(left.side.runs.count, right.side.runs.count) >= Self.runsForEvidence else {
-            return "\(figures), but there are too few runs to rule out chance"
+            return "\(statistics), but there are too few runs to rule out chance"
         }
-        let judged = [("typical writes", median)] + (tail.map { [("the slowest writes", $0)] } ?? [])
-        let findings = judged.filter(\.1.isDifferent).map { what, row in "\(row.delta > 0 ? "slower" : "faster") for \(what)" }
-        return findings.isEmpty ? "\(figures), which is not a significant difference" : "\(figures), so b is \(Wording.list(findings))"
+        let checked = [("typical writes", median)] + (tail.map { [("the slowest writes", $0)] } ?? [])
+        let findings = checked.filter(\.1.isDifferent).map { what, row in "\(row.delta > 0 ? "slower" : "faster") for \(what)" }
+        return findings.isEmpty ? "\(statistics), which is not a significant difference" : "\(statistics), so b is \(Wording.list(findings))"
     }
 }

@@ -94,7 +94,7 @@ struct ComparisonPage {
 
     private static func cell(_ check: ComparedSide.Tally, of folder: ComparedSide) -> Fragment {
         guard let tally = folder.tally(like: check) else { return folder.reported == 0 ? "<i>unknown</i>" : "<i>no such check</i>" }
-        let runs = tally.held + tally.unjudged + tally.failingSeeds.count
+        let runs = tally.held + tally.unevaluated + tally.failingSeeds.count
         let seen = Wording.seen(tally.detail)
         if let first = tally.failingSeeds.first {
             guard runs > 1 else { return "<span class=\"invalid\">✗ failed</span><small>\(seen)</small>" }
@@ -103,7 +103,7 @@ struct ComparisonPage {
         }
         guard tally.held > 0 else { return .explained("– not evaluated", seen) }
         guard runs > 1 else { return "<span class=\"valid\">✓ passed</span><small>\(seen)</small>" }
-        let others = tally.unjudged == 0 ? "" : "; the others were not evaluated"
+        let others = tally.unevaluated == 0 ? "" : "; the others were not evaluated"
         return "<span class=\"valid\">✓ passed in \(tally.held) of \(runs) runs</span>\(others)"
     }
 

@@ -35,29 +35,29 @@ extension ReportPage {
     }
 
     var verdict: Fragment {
-        let void = shortcomings.isEmpty ? "" : Fragment.headline(id: "unusable", style: "void", unusable)
-        let unjudged = report.checks.count { !$0.isJudged }
-        let left = unjudged == 0 ? [] : ["\(Wording.count(unjudged, "check")) could not be evaluated; the table says why."]
+        let void = unusableReasons.isEmpty ? "" : Fragment.headline(id: "unusable", style: "void", unusable)
+        let unevaluated = report.checks.count { !$0.isJudged }
+        let left = unevaluated == 0 ? [] : ["\(Wording.count(unevaluated, "check")) could not be evaluated; the table says why."]
         if let first = failed.first {
             let tally = "\(failed.count) of \(Wording.count(report.checks.count, "check")) failed."
             let sentences = ["✗ \(sentence(about: first))"] + circumstances + [tally] + left
             return "\(void)\(Fragment.headline(id: "verdict", style: "invalid", sentences))"
         }
-        let held = report.checks.count - unjudged
+        let held = report.checks.count - unevaluated
         guard held > 0 else { return "\(void)\(Fragment.headline(id: "verdict", style: "open", ["– No check could be evaluated."]))" }
         let fired = report.faults.filter { $0.strikes > 0 }.map { "“\($0.id)”" }
         let sentences = [
-            "✓ Every \(unjudged == 0 ? "" : "evaluated ")check passed: \(held) of \(report.checks.count), on "
+            "✓ Every \(unevaluated == 0 ? "" : "evaluated ")check passed: \(held) of \(report.checks.count), on "
                 + "\(Wording.count(scenario.topology.nodes, "node")), "
                 + (fired.isEmpty ? "without a fault." : "under the fault\(fired.count == 1 ? "" : "s") \(Wording.list(fired))."),
             "This is one run, with seed \(report.seed). Other seeds have different timings and may fail.",
         ]
-        return "\(void)\(Fragment.headline(id: "verdict", style: shortcomings.isEmpty ? "valid" : "open", sentences + left))"
+        return "\(void)\(Fragment.headline(id: "verdict", style: unusableReasons.isEmpty ? "valid" : "open", sentences + left))"
     }
 
     private var unusable: [String] {
         ["⚠ This run is unusable: do not rely on its timings or on checks that depend on them."]
-            + shortcomings.map { "Why: \($0)." } + ["Run it again on a less busy machine or with fewer nodes, or simulate it."]
+            + unusableReasons.map { "Why: \($0)." } + ["Run it again on a less busy machine or with fewer nodes, or simulate it."]
     }
 
     /// The faults that were active when the first check failed. This does not claim that they caused it; `patina sim why` determines that.
@@ -133,7 +133,7 @@ extension ReportPage {
     /// The commands use relative paths, so they still work after the directory is moved.
     var commands: Fragment {
         let same = "scenario.toml --seed \(report.seed)"
-        let mistake = report.mutant.map { " --mutant \($0)" } ?? ""
+        let mutantOption = report.mutant.map { " --mutant \($0)" } ?? ""
         var steps: [(purpose: String, command: String)] = []
         if metrics.engine == .live {
             steps = [
@@ -142,7 +142,7 @@ extension ReportPage {
                 ("Then compare the two:", "patina compare simulated . --html comparison.html"),
             ]
         } else {
-            steps = [("Reproduce this run exactly:", "patina sim run \(same)\(mistake)")]
+            steps = [("Reproduce this run exactly:", "patina sim run \(same)\(mutantOption)")]
         }
         if report.valid {
             if report.mutant == nil {
@@ -154,8 +154,8 @@ extension ReportPage {
                 steps.append(("Stop at the violation and inspect each node:", "patina sim replay . --until violation"))
             }
             steps += [
-                ("Find the event that made the failure likely\(condition):", "patina sim why \(same)\(mistake) --out why"),
-                ("Shrink it to the fewest nodes and faults that fail\(condition):", "patina sim shrink \(same)\(mistake) --out small.toml"),
+                ("Find the event that made the failure likely\(condition):", "patina sim why \(same)\(mutantOption) --out why"),
+                ("Shrink it to the fewest nodes and faults that fail\(condition):", "patina sim shrink \(same)\(mutantOption) --out small.toml"),
             ]
         }
         let list = steps.map { step -> Fragment in "\(Fragment.paragraph(step.purpose))\(Fragment.block(step.command))" }

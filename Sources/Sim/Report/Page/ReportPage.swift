@@ -10,15 +10,15 @@ package struct ReportPage {
     package let metrics: MetricsDocument
     package let recorder: RunRecorder
     /// Why a live run is unusable. Empty for usable and simulated runs.
-    package var shortcomings: [String] = []
+    package var unusableReasons: [String] = []
 
-    package init(report: SimulationReport, scenario: Scenario, metrics: MetricsDocument, recorder: RunRecorder, shortcomings: [String] = [])
+    package init(report: SimulationReport, scenario: Scenario, metrics: MetricsDocument, recorder: RunRecorder, unusableReasons: [String] = [])
     {
         self.report = report
         self.scenario = scenario
         self.metrics = metrics
         self.recorder = recorder
-        self.shortcomings = shortcomings
+        self.unusableReasons = unusableReasons
     }
 
     package var html: String {

@@ -59,8 +59,8 @@ enum Wording {
             let span =
                 distribution.meaning.contains(" … ") ? "\(from) \(what)" : "as propagation, but \(what.drop { $0 != "," }.dropFirst(2))"
             if metric == distribution.name { return "the time \(span)" }
-            guard let figure = distribution.statistics.first(where: { metric == "\(distribution.name).\($0.rawValue)" }) else { continue }
-            return switch figure {
+            guard let statistic = distribution.statistics.first(where: { metric == "\(distribution.name).\($0.rawValue)" }) else { continue }
+            return switch statistic {
             case .count: "the number of samples of the time \(span)"
             case .p10: "the 10th percentile of \(distribution.name), in ms"
             case .p50: "the median of \(distribution.name), in ms"

@@ -15,7 +15,7 @@ extension Explanation {
             </style></head><body>
             <h1>\(title)</h1>
             <p><span class="verdict invalid">✗ \(Markup.escape(check))</span></p>
-            <p>\(Markup.escape(objection))</p>
+            <p>\(Markup.escape(checkDetail))</p>
             <h2>The events</h2>
             <p>\(Markup.escape(outlook))</p>
             <ol id="events">

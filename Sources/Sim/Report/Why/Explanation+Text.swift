@@ -57,7 +57,7 @@ extension Explanation {
     }
 
     package var lines: [String] {
-        var lines = ["\(scenario), seed \(seed): \(check) fails", "  \(objection)", "", outlook, ""]
+        var lines = ["\(scenario), seed \(seed): \(check) fails", "  \(checkDetail)", "", outlook, ""]
         for (index, candidate) in candidates.enumerated() {
             lines.append("\(index + 1). \(opening(candidate)):")
             lines += candidate.findings.map { "   \(words($0))." }

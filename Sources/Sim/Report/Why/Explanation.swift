@@ -86,7 +86,7 @@ package struct Explanation: Hashable, Sendable {
     let scenario: String
     let seed: UInt64
     package let check: String
-    let objection: String
+    let checkDetail: String
     /// The row that a quiet fork must fail with, such as `seat = 1`.
     package let witness: String?
     /// Most important first.
@@ -99,10 +99,10 @@ package struct Explanation: Hashable, Sendable {
     let reproduction: String
 
     package init(
-        scenario: String, seed: UInt64, check: String, objection: String, witness: String?, candidates: [Candidate], open: [Point],
+        scenario: String, seed: UInt64, check: String, checkDetail: String, witness: String?, candidates: [Candidate], open: [Point],
         calm: [Point], faults: [TimedAction], cost: Cost, reproduction: String
     ) {
-        (self.scenario, self.seed, self.check, self.objection, self.witness) = (scenario, seed, check, objection, witness)
+        (self.scenario, self.seed, self.check, self.checkDetail, self.witness) = (scenario, seed, check, checkDetail, witness)
         (self.candidates, self.open, self.calm, self.faults) = (candidates, open, calm, faults)
         (self.cost, self.reproduction) = (cost, reproduction)
     }
@@ -124,7 +124,7 @@ package struct Explanation: Hashable, Sendable {
             writer.field("scenario", scenario)
             writer.field("seed", number: "\(seed)")
             writer.field("check", check)
-            writer.field("objection", objection)
+            writer.field("objection", checkDetail)
             writer.field("witness", number: witness.map(IndentedJSONWriter.quote) ?? "null")
             writer.field("sentence", sentence)
             writer.field("certain_from_start", open[0].percent >= Self.certain)

@@ -20,7 +20,7 @@ package enum FileAccess {
     /// Reads a text file in any encoding that `SavedText` accepts.
     package static func read(_ path: String) throws(Failure) -> String {
         let bytes = try readBytes(path)
-        do throws(SavedText.Mistake) { return try SavedText.decode(bytes) } catch { throw Failure(reason: error.description) }
+        do throws(SavedText.DecodingError) { return try SavedText.decode(bytes) } catch { throw Failure(reason: error.description) }
     }
 
     /// The bytes of a file.

@@ -144,10 +144,10 @@ extension FaultPlan {
             close(fault)
             open[fault] = (occurrence.whole, end)
         }
-        let judge = FaultEvaluator(plan: self, scenario: scenario, marks: marks)
+        let evaluator = FaultEvaluator(plan: self, scenario: scenario, marks: marks)
         for fault in accounts.indices {
             close(fault)
-            for finding in judge.findings(scenario.faults[fault], own[fault]) { accounts[fault].find(finding) }
+            for finding in evaluator.findings(scenario.faults[fault], own[fault]) { accounts[fault].find(finding) }
         }
         return accounts
     }

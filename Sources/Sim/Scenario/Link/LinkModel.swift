@@ -137,9 +137,9 @@ extension LinkModel {
         if let bandwidth {
             let transfersAhead = min(state.transfersDone - now, LinkModel.time(queueBytes / 2, at: bandwidth))
             let ahead = max(.zero, state.datagramsDone - now) + max(.zero, transfersAhead)
-            let room = LinkModel.time(queueBytes, at: bandwidth)
+            let capacity = LinkModel.time(queueBytes, at: bandwidth)
             let own = LinkModel.time(bytes, at: bandwidth)
-            if ahead + own > room { return .queueFull }
+            if ahead + own > capacity { return .queueFull }
             departure = now + ahead + own
             state.datagramsDone = max(now, state.datagramsDone) + own
         }

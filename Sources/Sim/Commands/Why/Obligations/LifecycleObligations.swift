@@ -6,7 +6,7 @@ import PatinaStore
 struct LifecycleObligations {
     /// The last observed state of a process.
     private struct Seen {
-        let life: ProcessRun
+        let processRun: ProcessRun
         let identity: ActorID
         /// The generation at start, as far as the store recorded it. A generation raised for a region change is not persisted immediately.
         let generation: UInt64
@@ -25,12 +25,12 @@ struct LifecycleObligations {
     /// Called after a step. A violation may only become visible at the next start, and is then attributed to the step that ended the
     /// process.
     mutating func violation(after pending: SimulatorEvent, at step: Int, in simulation: Simulation) -> LivenessViolation? {
-        if case .resolvesClone(let node, let life, let parting) = pending, parting.step == .giveUpIdentity, seen[node]?.life.number == life
+        if case .resolvesClone(let node, let processRun, let resolution) = pending, resolution.step == .giveUpIdentity, seen[node]?.processRun.number == processRun
         {
             let host = simulation.hosts[node]
             if host.identity != seen[node]?.identity {
-                seen[node]?.parted = (parting.floor, host.identity)
-            } else if host.isUp, !host.isStalled, !simulation.awaitsCloneResolution(of: host, from: parting.copy) {
+                seen[node]?.parted = (resolution.floor, host.identity)
+            } else if host.isUp, !host.isStalled, !simulation.awaitsCloneResolution(of: host, from: resolution.copy) {
                 return LivenessViolation(step: step, words: "node:\(node) should have given up its identity to its clone, but kept it")
             }
         }
@@ -43,14 +43,14 @@ struct LifecycleObligations {
     }
 
     private mutating func follow(_ host: Host, at step: Int) -> LivenessViolation? {
-        if var last = seen[host.index], last.end == nil, !host.isUp || last.life != ProcessRun(host) {
+        if var last = seen[host.index], last.end == nil, !host.isUp || last.processRun != ProcessRun(host) {
             last.end = step
             seen[host.index] = last
         }
         guard let ledger = host.ledger, let generation = host.process?.node.configuration.generation else { return nil }
         let last = seen[host.index]
-        if last?.life != ProcessRun(host) {
-            seen[host.index] = Seen(life: ProcessRun(host), identity: host.identity, generation: min(generation, host.generation ?? .max))
+        if last?.processRun != ProcessRun(host) {
+            seen[host.index] = Seen(processRun: ProcessRun(host), identity: host.identity, generation: min(generation, host.generation ?? .max))
         }
         seen[host.index]?.head = ledger.head(of: host.identity)
         guard let last, let end = last.end else { return nil }
@@ -84,6 +84,6 @@ struct LifecycleObligations {
 
 extension Simulation {
     fileprivate func awaitsCloneResolution(of host: Host, from copy: UInt64) -> Bool {
-        awaits { if case .resolvesClone(host.index, host.processID, let parting) = $0 { parting.copy == copy } else { false } }
+        awaits { if case .resolvesClone(host.index, host.processID, let resolution) = $0 { resolution.copy == copy } else { false } }
     }
 }

@@ -21,7 +21,7 @@ struct LivenessViolation: Equatable {
         let simulation = run.begin()
         let ioLog = NodeIOLog()
         simulation.ioLog = ioLog
-        var (peers, answers, chores, lives) = (PeerObligations(), ResponseObligations(), MaintenanceObligations(), LifecycleObligations())
+        var (peers, answers, chores, lifecycle) = (PeerObligations(), ResponseObligations(), MaintenanceObligations(), LifecycleObligations())
         for step in 1..<(journal.last + 1) {
             guard let pending = simulation.nextEvent() else { throw Divergence(step: step) }
             (ioLog.events, ioLog.effects) = ([], [])
@@ -30,7 +30,7 @@ struct LivenessViolation: Equatable {
             guard simulation.timeline.trace.digest.low == journal.steps[step].trace else { throw Divergence(step: step) }
             let words = peers.violation(in: ioLog) ?? answers.violation(in: ioLog) ?? chores.violation(in: simulation)
             if let words { return LivenessViolation(step: step, words: words) }
-            if let violation = lives.violation(after: pending, at: step, in: simulation) { return violation }
+            if let violation = lifecycle.violation(after: pending, at: step, in: simulation) { return violation }
         }
         return nil
     }

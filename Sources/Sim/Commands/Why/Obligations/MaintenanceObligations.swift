@@ -6,7 +6,7 @@ import PatinaStore
 /// Checks a store's background work: it must continue pending schema work, and must not collect a tombstone before its retention ends.
 struct MaintenanceObligations {
     private enum Turn {
-        case upkeep(Host)
+        case schemaWork(Host)
         case maintenance(Host, forgotten: Int64)
     }
 
@@ -17,7 +17,7 @@ struct MaintenanceObligations {
         turn = nil
         guard let host = simulation.node(at: pending).map({ simulation.hosts[$0] }), !host.isStalled else { return }
         switch pending {
-        case .schemaWork(_, host.processID): turn = .upkeep(host)
+        case .schemaWork(_, host.processID): turn = .schemaWork(host)
         case .storeMaintains(_, host.processID): turn = Self.newestForgotten(at: host).map { .maintenance(host, forgotten: $0) }
         default: break
         }
@@ -25,7 +25,7 @@ struct MaintenanceObligations {
 
     func violation(in simulation: Simulation) -> String? {
         switch turn {
-        case .upkeep(let host):
+        case .schemaWork(let host):
             guard host.process?.store?.needsUpkeep == true, !host.hasFailingDisk,
                 !simulation.awaits({ if case .schemaWork(host.index, host.processID) = $0 { true } else { false } })
             else { return nil }

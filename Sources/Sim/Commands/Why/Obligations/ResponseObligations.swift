@@ -5,7 +5,7 @@ import PatinaStore
 /// Checks that a store's responses to sync and audit requests are consistent with its rows.
 struct ResponseObligations {
     private struct Question: Hashable {
-        let life: ProcessRun
+        let processRun: ProcessRun
         let token: StoreToken
     }
 
@@ -14,10 +14,10 @@ struct ResponseObligations {
     mutating func violation(in ioLog: NodeIOLog) -> String? {
         for case (let host, .store(let operation, let token)) in ioLog.effects {
             let task = StoreTask(operation)
-            if task.kind == .read || task.kind == .audit { asked[Question(life: ProcessRun(host), token: token)] = task }
+            if task.kind == .read || task.kind == .audit { asked[Question(processRun: ProcessRun(host), token: token)] = task }
         }
         for case (let host, .stored(let token, let result)) in ioLog.events {
-            guard let task = asked.removeValue(forKey: Question(life: ProcessRun(host), token: token)) else { continue }
+            guard let task = asked.removeValue(forKey: Question(processRun: ProcessRun(host), token: token)) else { continue }
             let words: String?
             switch (task, StoreReply(result, answering: task.kind)) {
             case (.audit(let step), .audit(let outcome)): words = host.look { StoredRows(reader: $0).violation(in: outcome, to: step) }
@@ -44,7 +44,7 @@ private struct StoredRows {
             guard let slice = slice(after: place) else { break }
             for mark in (list(slice.ranges, of: slice.table, slice.shape)?.ranges ?? []).flatMap(\.rows).flatMap(\.cells).map(\.mark)
             where empties.contains(where: { $0.actor == mark.actor && $0.versions.contains(mark.version) }) {
-                return "told a peer that version \(mark.version) of \(mark.actor) is empty, but a row of \(slice.table) still has a "
+                return "reported to a peer that version \(mark.version) of \(mark.actor) is empty, but a row of \(slice.table) still has a "
                     + "value from it"
             }
             place = slice.end
@@ -72,7 +72,7 @@ private struct StoredRows {
 
     /// Only empty responses are checked, because others may have been truncated.
     private func violation(in answer: AuditAnswer, to question: AuditQuestion) -> String? {
-        guard answer.ranges.isEmpty, answer.rows.isEmpty, answer.doubts.isEmpty else { return nil }
+        guard answer.ranges.isEmpty, answer.rows.isEmpty, answer.uncertainRows.isEmpty else { return nil }
         // A response omits rows that are too large and keys that are invalid for the table.
         if !question.keys.isEmpty, examine(question)?.rows.isEmpty == false {
             return "returned no rows when an audit requested existing rows of \(question.table)"

@@ -1,5 +1,5 @@
 /// One command on the path from the root to the command that runs, with all the options and arguments that are valid there.
-struct Level {
+struct CommandScope {
     /// A declared parameter with the names that its property gives it.
     struct Entry {
         let parameter: DeclaredParameter
@@ -33,7 +33,7 @@ struct Level {
     /// The options that every command accepts.
     let common: [Entry]
     let options: CommonOptions
-    let manner: Manner
+    let style: ParsingStyle
     /// The program's name in the root command's configuration.
     let declaredName: String
     /// The options inherited from parent commands.
@@ -45,35 +45,35 @@ struct Level {
 
     /// The parameters that help and completions list.
     var offered: [Entry] {
-        let inherited = manner.followsClap ? passed.filter { entry in !entries.contains { $0.names == entry.names } } : []
+        let inherited = style.imitatesClap ? passed.filter { entry in !entries.contains { $0.names == entry.names } } : []
         return (entries + inherited + common).filter(\.isVisible)
     }
 
-    init(root: any ParsableCommand.Type, manner: Manner = .own) {
+    init(root: any ParsableCommand.Type, style: ParsingStyle = .own) {
         let options = CommonOptions()
         var declarations = Declarations()
         declarations.collect(options, section: "")
         var common = declarations.entries
-        if manner.followsClap, let index = common.firstIndex(where: { $0.names == ["--version"] }) {
+        if style.imitatesClap, let index = common.firstIndex(where: { $0.names == ["--version"] }) {
             common[index].names.insert("-V", at: 0)
         }
         let name = root.configuration.commandName
         self.init(
-            root, path: [manner.name ?? name], common: common, options: options, manner: manner, declaredName: name, passed: [], groups: [])
+            root, path: [style.name ?? name], common: common, options: options, style: style, declaredName: name, passed: [], groups: [])
     }
 
     /// The level of one of the subcommands; nil when there is none with this name.
-    func descended(to word: String) -> Level? {
+    func descended(to word: String) -> CommandScope? {
         guard let next = subcommands.first(where: { $0.configuration.commandName == word }) else { return nil }
         // Only the root command generates completion scripts.
-        let common = common.filter { $0.parameter.kind == .flag && !(manner.followsClap && $0.names.contains("--version")) }
-        return Level(
-            next, path: path + [word], common: common, options: options, manner: manner, declaredName: declaredName,
+        let common = common.filter { $0.parameter.kind == .flag && !(style.imitatesClap && $0.names.contains("--version")) }
+        return CommandScope(
+            next, path: path + [word], common: common, options: options, style: style, declaredName: declaredName,
             passed: passed + entries, groups: groups)
     }
 
     private init(
-        _ type: any ParsableCommand.Type, path: [String], common: [Entry], options: CommonOptions, manner: Manner, declaredName: String,
+        _ type: any ParsableCommand.Type, path: [String], common: [Entry], options: CommonOptions, style: ParsingStyle, declaredName: String,
         passed: [Entry], groups: [DeclaredGroup]
     ) {
         let command = type.init()
@@ -83,11 +83,11 @@ struct Level {
         self.path = path
         self.common = common
         self.options = options
-        self.manner = manner
+        self.style = style
         self.declaredName = declaredName
         self.entries = declarations.entries
         self.groups = declarations.groups
-        self.passed = type.configuration.subcommands.isEmpty && !manner.followsClap ? [] : passed
+        self.passed = type.configuration.subcommands.isEmpty && !style.imitatesClap ? [] : passed
         let names = (entries + common).flatMap(\.names)
         precondition(Set(names).count == names.count, "two options of '\(path.joined(separator: " "))' have the same name")
     }
@@ -113,7 +113,7 @@ struct Level {
 
 /// Collects the parameters of a command by reflecting on its properties.
 private struct Declarations {
-    private(set) var entries: [Level.Entry] = []
+    private(set) var entries: [CommandScope.Entry] = []
     private(set) var groups: [DeclaredGroup]
 
     init(groups: [DeclaredGroup] = []) { self.groups = groups }
@@ -124,7 +124,7 @@ private struct Declarations {
                 // The compiler puts an underscore before the name of a wrapper.
                 let word = Self.word(of: property.label?.dropFirst() ?? "")
                 entries.append(
-                    Level.Entry(
+                    CommandScope.Entry(
                         parameter: parameter, names: parameter.names.resolved(for: word), valueName: parameter.help.valueName ?? word,
                         section: section, isInUsage: isInUsage))
             } else if let group = property.value as? DeclaredGroup {

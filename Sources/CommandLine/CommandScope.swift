@@ -73,7 +73,8 @@ struct CommandScope {
     }
 
     private init(
-        _ type: any ParsableCommand.Type, path: [String], common: [Entry], options: CommonOptions, style: ParsingStyle, declaredName: String,
+        _ type: any ParsableCommand.Type, path: [String], common: [Entry], options: CommonOptions, style: ParsingStyle,
+        declaredName: String,
         passed: [Entry], groups: [DeclaredGroup]
     ) {
         let command = type.init()

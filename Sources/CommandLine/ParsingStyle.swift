@@ -12,5 +12,7 @@ public struct ParsingStyle: Sendable {
     public static let own = ParsingStyle(name: nil, version: nil, imitatesClap: false)
 
     /// The behaviour of a clap program with this name and version.
-    public static func clap(name: String, version: String) -> ParsingStyle { ParsingStyle(name: name, version: version, imitatesClap: true) }
+    public static func clap(name: String, version: String) -> ParsingStyle {
+        ParsingStyle(name: name, version: version, imitatesClap: true)
+    }
 }

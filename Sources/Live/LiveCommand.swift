@@ -86,7 +86,8 @@ extension LiveRun.Evidence {
                 let number = evidence.processes.count { $0.node == process.node } + 1
                 evidence.processes.append(
                     LiveEvidence.AgentProcess(
-                        node: process.node, number: number, log: .file(RecordedLog.find(in: files.recording(process.node, process: number))),
+                        node: process.node, number: number,
+                        log: .file(RecordedLog.find(in: files.recording(process.node, process: number))),
                         ended: nil))
             case .ended:
                 guard let index = evidence.processes.lastIndex(where: { $0.node == process.node }) else { continue }

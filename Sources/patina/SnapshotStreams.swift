@@ -77,7 +77,7 @@ extension SnapshotFile {
         let decompressor = StreamDecompressor.recognizes(piece) ? StreamDecompressor() : nil
         while !piece.isEmpty {
             do {
-                if let decompressor { try decompressor.decompress(piece, append) } else { try take(piece) }
+                if let decompressor { try decompressor.decompress(piece, append) } else { try append(piece) }
             } catch let error as MalformedInput {
                 throw BackupError.damaged(reason: error.reason)
             } catch let limit as StreamDecompressor.OverLimit {

@@ -80,7 +80,8 @@ struct SyncBufferedCommand: ParsableCommand {
     var chunkSize: UInt64 = 1_000
 
     func run() async throws {
-        try await AdminAnswer(to: .processBufferedChanges(actor: named.actorId, version: named.number, chunkSize: chunkSize), global).printResult()
+        try await AdminAnswer(to: .processBufferedChanges(actor: named.actorId, version: named.number, chunkSize: chunkSize), global)
+            .printResult()
     }
 }
 

@@ -51,7 +51,7 @@ struct APILocationTests {
         ] as [(String, APILocation?)])
     func locations(text: String, location: APILocation?) { #expect(APILocation(text) == location) }
 
-    /// A server's certificate for this host, and its authority's.
+    /// A server certificate for this host, and the certificate of its CA.
     private static func makeCertificates(_ directory: String, validity: Duration? = nil) throws -> AgentConfiguration.TLS {
         let ca = AgentConfiguration.KeyPair(certificate: "\(directory)/ca.pem", key: "\(directory)/ca.key")
         try Certificates.generateCA(certificate: ca.certificate, key: ca.key, force: true)
@@ -84,7 +84,7 @@ struct APILocationTests {
                 (far.bind, far.socketPath) = (addresses.api, nil)
                 let members = try await far.client().health().members
                 #expect(members == 3)
-                // Without the authority nobody is trusted, and the error says what to do.
+                // Without the CA no server is trusted, and the error says what to do.
                 far.tls = nil
                 let stranger = try APILocation.secure(host: "127.0.0.1", port: addresses.api[0].port).client(far)
                 let error = await #expect(throws: AgentClientError.self) { try await stranger.health() }

@@ -9,8 +9,8 @@ import Testing
 @testable import PatinaRuntime
 @testable import PatinaStore
 
-/// Goal: the commands about versions say what is here, and mend what they can. Method: a real node alone, on a database with traces of an
-/// actor that nobody else knows, asked over its socket in Corrosion's dialect.
+/// Goal: the commands about versions report the local state, and repair what they can. Method: a single real node, whose database has
+/// traces of an actor that no other node knows, is queried over its socket in Corrosion's dialect.
 @Suite("Admin socket and the bookkeeping")
 struct AdminBookkeepingTests {
     private static let ghost = ActorID(high: 0x0A0A_0A0A_0A0A_4A0A, low: 0x8A0A_0A0A_0A0A_0A0A)

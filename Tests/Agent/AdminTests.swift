@@ -339,7 +339,7 @@ struct AdminSocketTests {
             #expect(FileManager.default.contents(atPath: path) == Data("precious".utf8))
             try FileManager.default.removeItem(atPath: path)
 
-            // What a killed agent leaves: a bound socket that nobody listens on.
+            // What a killed agent leaves: a bound socket without a listener.
             var address = sockaddr_un()
             address.sun_family = sa_family_t(AF_UNIX)
             withUnsafeMutableBytes(of: &address.sun_path) { $0.copyBytes(from: path.utf8) }
@@ -364,14 +364,14 @@ struct AdminSocketTests {
         }
     }
 
-    @Test("admin socket: who is turned away before the command is sent is told why")
+    @Test("admin socket: a client that is rejected before it sends its command gets the reason")
     func turnedAway() throws {
         var ends: [CInt] = [-1, -1]
         try #require(socketpair(AF_UNIX, CInt(SOCK_STREAM.rawValue), 0, &ends) == 0)
         let client = AdminConnection(ends[1])
         try AdminConnection(ends[0]).send(AdminResponse.failure("too many").json())
         #expect(throws: AdminClient.Failure.refused("too many")) { try client.ask(.ping) }
-        // There is nothing more to read, so that the connection's own end is told.
+        // There is nothing more to read, so the client sees the connection close.
         #expect(throws: AdminConnection.Broken.self) { try client.ask(.ping) }
     }
 
@@ -381,7 +381,7 @@ struct AdminSocketTests {
         try #require(socketpair(AF_UNIX, CInt(SOCK_STREAM.rawValue), 0, &ends) == 0)
         let null = open("/dev/null", O_RDONLY)
         defer { for descriptor in ends + [null] { close(descriptor) } }
-        // Nobody else can get the number meanwhile: it never becomes free.
+        // The number never becomes free, so nothing else can get it meanwhile.
         #expect(AdminConnection(ends[0]).exchange(for: null) == ends[0])
         var byte: UInt8 = 0
         #expect(read(ends[0], &byte, 1) == 0 && fcntl(ends[0], F_GETFD) & FD_CLOEXEC != 0)

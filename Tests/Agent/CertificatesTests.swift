@@ -34,7 +34,7 @@ struct CertificatesTests {
         try await run("openssl", ["verify", "-x509_strict", "-no-CApath", "-no-CAfile", "-CAfile", root] + options + [leaf]).code == 0
     }
 
-    /// An authority, a server's and a client's certificate in a directory of their own.
+    /// A CA, a server certificate and a client certificate in their own directory.
     private func withFiles(_ body: (_ path: (String) -> String) async throws -> Void) async throws {
         try await withTemporaryDirectory { directory in
             let path = { (name: String) in "\(directory)/\(name)" }
@@ -48,7 +48,7 @@ struct CertificatesTests {
         }
     }
 
-    @Test("certificates: what an authority signs is trusted by it, and by no other")
+    @Test("certificates: a certificate is trusted by the CA that signed it, and by no other")
     func chains() async throws {
         try await withFiles { path in
             let (root, server, client) = (path("ca_cert.pem"), path("server_cert.pem"), path("client_cert.pem"))

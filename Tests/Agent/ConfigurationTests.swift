@@ -143,7 +143,7 @@ struct ConfigurationTests {
         #expect(try bytes(raised) == 200_000_000)
     }
 
-    @Test("configuration: what is not said about memory follows from what there is (MiB)", arguments: [96, 192, 1_024, 65_536])
+    @Test("configuration: unset memory limits are derived from the available memory (MiB)", arguments: [96, 192, 1_024, 65_536])
     func memory(megabytes: Int) throws {
         let available = AvailableMemory(bytes: megabytes << 20, source: "the control group /")
         let budget = MemoryBudget(try parse(Self.minimal), available)

@@ -141,7 +141,7 @@ struct CorrosionConfigurationTests {
             makeFile("\(directory)/file", [])
             let closed = DefaultAdminSocket(usual: "\(directory)/file/corrosion/admin.sock", database: database)
             #expect(closed.toListen == beside)
-            // Nobody's link counts: it may lead to any agent.
+            // No symbolic link counts, because it may lead to any agent.
             try #require(symlink("\(directory)/file", beside) == 0)
             #expect(open.toListen == open.usual && open.toAsk == open.usual)
             unlink(beside)

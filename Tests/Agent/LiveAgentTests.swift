@@ -87,7 +87,7 @@ struct LiveAgentTests {
         }
     }
 
-    @Test("live: numbers that an agent skips are no gaps, for nobody who asks")
+    @Test("live: no interface reports skipped version numbers as gaps")
     func skippedNumbers() async throws {
         try await withTemporaryDirectory { directory in
             let configuration = try configuration(directory)

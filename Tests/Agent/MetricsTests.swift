@@ -63,7 +63,7 @@ import Testing
         #expect(lines(facts).contains("patina_missing_versions 12345"))
     }
 
-    @Test("metrics: a sum over tables does not fall when one is dropped, or made anew")
+    @Test("metrics: a sum over tables does not fall when a table is dropped or recreated")
     func lastingSum() {
         var sum = MonotonicSum()
         let looks: [[(name: String, value: UInt64)]] = [[("a", 5), ("b", 2)], [("b", 3)], [("a", 1), ("b", 3)], [("a", 1), ("b", 1)]]
@@ -110,7 +110,7 @@ import Testing
         #expect(told("a", "c", "d") == ["a 10", "c 10", "other 10"])
     }
 
-    @Test("metrics: of regions beyond the limit the slowest is told, and no host has a series")
+    @Test("metrics: the slowest of the regions beyond the limit is reported, and no host has a series")
     func boundedRegions() {
         var labels = ScrapeLabels(regions: BoundedLabel(limit: 1))
         let origins: [(ArrivalLag.Origin, Int)] = [(.region(""), 1), (.region("b"), 3), (.region("c"), 2), (.host(Self.own), 9)]
@@ -157,7 +157,7 @@ import Testing
     }
 
     @Test(
-        "metrics: tables are not told to everybody where the HTTP API does not tell them (api, metrics, told)",
+        "metrics: table names are not public unless the HTTP API exposes them too (api, metrics, exposed)",
         arguments: [
             ("", "", true), ("", "tables = false", false), ("authorization.bearer = 's'", "", false),
             ("authorization.bearer = 's'", "token = 't'", true), ("authorization.bearer = 's'", "tables = true", true),

@@ -8,7 +8,7 @@ import Testing
 @testable import PatinaAgent
 
 @Suite struct OffsetClockTests {
-    @Test("offset clock: follows its file, and is right while that says nothing")
+    @Test("offset clock: tracks its file, and has no offset while the file is empty")
     func followsFile() throws {
         let path = FileManager.default.temporaryDirectory.appending(path: "patina-clock-\(UInt64.random(in: 0...UInt64.max))").path
         defer { try? FileManager.default.removeItem(atPath: path) }

@@ -75,7 +75,7 @@ import Testing
         #expect(StatusText(view, width: 80, showsAll: false).lines.first == "All is well: 2 hosts.")
     }
 
-    @Test("overview: a copy that this host takes is told with its giver, and how much has come")
+    @Test("overview: an incoming snapshot is reported with its sender and progress")
     func copy() {
         let hosts = [Self.host(1), Self.host(2)]
         var status = TelemetrySnapshot(actor: Self.actor(1))
@@ -100,7 +100,7 @@ import Testing
         }
     }
 
-    @Test("overview: a host that is down is named once, though everybody says so")
+    @Test("overview: a host that is down is named once, although every member reports it")
     func down() {
         let said = HealthProblem(.cutOff, "host-3 is down since noon")
         let view = Self.overview([Self.host(1), Self.host(2) { $0.healthProblems = [said] }, Self.host(3, .down)], healthProblems: [said])
@@ -110,19 +110,19 @@ import Testing
         #expect(lines.contains("  host-3: for 5 min (since 07:55:00Z), last heard 5 min ago, 10.0.0.3:4001"))
     }
 
-    @Test("overview: a host that is back makes nobody critical, though its trouble is not over yet")
+    @Test("overview: a host that is back makes no host critical, although its health problem is still open")
     func back() {
         let view = Self.overview([Self.host(1), Self.host(2)], healthProblems: [HealthProblem(.cutOff, "host-2 has gone, in other words")])
         #expect(view["health"] == .string("ok") && Self.kinds(view) == [])
     }
 
-    @Test("overview: a host of the last run of which nobody has told is not said to be down")
+    @Test("overview: a host from the last run that no peer has reported is not shown as down")
     func unheard() {
         let view = Self.overview([Self.host(1), HostReport(MemberReport(Self.host(2, .down).member.member, standing: .unheard))])
         #expect(view["health"] == .string("warning") && Self.kinds(view) == ["unheard"])
     }
 
-    @Test("overview: that this host hears nobody comes before the hosts that it does not hear")
+    @Test("overview: this host's isolation is listed before the hosts that it cannot reach")
     func alone() {
         var own = Self.host(1)
         own.obstacles = ["no other member answers: the network is down"]
@@ -163,7 +163,7 @@ import Testing
         #expect((short + long).filter { $0.count > 80 } == [])
     }
 
-    @Test("members: what has no room stands below its host")
+    @Test("members: text that does not fit is printed below its host")
     func narrow() {
         let hosts = Self.overview([Self.host(1), Self.host(2, .down)])["hosts"]?.array ?? []
         for width in [40, 60, 80, 200] {
@@ -203,7 +203,7 @@ import Testing
         #expect([cell("p50", 0, 1), cell("p99", 0, 1), cell("p50", 1, 0)] == (count == 50 ? [0.1, 0.2, nil] : [0.2, 0.6, nil]))
     }
 
-    @Test("overview: a backend that tells little has its members and problems shown, and rows that it cannot count are unknown")
+    @Test("overview: a minimal backend has its members and problems shown, and rows that it cannot count are unknown")
     func plainBackend() async throws {
         var backend = ScriptedBackend()
         backend.actor = Self.actor(1)

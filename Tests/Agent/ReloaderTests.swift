@@ -1,4 +1,4 @@
-// Goal: a SIGHUP that comes while the doors open is not lost.
+// Goal: a SIGHUP that arrives while the listeners start is not lost.
 // Method: the reloader alone, with work that says that it was done.
 
 import Testing

@@ -5,7 +5,7 @@ import Testing
 
 @testable import PatinaAgent
 
-// Goal: no slip in a configuration opens a door without a word, and no message shows a secret.
+// Goal: no configuration mistake exposes a listener without a warning, and no message shows a secret.
 
 @Suite("Guards in the configuration")
 struct SecurityWarningTests {
@@ -72,7 +72,7 @@ struct SecurityWarningTests {
         ])
     func harmless(text: String) throws { #expect(try parse(more: text).warnings.count == 1) }
 
-    @Test("gossip: who names an authority has callers verified, unless the configuration says otherwise in so many words")
+    @Test("gossip: setting a CA verifies clients, unless the configuration explicitly disables that")
     func callers() throws {
         let own = AgentConfiguration.KeyPair(certificate: "a", key: "b")
         let other = AgentConfiguration.KeyPair(certificate: "d", key: "e")
@@ -104,7 +104,7 @@ struct SecurityWarningTests {
         #expect(throws: ConfigurationError.self) { try parse(more: "\(door)\ntoken = 'y'\nanonymous = true") }
     }
 
-    @Test("doors: those that others reach and that ask for nothing are warned of")
+    @Test("listeners: those that are reachable from other hosts without authentication get a warning")
     func open() throws {
         func warnings(_ bind: String, _ lines: String = "", _ more: String = "") throws -> [String] {
             let text =
@@ -134,7 +134,7 @@ struct SecurityWarningTests {
         #expect(!"\(error as Any)".contains("91827"), "\(error as Any)")
     }
 
-    @Test("configuration: keys, and a file with a token, that everybody may read are warned of")
+    @Test("configuration: world-readable keys and token files get a warning")
     func exposed() async throws {
         try await withTemporaryDirectory { directory in
             let (file, key) = ("\(directory)/patina.toml", "\(directory)/b")

@@ -50,7 +50,7 @@ struct SetupTests {
         #expect(refusal(one.text.replacing("Patina invitation 1", with: "Patina invitation 2")).contains("newer version"))
     }
 
-    @Test("authorities: of two certificates in one file, that of the key signs")
+    @Test("CAs: of two certificates in one file, the one that matches the key signs")
     func twoAuthorities() throws {
         let (old, new) = (try Certificates.makeCA(), try Certificates.makeCA())
         let both = Certificates.Issued(certificate: old.certificate + new.certificate, key: new.key)

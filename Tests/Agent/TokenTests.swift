@@ -139,7 +139,7 @@ import Testing
         }
     }
 
-    @Test("tokens: the salt alone lets nobody in, nor does a verifier under another name")
+    @Test("tokens: neither the salt alone nor a verifier under another name authenticates")
     func keys() async throws {
         try await withKeeper(Self.web.replacing("sYbb", with: "sYbc") + Self.web.replacing("web", with: "ops")) { keeper, _ in
             for token in [Self.token, Self.token, Self.token.replacing("web", with: "ops")] { #expect(keeper.bearer(of: token) == nil) }
@@ -167,7 +167,7 @@ import Testing
         }
     }
 
-    @Test("tokens: a file that is broken or gone changes nothing, and is a problem until it is mended")
+    @Test("tokens: a broken or missing file changes nothing, and is a problem until it is fixed")
     func broken() async throws {
         try await withKeeper(Self.web) { keeper, write in
             for harm in [{ try Files.write(Array("[token".utf8), to: keeper.file.path) }, { try Files.remove(keeper.file.path) }] {
@@ -204,7 +204,7 @@ import Testing
         }
     }
 
-    @Test("configuration: named tokens alone close both doors, and leave the token for everything as it is")
+    @Test("configuration: named tokens alone protect both listeners, and leave the full-access token unchanged")
     func closing() throws {
         let door = "[api.consul]\naddr = '0.0.0.0:3'"
         let named = try parse(api: "tokens_file = 't'", more: door)

@@ -156,7 +156,7 @@ struct AgentClientTests {
         }
     }
 
-    @Test("client: nobody there is told at once of its health, and by streams after their attempts")
+    @Test("client: an unreachable agent is reported at once by the health call, and by streams after their retries")
     func unreachable() async throws {
         let port = try HeldPort()
         var client = try AgentClient("http://\(port.address)")

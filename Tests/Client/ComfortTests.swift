@@ -1,5 +1,5 @@
 // Goal: lists of agents, heartbeats, waiting with a limit, blobs, adapters, tokens that change, an agent for tests.
-// Method: real agents, and a proxy that plays former ones and ones that hang.
+// Method: real agents, and a proxy that imitates older releases and agents that hang.
 
 import Foundation
 import PatinaClient
@@ -48,7 +48,7 @@ struct ComfortTests {
         }
     }
 
-    @Test("agents: a stream whose agent hangs says so, begins anew at the next, and says that it is back")
+    @Test("agents: a stream whose agent hangs reports it, restarts at the next agent, and reports that it is back")
     func hanging() async throws {
         try await withRealAgent { url in
             let fields = [HeaderField("patina-heartbeat", "1"), HeaderField("corro-query-id", "i")]

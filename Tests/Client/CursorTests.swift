@@ -84,7 +84,7 @@ extension StreamCursor {
         #expect(ChangeCursor(after: 3, tables: []).next() == StreamCall(request: .get("/v1/changes", ["after=3"]), lostStatus: 400))
     }
 
-    @Test("updates: each connection begins anew")
+    @Test("updates: each connection starts over")
     func updates() throws {
         var cursor = UpdateCursor(table: "a/b")
         #expect(cursor.next() == StreamCall(request: .post("/v1/updates/a%2fb")))

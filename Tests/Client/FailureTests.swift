@@ -1,5 +1,5 @@
 // Goal: what the client says of a write is true, for every row of docs/reference/errors.md; reads and streams outlast what passes.
-// Method: a real agent in this process behind a proxy that loses, replaces and withholds answers; its table tells what happened.
+// Method: a real agent in this process behind a proxy that loses, replaces and withholds responses; its table shows what happened.
 
 import Foundation
 import PatinaIO
@@ -84,7 +84,7 @@ struct FailureTests {
                 #expect(said == row[6], "\(kind)")
                 let count = try await direct.query("SELECT count(*) FROM notes WHERE text = ?", [kind]).one(as: Int.self)
                 #expect(count == (row[2] == "not run" || kind == "silent" ? 0 : 1), "\(kind) is \(row[2])")
-                // Nobody is there to count.
+                // There is no agent to count.
                 if kind.hasSuffix("unreachable") { continue }
                 #expect((gateway.seen.count > 1) == (row[3] == "yes"), "\(kind)")
             }
@@ -190,7 +190,7 @@ struct FailureTests {
         }
     }
 
-    @Test("failures: rows that a former agent leaves out of a second answer are not taken for none")
+    @Test("failures: rows that an older agent omits from a repeated response are not mistaken for an empty result")
     func rowsOfFormerAgents() async throws {
         let gateway = try Gateway(.answer(200, #"{"results":[{"rows_affected":9,"time":0}],"time":0,"version":1,"repeated":true}"#))
         let client = try hastyClient(gateway.url)
@@ -209,7 +209,7 @@ struct FailureTests {
         }
     }
 
-    @Test("failures: where nobody accepts the connection, nothing was sent")
+    @Test("failures: a refused connection means that nothing was sent")
     func neverConnected() async throws {
         try await withTemporaryDirectory { directory in
             let listener = try Sockets.listen(onUnix: "\(directory)/s")

@@ -8,7 +8,7 @@ import Testing
 @testable import PatinaClient
 
 @Suite struct NameLookupsTests {
-    /// A resolver that answers when it is told to.
+    /// A resolver that responds when the test releases it.
     private final class SlowResolver: Sendable {
         private let state = Monitor((asked: [String](), now: Set<String>(), most: 0, twice: 0, isOpen: false))
 
@@ -41,7 +41,7 @@ import Testing
             for name in names + names {
                 group.addTask { ((try? await lookups.addresses(of: name)) != nil) == (name != "nobody") }
             }
-            // Whoever gives up leaves the others alone.
+            // A caller that gives up does not affect the others.
             let impatient = Task { try await lookups.addresses(of: "host-39") }
             impatient.cancel()
             _ = await impatient.result
@@ -56,7 +56,7 @@ import Testing
         #expect(resolver.asked.count == count + 1)
     }
 
-    /// Of some names a resolver says nothing for as long as it is told to, and then that they are not there.
+    /// For some names the resolver blocks until it is released, and then reports that they do not exist.
     private final class SilentResolver: Sendable {
         private let state = Monitor((silent: 0, isOpen: true))
 

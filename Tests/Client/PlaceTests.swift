@@ -59,7 +59,7 @@ import Testing
     @Test("places: a name is looked up, once for all who ask")
     func names() async throws {
         try await withServer { server in
-            // The resolver reads it as 127.0.0.1, without asking anybody.
+            // The resolver reads it as 127.0.0.1, without a DNS query.
             let client = try AgentClient("http://127.1:\(try server.start(on: loopback).port)")
             try await withThrowingTaskGroup(of: Int64.self) { group in
                 for _ in 0..<4 { group.addTask { try await client.health().members } }

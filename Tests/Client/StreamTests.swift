@@ -1,4 +1,4 @@
-// Goal: streams outlive the agent, tell everything once, and say so when something was missed.
+// Goal: streams outlive the agent, deliver everything once, and report when something was missed.
 // Method: a real agent in this process that ends and starts again, and one as a process that is killed.
 
 import Foundation
@@ -24,7 +24,7 @@ struct StreamTests {
         var text: String
     }
 
-    @Test("streams: a subscription and the feed of changes go on after a restart, and tell what happened meanwhile")
+    @Test("streams: a subscription and the change feed resume after a restart, and deliver what happened meanwhile")
     func restart() async throws {
         try await withTemporaryDirectory { directory in
             let agent = try RealAgent(in: directory)
@@ -63,7 +63,7 @@ struct StreamTests {
         }
     }
 
-    @Test("streams: a subscription that the agent has forgotten is an error, or begins anew and says so")
+    @Test("streams: a subscription that the agent has forgotten is an error, or restarts and reports that")
     func forgotten() async throws {
         try await withTemporaryDirectory { directory in
             let agent = try RealAgent(in: directory)
@@ -160,7 +160,7 @@ struct StreamTests {
             for _ in 0..<2 { _ = try await events.next() }
             for id in 1...6 {
                 try await client.execute("INSERT INTO notes (id) VALUES (?)", [id])
-                // Before the first change there is no place to go on from; every other one is told after the agent has come back.
+                // Before the first change there is no position to resume from; every other change is delivered after the agent is back.
                 if id % 2 == 1 { try await self.expect(id, from: &events) }
                 await cluster.kill(node)
                 try await cluster.launch(node)

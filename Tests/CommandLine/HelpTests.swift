@@ -1,4 +1,4 @@
-// Goal: help names all that can be typed, fits the terminal, and comes whenever somebody asks for it.
+// Goal: help lists everything that can be typed, fits the terminal, and appears whenever the user asks for it.
 // Method: the help of a sample program, word for word where the layout is the point.
 
 import PatinaCommandLine

@@ -25,7 +25,7 @@ import Testing
         var states = 0
         for line in try String(contentsOf: Self.file, encoding: .utf8).split(separator: "\n") {
             let recording = try JSONValue(json: Array(line.utf8))
-            // In the others Corrosion's copy had stopped, or somebody else had changed its rows.
+            // In the others Corrosion's sync had stopped, or another writer had changed its rows.
             guard ["bridge-shapes", "bridge-life"].contains(recording["id"]?.string), case .array(let all)? = recording["states"] else {
                 continue
             }

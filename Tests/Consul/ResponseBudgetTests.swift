@@ -57,7 +57,7 @@ import Testing
         #expect(long?.made(60, isLong: true) == false)
         long = nil
         let next = Task { await room.enter(isLong: true)?.made(60, isLong: true) }
-        // Whoever comes later, and turns out to be short, goes first.
+        // A later response that turns out to be short goes first.
         #expect(await room.enter()?.made(10, isLong: false) == true)
         withExtendedLifetime(stalled) {}
         stalled = nil

@@ -72,7 +72,7 @@ import Testing
         #expect(DNSAnswerReader(DNSReply(to: query, alias, .init()).bytes(over: .stream)).addresses().map(\.owner) == [query.name, target])
     }
 
-    /// Addresses, or a crowd of instances of which every `sharing` ones have one target.
+    /// Addresses, or many instances of which every `sharing` have the same target.
     static func packed(_ count: Int, sharing: Int, _ type: DNSType = .srv) throws -> DNSAnswer {
         var answer = DNSAnswer(isShuffled: true)
         for number in 0..<count {
@@ -129,7 +129,7 @@ import Testing
         #expect(targets < Int(bytes[7]) && targets <= 300 / sharing + 1)
     }
 
-    @Test("who is told to ask over TCP gets the question back, and no more bytes than were sent", arguments: [nil, 1_232] as [UInt16?])
+    @Test("a response that redirects to TCP repeats the question, and is no larger than the query", arguments: [nil, 1_232] as [UInt16?])
     func askingAgain(size: UInt16?) throws {
         let packet = Self.query("web.service.consul", .srv, size: size)
         let answer = DNSReply.askingAgain(try Self.parsed(packet))
@@ -165,7 +165,7 @@ import Testing
         #expect(read == answer.answers.map { DNSRecord(owner: $0.owner ?? query.name, ttl: 0, content: $0.content) })
     }
 
-    @Test("an answer that is too long is cut to what fits, and says so when told to", arguments: [512, 513, 1_232, 4_096] as [UInt16])
+    @Test("a response that is too long is truncated to fit, and flagged as such on request", arguments: [512, 513, 1_232, 4_096] as [UInt16])
     func sizes(size: UInt16) throws {
         let records = (0..<300).map { DNSRecord(ttl: 0, content: .address(Address(ipv4: UInt32($0), port: 0))) }
         let query = try Self.parsed(Self.query("farm.service.consul", size: size))

@@ -76,7 +76,7 @@ import Testing
         #expect(seen.count == 3)
     }
 
-    @Test("the address of an instance comes with it, whoever else has none")
+    @Test("the address of an instance is included, even if other instances have none")
     func mixed() throws {
         add(["a.example", "b.example", "c.example", "10.9.9.1", "d.example"], of: "web")
         let responder = try responder()
@@ -157,7 +157,7 @@ import Testing
         #expect(try code("com.node.consul") == .noSuchName)
     }
 
-    @Test("an alias of ours is followed to what is true now")
+    @Test("an alias in our zone resolves to the current records")
     func ownAlias() throws {
         add(["db.service.consul"], of: "web")
         add(["10.9.9.1"], of: "db")

@@ -96,7 +96,7 @@ import Testing
         #expect(isAnsweredLater)
     }
 
-    @Test("beyond that a client is told to ask over TCP")
+    @Test("beyond that a client is redirected to TCP")
     func bounded() throws {
         var allowance = DNSRateLimiter(salt: 3)
         let packet = MessageTests.query("web.service.consul")

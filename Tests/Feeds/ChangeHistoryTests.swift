@@ -4,7 +4,7 @@ import PatinaStore
 import TestSupport
 import Testing
 
-// Goal: a program that follows all changes misses none and sees none twice, whatever stops it or the node.
+// Goal: a subscriber to all changes misses none and sees none twice, whatever stops it or the node.
 
 @Suite struct ChangeHistoryTests {
     /// Unchecked: a test has one thread.
@@ -93,7 +93,7 @@ import Testing
             #expect(first.events[2].after == [.integer(1), .text(Array("x".utf8))])
             #expect(first.events.map(\.commit) == [first.events[2].id, first.events[2].id, first.events[2].id, first.events[3].id])
             #expect(first.events.allSatisfy { $0.origin?.actor == node.store.actor })
-            // Nobody listens, and the process ends.
+            // There is no subscriber, and the process ends.
             try node.restart()
             try node.write("INSERT INTO t (id) VALUES (4)")
             let last = try #require(first.events.last?.id)
@@ -160,7 +160,7 @@ import Testing
             let reader = try node.follow()
             for id in 1...100 { try node.write("INSERT INTO t (id, v) VALUES (\(id), 'some text that takes room')") }
             node.subscriptions.turn()
-            // It was told in time, or that it was not.
+            // The change was either delivered in time or reported as missed.
             #expect(reader.end != nil || reader.events.count == 100)
             let late = try node.follow(after: reader.position)
             #expect(late.refusal != nil)

@@ -6,9 +6,9 @@ import Testing
 
 @testable import PatinaStore
 
-@Suite("Followed queries on damaged pages")
+@Suite("Subscriptions on damaged pages")
 struct DamagedPagesTests {
-    @Test("followed queries: damaged pages of the database are told as such, and not only as the end of a query")
+    @Test("subscriptions: damaged database pages are reported as such, and not only as the end of a query")
     func damage() throws {
         let folder = FileManager.default.temporaryDirectory.appendingPathComponent("patina-damaged-\(UUID().uuidString)")
         try FileManager.default.createDirectory(at: folder, withIntermediateDirectories: true)

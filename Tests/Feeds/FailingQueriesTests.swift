@@ -7,7 +7,7 @@ import Testing
 @testable import PatinaFeeds
 @testable import PatinaStore
 
-// Goal: what one query does, or fails of, concerns nobody else. Method: queries that fail or take long beside others, on one thread.
+// Goal: a slow or failing query affects no other. Method: queries that fail or take long run beside others, on one thread.
 
 /// What a run on another thread has found.
 private final class Answer: Sendable {
@@ -46,11 +46,11 @@ private final class TableClient: TableSink, @unchecked Sendable {
     ]
 
     @Test(
-        "followed queries: one that fails on a row ends with the reason, and nothing else does",
+        "subscriptions: one that fails on a row ends with the reason, and nothing else does",
         arguments: failures.indices, [false, true])
     func rowThatCannotBeJudged(number: Int, usesThreads: Bool) throws {
         let (query, row, reason) = Self.failures[number]
-        let node = try FollowingNode(Self.schema, usesThreads: usesThreads)
+        let node = try SubscriptionNode(Self.schema, usesThreads: usesThreads)
         try node.write("INSERT INTO docs VALUES (9, '{}', 9)", "INSERT INTO other VALUES (1)")
         let (failing, all, other, table) = (
             node.follow(query), node.follow("SELECT id FROM docs"), node.follow("SELECT id FROM other"), TableClient()
@@ -74,9 +74,9 @@ private final class TableClient: TableSink, @unchecked Sendable {
         #expect(late.refusal == nil && late.end == nil)
     }
 
-    @Test("followed queries: a row that cannot be judged and is gone again ends nothing")
+    @Test("subscriptions: a row that cannot be evaluated and is deleted again ends nothing")
     func rowThatIsGone() throws {
-        let node = try FollowingNode(Self.schema)
+        let node = try SubscriptionNode(Self.schema)
         let client = node.follow("SELECT id FROM docs WHERE data ->> '$.kind' = 'web'")
         try node.write("INSERT INTO docs VALUES (1, 'plain text', 0)")
         try node.write("UPDATE docs SET data = '{\"kind\":\"web\"}'")
@@ -85,9 +85,9 @@ private final class TableClient: TableSink, @unchecked Sendable {
         #expect(client.result.rows.count == 1, "\(String(describing: client.refusal))")
     }
 
-    @Test("followed queries: one that takes long is run elsewhere, and others hear of their changes meanwhile")
+    @Test("subscriptions: one that takes long is run elsewhere, and others hear of their changes meanwhile")
     func longQuery() throws {
-        let node = try FollowingNode(Self.schema, usesThreads: true)
+        let node = try SubscriptionNode(Self.schema, usesThreads: true)
         try node.write("INSERT INTO docs VALUES (1, NULL, 1), (2, NULL, 2)")
         let quick = node.follow("SELECT id FROM docs")
         // From here on a look at the clock takes a while, and only long queries look often.
@@ -100,7 +100,7 @@ private final class TableClient: TableSink, @unchecked Sendable {
         node.turn()
         #expect(quick.result.rows.count == 3)
         #expect(long.id == nil && long.refusal == nil)
-        // It sees the third row, and the change that brought that makes it run once more without anything to tell.
+        // It sees the third row, and the change that added that row makes it run once more with nothing to deliver.
         try node.runLong()
         #expect(long.result.rows.count == 1)
         node.turn()
@@ -114,9 +114,9 @@ private final class TableClient: TableSink, @unchecked Sendable {
         #expect(long.end == nil && long.result.faults.isEmpty)
     }
 
-    @Test("followed queries: a quick one is not taken for a long one when the machine stalls", arguments: [false, true])
+    @Test("subscriptions: a quick one is not taken for a long one when the machine stalls", arguments: [false, true])
     func stalls(isStarved: Bool) throws {
-        let node = try FollowingNode(Self.schema, usesThreads: true)
+        let node = try SubscriptionNode(Self.schema, usesThreads: true)
         let quick = node.follow("SELECT id FROM docs")
         (node.time.pace, node.time.isStarved) = (.milliseconds(200), isStarved)
         for id in 1...4 {
@@ -129,9 +129,9 @@ private final class TableClient: TableSink, @unchecked Sendable {
         #expect((quick.result.rows.count == 4) == isStarved)
     }
 
-    @Test("followed queries: a long run ends with its last client")
+    @Test("subscriptions: a long run ends with its last client")
     func leaving() throws {
-        let node = try FollowingNode(Self.schema, usesThreads: true)
+        let node = try SubscriptionNode(Self.schema, usesThreads: true)
         try node.write("INSERT INTO docs VALUES (1, NULL, 1)")
         node.time.pace = .milliseconds(5)
         let query =
@@ -141,17 +141,17 @@ private final class TableClient: TableSink, @unchecked Sendable {
         let run = try #require(node.later.runs.first)
         node.subscriptions.leave(number)
         #expect(node.later.cancelled == [run.number])
-        // Its result comes all the same, and is nobody's.
+        // Its result still arrives, and has no recipient.
         node.subscriptions.finish(run.number, run.perform(on: try node.store.readers()) { false }, took: .seconds(1))
         node.subscriptions.turn()
         #expect(node.later.runs.isEmpty)
     }
 
-    @Test("followed queries: a long run that takes too long is refused, and so is one whose result is too large")
+    @Test("subscriptions: a long run that takes too long is refused, and so is one whose result is too large")
     func bounds() throws {
         var limits = SubscriptionLimits()
         limits.resultBytes = 2 << 20
-        let node = try FollowingNode(Self.schema, usesThreads: true, limits: limits)
+        let node = try SubscriptionNode(Self.schema, usesThreads: true, limits: limits)
         try node.write("INSERT INTO docs VALUES (1, NULL, 1)")
         let rows = "WITH RECURSIVE c(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM c WHERE x < 99999) SELECT x, id FROM c, docs"
         #expect("\(try #require(node.follow(rows).refusal))".contains("ask for fewer rows"))
@@ -164,10 +164,10 @@ private final class TableClient: TableSink, @unchecked Sendable {
     }
 
     /// Two queries that find so many rows each, and 4 MiB for both.
-    private func twoLongRuns(rows: Int) throws -> (FollowingNode, [ReplayingClient], [LongRun]) {
+    private func twoLongRuns(rows: Int) throws -> (SubscriptionNode, [ReplayingClient], [LongRun]) {
         var limits = SubscriptionLimits()
         limits.resultBytes = 4 << 20
-        let node = try FollowingNode(Self.schema, usesThreads: true, limits: limits)
+        let node = try SubscriptionNode(Self.schema, usesThreads: true, limits: limits)
         try node.write("INSERT INTO docs VALUES (1, NULL, 1)")
         node.time.pace = .milliseconds(5)
         let clients = (0..<2).map { number in
@@ -178,7 +178,7 @@ private final class TableClient: TableSink, @unchecked Sendable {
         return (node, clients, node.later.runs)
     }
 
-    @Test("followed queries: what several long runs find at a time counts together")
+    @Test("subscriptions: what several long runs find at a time counts together")
     func boundOfLongRuns() throws {
         let (node, clients, runs) = try twoLongRuns(rows: 22_000)
         let results = try runs.map { $0.perform(on: try node.store.readers()) { false } }
@@ -193,7 +193,7 @@ private final class TableClient: TableSink, @unchecked Sendable {
         #expect(node.follow("SELECT id FROM docs").refusal == nil)
     }
 
-    @Test("followed queries: of two long runs that are too large the one that has found more is told so, and the other comes again")
+    @Test("subscriptions: of two long runs that are too large, the one with more rows is refused and the other is retried")
     func runsThatNeedTheSameRoom() throws {
         let (node, clients, runs) = try twoLongRuns(rows: 99_999)
         // The second one runs while the first is under way, and finds more.
@@ -218,9 +218,9 @@ private final class TableClient: TableSink, @unchecked Sendable {
         #expect(clients[0].refusal.map { if case .unavailable = $0 { true } else { false } } == true)
     }
 
-    @Test("followed tables: an older transaction that commits in the middle of the first turn does not end the stream")
+    @Test("table updates: an older transaction that commits in the middle of the first turn does not end the stream")
     func commitWithinFirstTurn() throws {
-        let node = try FollowingNode(Self.schema)
+        let node = try SubscriptionNode(Self.schema)
         let table = TableClient()
         var next: SharedTransaction? = SharedTransaction(
             [Statement("INSERT INTO other VALUES (1)")],
@@ -239,9 +239,9 @@ private final class TableClient: TableSink, @unchecked Sendable {
         #expect(table.keys.count == 1)
     }
 
-    @Test("followed tables: no stream opens on one that was dropped before the first turn")
+    @Test("table updates: no stream opens on one that was dropped before the first turn")
     func droppedBeforeFirstTurn() throws {
-        let node = try FollowingNode(Self.schema)
+        let node = try SubscriptionNode(Self.schema)
         let table = TableClient()
         #expect(node.subscriptions.subscribeToTable("docs", table) != nil)
         let drop = SchemaFile(path: "schema.sql", text: "DROP TABLE IF EXISTS docs")
@@ -251,9 +251,9 @@ private final class TableClient: TableSink, @unchecked Sendable {
         #expect(!table.isOpen && table.end != nil && !node.feed.hasNewSchema)
     }
 
-    @Test("followed tables: a row that is as it was is no news")
+    @Test("table updates: an unchanged row is not reported")
     func idleWrites() throws {
-        let node = try FollowingNode(Self.schema)
+        let node = try SubscriptionNode(Self.schema)
         try node.write("INSERT INTO docs VALUES (1, 'a', 1), (2, 'b', 2)")
         let table = TableClient()
         _ = node.subscriptions.subscribeToTable("docs", table)
@@ -274,9 +274,9 @@ private final class TableClient: TableSink, @unchecked Sendable {
         #expect(table.keys.count == 4)
     }
 
-    @Test("followed queries: a function that runs long ends within its call when the query's time is over")
+    @Test("subscriptions: a function that runs long ends within its call when the query's time is over")
     func longFunction() throws {
-        let node = try FollowingNode(Self.schema, usesThreads: true)
+        let node = try SubscriptionNode(Self.schema, usesThreads: true)
         try node.write("INSERT INTO docs VALUES (1, NULL, 1)")
         node.time.pace = .milliseconds(5)
         let text = "replace(hex(zeroblob(200000)), '0', 'ü')"
@@ -286,9 +286,9 @@ private final class TableClient: TableSink, @unchecked Sendable {
         #expect(client.result.rows.count == 1, "\(String(describing: client.refusal))")
     }
 
-    @Test("followed queries: to find out what a change touches, all have the time of one turn together")
+    @Test("subscriptions: to find out what a change touches, all have the time of one turn together")
     func timeOfATurn() throws {
-        let node = try FollowingNode(Self.schema, usesThreads: true)
+        let node = try SubscriptionNode(Self.schema, usesThreads: true)
         try node.write(
             "INSERT INTO docs WITH RECURSIVE c(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM c WHERE x < 400) SELECT x, NULL, x FROM c")
         let clients = (1...200).map { node.follow("SELECT d.id FROM docs d, other o WHERE d.n = o.id + \($0)000") }
@@ -306,9 +306,9 @@ private final class TableClient: TableSink, @unchecked Sendable {
         #expect(clients.allSatisfy { $0.end == nil && $0.result.faults.isEmpty })
     }
 
-    @Test("followed queries: in a STRICT table ANY converts nothing, neither in conditions nor in keys")
+    @Test("subscriptions: in a STRICT table ANY converts nothing, neither in conditions nor in keys")
     func strictTables() throws {
-        let node = try FollowingNode(
+        let node = try SubscriptionNode(
             """
             CREATE TABLE s (id INTEGER PRIMARY KEY NOT NULL, v ANY) STRICT;
             CREATE TABLE k (id ANY PRIMARY KEY NOT NULL, v TEXT, g ANY AS (id) VIRTUAL) STRICT
@@ -326,9 +326,9 @@ private final class TableClient: TableSink, @unchecked Sendable {
         #expect(keys.result.faults.isEmpty && generated.result.rows.count == 2)
     }
 
-    @Test("followed queries: constraints of generated columns are the table's alone")
+    @Test("subscriptions: constraints of generated columns are the table's alone")
     func generatedColumns() throws {
-        let node = try FollowingNode(
+        let node = try SubscriptionNode(
             """
             CREATE TABLE t (id INTEGER PRIMARY KEY NOT NULL, n INTEGER DEFAULT 1,
                 g INTEGER CHECK (g > 0) AS (n + 1) NOT NULL, h TEXT GENERATED ALWAYS AS (coalesce(n, 'as')) STORED NOT NULL)
@@ -341,10 +341,10 @@ private final class TableClient: TableSink, @unchecked Sendable {
     }
 
     @Test(
-        "followed queries: an aggregate in a sub-query that is the outer query's makes one row of all",
+        "subscriptions: an aggregate in a sub-query that is the outer query's makes one row of all",
         arguments: ["SELECT (SELECT max(id)) FROM other", "SELECT (SELECT group_concat(other.id) FROM docs) FROM other"])
     func outerAggregates(query: String) throws {
-        let node = try FollowingNode(Self.schema)
+        let node = try SubscriptionNode(Self.schema)
         try node.write("INSERT INTO docs VALUES (1, NULL, 1)")
         let client = node.follow(query)
         for id in 1...3 {

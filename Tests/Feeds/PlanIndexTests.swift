@@ -1,5 +1,5 @@
 // Goal: queries that differ in a value in their text hear of their rows, and a turn does not look at the others.
-// Method: such queries are followed while rows change, and the index is asked.
+// Method: such queries are subscribed to while rows change, and the index is consulted.
 
 import PatinaProtocol
 import RandomQueries
@@ -16,7 +16,7 @@ import Testing
 
     @Test("plan index: a row is heard of where it comes and where it goes, and nowhere else")
     func moves() throws {
-        let node = try FollowingNode(Self.schema)
+        let node = try SubscriptionNode(Self.schema)
         let filters = ["kind = 1", "kind = 2", "kind = 3", "kind = 1 AND id > 0", "kind = '2'", "name = 'WEB'", "kind > 1"]
         let clients = filters.map { node.follow("SELECT id FROM items WHERE \($0)") }
         try node.write("INSERT INTO items VALUES (1, 1, 'web')")
@@ -29,7 +29,7 @@ import Testing
 
     @Test("plan index: more rows than are looked at one by one concern all values")
     func manyRows() throws {
-        let node = try FollowingNode(Self.schema)
+        let node = try SubscriptionNode(Self.schema)
         let clients = (0..<2).map { node.follow("SELECT id FROM items WHERE kind = \($0)") }
         var changed = CommittedChanges()
         changed.incomplete = ["items"]
@@ -42,7 +42,7 @@ import Testing
 
     @Test("plan index: only the plans of the values that rows have are looked at, and those without a value, in their order")
     func concerned() throws {
-        let node = try FollowingNode(Self.schema)
+        let node = try SubscriptionNode(Self.schema)
         let queries = (0..<10).map { "SELECT id FROM items WHERE kind \($0 == 5 ? ">" : "=") \($0)" }
         for query in queries { _ = node.follow(query) }
         try node.write("INSERT INTO items VALUES (1, 7, ''), (2, 3, '')")
@@ -54,7 +54,7 @@ import Testing
 
     @Test("plan index: a plan that is forgotten takes its table along, and leaves the others of its value")
     func forgotten() throws {
-        let node = try FollowingNode(Self.schema)
+        let node = try SubscriptionNode(Self.schema)
         for query in ["SELECT id FROM other WHERE id = 1", "SELECT id FROM items WHERE kind = 1"] { _ = node.follow(query) }
         let stays = node.follow("SELECT id  FROM items WHERE kind = 1")
         for subscription in node.subscriptions.all.prefix(2) { node.subscriptions.remove(subscription) }

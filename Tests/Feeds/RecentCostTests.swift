@@ -3,7 +3,7 @@ import Testing
 
 @testable import PatinaFeeds
 
-@Suite("What a followed query has cost lately")
+@Suite("The recent cost of a subscription")
 struct RecentCostTests {
     @Test("recent cost: work is spread over the time since, and forgotten after two minutes")
     func spread() {

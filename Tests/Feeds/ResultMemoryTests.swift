@@ -5,15 +5,15 @@ import Testing
 @testable import PatinaFeeds
 @testable import PatinaStore
 
-/// Goal: followed queries take no more memory than they may, however clients come and go. Method: room for one result of 8,000 rows.
+/// Goal: subscriptions stay within their memory budget, however clients come and go. Method: a budget for one result of 8,000 rows.
 @Suite struct ResultMemoryTests {
-    private let node: FollowingNode
+    private let node: SubscriptionNode
     private let all = SubscriptionRequest(.query(Statement("SELECT id FROM big")))
 
     init() throws {
         var limits = SubscriptionLimits()
         limits.resultBytes = 2 << 20
-        node = try FollowingNode(
+        node = try SubscriptionNode(
             "CREATE TABLE big (id INTEGER PRIMARY KEY); CREATE TABLE t (id INTEGER PRIMARY KEY, g AS (1), r REAL, plain)",
             usesThreads: true,
             limits: limits)
@@ -35,7 +35,7 @@ import Testing
         node.subscriptions.turn()
     }
 
-    @Test("followed queries: a result that nobody listened to comes back into memory only when there is room, and nothing is missed")
+    @Test("subscriptions: a result without clients is reloaded only when it fits in memory, and nothing is missed")
     func storedResults() throws {
         let (first, refused) = (ReplayingClient(), ReplayingClient())
         try listen(all, first)
@@ -51,7 +51,7 @@ import Testing
         #expect(first.refusal == nil && first.events.map(\.kind) == [.delete])
     }
 
-    @Test("followed queries: a stored result that runs long counts once, and no turn is due while its client waits")
+    @Test("subscriptions: a stored result that runs long counts once, and no turn is due while its client waits")
     func storedAndLong() throws {
         try fill(8_001...11_000)
         try listen(all, ReplayingClient())
@@ -63,7 +63,7 @@ import Testing
         #expect(client.refusal == nil && client.result.rows.count == 11_000)
     }
 
-    @Test("followed queries: where results outgrow their room the largest ends, and what was sent is not kept")
+    @Test("subscriptions: when results exceed the budget the largest ends, and what was sent is not kept")
     func growth() throws {
         let (large, small) = (node.follow("SELECT id FROM big"), node.follow("SELECT id FROM big WHERE id > 12000"))
         for first in stride(from: 8_001, to: 13_000, by: 500) {
@@ -75,7 +75,7 @@ import Testing
         #expect(node.subscriptions.all.map(\.newest.count) == [0])
     }
 
-    @Test("followed queries: who comes back gets all of a difference, also one that is longer than the history")
+    @Test("subscriptions: who comes back gets all of a difference, also one that is longer than the history")
     func longDifference() throws {
         try fill(8_001...11_000)
         let client = ReplayingClient()
@@ -85,7 +85,7 @@ import Testing
         #expect(client.end == nil && client.events.count == 11_000)
     }
 
-    @Test("followed queries: nothing stays of one that is refused, or that is left before it has a result")
+    @Test("subscriptions: nothing stays of one that is refused, or that is left before it has a result")
     func nothingStays() throws {
         #expect(node.follow("SELECT 1").refusal != nil)
         node.time.pace = .milliseconds(50)
@@ -93,7 +93,7 @@ import Testing
         #expect(node.subscriptions.all.isEmpty && node.subscriptions.plans.isEmpty)
     }
 
-    @Test("followed queries: an integer that becomes a REAL is a change, although the hook shows the old value as that REAL")
+    @Test("subscriptions: an integer that becomes a REAL is a change, although the hook shows the old value as that REAL")
     func misreadValue() throws {
         try node.write("INSERT INTO t (id, plain) VALUES (1, 2)")
         let client = node.follow("SELECT typeof(plain) FROM t")

@@ -4,11 +4,11 @@ import PatinaStore
 import RandomQueries
 import Testing
 
-/// Clients that cannot ask again, as a browser's `EventSource`: they go on where they were, or begin anew.
+/// Clients that cannot resubscribe, such as a browser's `EventSource`: they resume where they were, or start over.
 @Suite struct SubscriptionRestartTests {
     private static let query = Statement("SELECT id, v FROM t")
 
-    /// Follows `query`, makes changes, and comes back behind one of them.
+    /// Subscribes to `query`, makes changes, and reconnects after one of them.
     private func comeBack(
         behind change: UInt64, changes: Int, isForgotten: Bool = false, otherwise: Statement? = query, history: UInt64 = 10_000
     ) throws -> ReplayingClient {
@@ -38,7 +38,7 @@ import Testing
         return late
     }
 
-    @Test("beginning anew: only where the subscription or the changes are forgotten")
+    @Test("restart: only when the subscription or the changes are forgotten")
     func forgotten() throws {
         let known = try comeBack(behind: 2, changes: 3)
         #expect(known.events.count == 1 && known.result.columns == [])
@@ -53,7 +53,7 @@ import Testing
         }
     }
 
-    @Test("beginning anew: who can ask again is told to")
+    @Test("restart: a client that can resubscribe is asked to")
     func refused() throws {
         let unknown = try comeBack(behind: 2, changes: 3, isForgotten: true, otherwise: nil)
         #expect("\(try #require(unknown.refusal))".contains("could not find"))

@@ -1,4 +1,4 @@
-// Goal: writers get their rest from the thread of followed queries, and few writes do not pile up behind it when clients are many.
+// Goal: the subscription thread pauses for writers, and a few writes do not pile up behind it when there are many clients.
 // Method: the rule is asked.
 
 import PatinaFeeds

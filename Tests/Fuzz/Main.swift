@@ -3,7 +3,7 @@
 
 import Glibc
 
-/// Something that reads what strangers write. Whatever it is given, it returns, with a value or an error that it has swallowed.
+/// A parser of untrusted input. For any input it returns, with a value or with an error that it has swallowed.
 struct Target: Sendable {
     let name: String
     let run: @Sendable ([UInt8]) -> Void
@@ -13,7 +13,7 @@ struct Target: Sendable {
 enum Fuzz {
     static let targets = wireTargets + textTargets + requestTargets
 
-    /// Chosen by name in FUZZ_TARGET, because libFuzzer starts itself anew for some of its tasks.
+    /// Chosen by name in FUZZ_TARGET, because libFuzzer restarts itself for some of its tasks.
     static let target = targets.first { target in getenv("FUZZ_TARGET").map { String(cString: $0) == target.name } ?? false }
 
     static func main() {

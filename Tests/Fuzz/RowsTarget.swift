@@ -14,7 +14,7 @@ enum RowsTarget {
         Changeset.Table(name: "missing", columns: ["c"]),
     ]
 
-    /// A store grows with what it takes, so it is begun anew after so many inputs.
+    /// A store grows with its input, so it is recreated after this many inputs.
     private static let inputsOfStore = 256
     nonisolated(unsafe) private static var store: Store?
     nonisolated(unsafe) private static var inputs = 0

@@ -1,4 +1,4 @@
-// Goal: a text means what it means to Consul, and whoever slipped is told where and what to do.
+// Goal: a text means what it means to Consul, and an error gives the position and the fix.
 
 import PatinaHCL
 import PatinaJSON

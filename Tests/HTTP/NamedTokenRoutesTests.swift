@@ -120,7 +120,7 @@ private struct TwoBackends: ClientAccess {
         #expect(backend.whole.record.queries.withLock { $0.allSatisfy { $0.statement.sql.contains("sqlite_schema") } })
     }
 
-    @Test("named tokens: of a table that is not theirs nobody looks whether it exists")
+    @Test("named tokens: the existence of a forbidden table is never checked")
     func unknown() async throws {
         let backend = TwoBackends()
         try await serve(backend) { url in

@@ -36,7 +36,7 @@ import Testing
         "GET /v1/changes", "POST /v1/table_stats",
     ]
 
-    @Test("pages: strangers get nothing, whichever way the browser says who they are", arguments: data)
+    @Test("pages: foreign origins get nothing, however the browser identifies them", arguments: data)
     func strangers(request: String) async throws {
         for fields in [
             [("sec-fetch-site", "cross-site")], [("sec-fetch-site", "same-site")], [("origin", "http://x.example")], [("origin", "null")],
@@ -82,7 +82,7 @@ import Testing
         #expect(try await Self.status("GET /", [("sec-fetch-site", "cross-site")]) == 200)
     }
 
-    @Test("pages: a browser that asks first is told the same")
+    @Test("pages: a preflight request gets the same response")
     func preflights() async throws {
         try await withServer(ScriptedBackend(), Self.configuration) { url in
             func ask(_ path: String, _ origin: String) async throws -> Answer {
@@ -97,7 +97,7 @@ import Testing
         }
     }
 
-    @Test("names: a stranger's is refused without a token, and no hindrance with one")
+    @Test("names: a foreign host name is refused without a token, and accepted with one")
     func names() async throws {
         for (token, status) in [(nil, 421), ("secret", 200)] as [(String?, Int)] {
             try await withServer(ScriptedBackend(), configured { $0.bearerToken = token }) { url in

@@ -1,4 +1,4 @@
-// Goal: what is declared of the routes is what programs and people are told.
+// Goal: the route declarations match what clients and readers are given.
 
 import Foundation
 import PatinaAccess

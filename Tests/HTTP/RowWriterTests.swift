@@ -1,4 +1,4 @@
-// Goal: rows are written as the JSON writer writes them, whatever they hold and however little room there was.
+// Goal: rows are written as the JSON writer writes them, whatever they hold and however small the buffer was.
 // Method: random rows are written by both.
 
 import PatinaJSON
@@ -72,7 +72,7 @@ import Testing
         #expect(zip(lines, numbers).filter { $0 != "{\"row\":[\($1),[\($1)]]}" }.map(\.1) == [])
     }
 
-    @Test("row writer: room is made wherever in a row the memory ends")
+    @Test("row writer: the buffer grows wherever in a row it runs out")
     func room() {
         for length in 0...300 {
             let text = Value.text(Array(repeating: UInt8(ascii: "x"), count: length))

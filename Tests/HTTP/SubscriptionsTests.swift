@@ -91,7 +91,7 @@ struct SubscriptionsTests {
     }
 
     @Test(
-        "a browser is told to come back where others are refused for now, and begins anew after an error",
+        "a browser is asked to reconnect where other clients are refused for now, and starts over after an error",
         arguments: [
             (SubscriptionRefusal.unavailable("too\nmany"), 503, 200), (.storage("broken"), 500, 200),
             (.query("no such table: t"), 400, 400),
@@ -149,11 +149,11 @@ struct SubscriptionsTests {
         }
     }
 
-    @Test("streams on which nothing happens give signs of life that mean nothing")
+    @Test("idle streams send heartbeats that carry no data")
     func signsOfLife() async throws {
         var backend = ScriptedBackend()
         let id = try #require(SubscriptionID(Self.id))
-        // Each is told something once it has been silent for a while.
+        // Each stream gets a heartbeat once it has been silent for a while.
         let ends = ScriptedBackend.Box(Mutex<[@Sendable () -> Void]>([]))
         backend.onSubscribe = { _, sink in
             sink.open(id, hash: 0)

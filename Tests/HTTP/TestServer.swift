@@ -11,7 +11,7 @@ import Testing
 
 let loopback = Address(ipv4: 0x7F00_0001, port: 0)
 
-/// Errors only: what tests provoke on purpose need not be told.
+/// Errors only: what tests provoke on purpose need not be logged.
 let quietLog = AgentLog(filter: LogFilter(level: .critical))
 
 /// Runs `body` while a server listens on a port of the system's choice.

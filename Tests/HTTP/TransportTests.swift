@@ -303,7 +303,7 @@ struct TransportTests {
         }
     }
 
-    @Test("limits: what memory has no room for is refused: a body, and the statements of one")
+    @Test("limits: a body, or its statements, are refused when they do not fit in memory")
     func memory() async throws {
         let backend = ScriptedBackend()
         try await withServer(backend, configured { $0.limits.web.bodiesBytes = 100_000 }) { url in
@@ -324,7 +324,7 @@ struct TransportTests {
         }
     }
 
-    @Test("limits: 300 MB are refused without being kept, and the server lives on", arguments: ["--http1.1", "--http2-prior-knowledge"])
+    @Test("limits: 300 MB are refused without being buffered, and the server keeps running", arguments: ["--http1.1", "--http2-prior-knowledge"])
     func hugeBody(option: String) async throws {
         try await withServer { url in
             try await withTemporaryDirectory { directory in
@@ -400,7 +400,7 @@ struct TransportTests {
         }
     }
 
-    @Test("server: a shutdown tells idle HTTP/2 clients goodbye and lets requests in progress end")
+    @Test("server: a shutdown sends GOAWAY to idle HTTP/2 clients and lets requests in progress finish")
     func gracefulShutdown() async throws {
         let gate = Gate()
         var backend = ScriptedBackend()

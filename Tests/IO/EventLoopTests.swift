@@ -99,7 +99,7 @@ private actor Resident {
         #expect(count.load(ordering: .relaxed) == 1_000)
     }
 
-    @Test("event loop: a descriptor's handler is called while it is ready and wanted, and told when the other side hangs up")
+    @Test("event loop: a descriptor's handler is called while it is ready and wanted, and when the other side hangs up")
     func descriptors() async throws {
         let loop = try EventLoop.start(named: "test")
         var ends: [CInt] = [-1, -1]

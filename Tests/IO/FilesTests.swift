@@ -47,7 +47,7 @@ import Testing
         }
     }
 
-    @Test("files: a file of somebody else stays readable for its owner", .enabled(if: geteuid() == 0, "only root has files of others"))
+    @Test("files: another user's file stays readable for its owner", .enabled(if: geteuid() == 0, "only root has files of others"))
     func owners() throws {
         // For this thread alone, which then has no more rights than that user.
         let symbol = try #require(dlsym(nil, "setfsuid"))
@@ -116,7 +116,7 @@ import Testing
         }
     }
 
-    @Test("files: a pipe gets all of a text, and one that nobody reads is an error at once")
+    @Test("files: a pipe gets the whole text, and a pipe without a reader is an error at once")
     func streams() throws {
         try inDirectory { directory in
             let path = "\(directory)/pipe"
@@ -132,7 +132,7 @@ import Testing
             // More than a pipe holds.
             let many = [UInt8](repeating: 0, count: 4 << 20)
             #expect(throws: SystemError("write", code: ETIMEDOUT)) { try Files.send(many, toStream: path, timeout: .zero) }
-            // A counter has room for something, and not for the greatest number.
+            // A counter accepts a small value, but not the greatest number.
             let symbol = try #require(dlsym(nil, "eventfd"))
             let counter = unsafeBitCast(symbol, to: (@convention(c) (CUnsignedInt, CInt) -> CInt).self)(1, O_NONBLOCK)
             defer { close(counter) }

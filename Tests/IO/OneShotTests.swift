@@ -3,7 +3,7 @@ import Testing
 @testable import PatinaIO
 
 @Suite struct OneShotTests {
-    @Test("one shot: everybody who waits gets the first value, also those who come late")
+    @Test("one shot: every waiter gets the first value, including late ones")
     func value() async {
         let shot = OneShot<Int>()
         await withTaskGroup(of: Int?.self) { group in

@@ -4,7 +4,7 @@ import Testing
 @testable import PatinaIO
 
 @Suite struct SignalTests {
-    @Test("signals: a loop is told of those that it watches")
+    @Test("signals: a loop is notified of those that it watches")
     func signals() async throws {
         let loop = try EventLoop.start(named: "test")
         let seen: [CInt] = try await withCheckedThrowingContinuation { continuation in

@@ -35,7 +35,7 @@ import Testing
         }
     }
 
-    @Test("sockets: a listener on port 0 tells its port, and its connections are accepted")
+    @Test("sockets: a listener on port 0 reports its port, and its connections are accepted")
     func tcp() async throws {
         let loop = try EventLoop.start(named: "test")
         let descriptor = try Sockets.listen(on: Self.loopback)
@@ -46,7 +46,7 @@ import Testing
             for _ in 0..<3 { if let client = try? Sockets.connect(to: address, timeout: .seconds(5)) { close(client) } }
         }
         #expect(count == 3)
-        // Nobody listens any more.
+        // The listener is closed.
         #expect(throws: SystemError.self) { try Sockets.connect(to: address, timeout: .seconds(5)) }
         await loop.stop()
     }
@@ -93,7 +93,7 @@ import Testing
         await loop.stop()
     }
 
-    @Test("sockets: a connection gets in although the room that was made for it is taken by a file")
+    @Test("sockets: a connection is accepted although a file took the descriptor that was freed for it")
     func roomTaken() async throws {
         let loop = try EventLoop.start(named: "test")
         let directory = try Files.makeTemporaryDirectory(prefix: "patina-io-")

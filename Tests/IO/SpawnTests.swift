@@ -1,4 +1,4 @@
-// Goal: how a child ended is known, whatever this process was told by its parent, and no child is told the agent's tokens.
+// Goal: a child's exit status is known, whatever this process inherited from its parent, and no child inherits the agent's tokens.
 
 import Glibc
 import Testing
@@ -7,7 +7,7 @@ import Testing
 
 @Suite("Programs that are run")
 struct SpawnTests {
-    /// What a child is told, a variable a line.
+    /// A child's environment, one variable per line.
     private func variables(_ environment: [String: String], keepsSecrets: Bool) throws -> Set<Substring> {
         var ends: [CInt] = [-1, -1]
         try #require(pipe(&ends) == 0)
@@ -32,7 +32,7 @@ struct SpawnTests {
         #expect(try variables(environment, keepsSecrets: true) == Set((secrets + others).map { "\($0)=x" }))
     }
 
-    @Test("children: orphans are taken note of, and no child that somebody waits for")
+    @Test("children: orphans are reaped, but no child that a caller waits for")
     func orphans() throws {
         // As for process 1: the system gives them to us.
         typealias Control = @convention(c) (CInt, UInt, UInt, UInt, UInt) -> CInt
@@ -66,7 +66,7 @@ struct SpawnTests {
         signal(SIGCHLD, SIG_IGN)
         let process = try spawnProcess("/bin/sh", ["-c", "exit 2"], environment: [:])
         #expect(waitForProcess(process, atMost: .seconds(60)).status == 0x200)
-        // Nobody's child has no ending.
+        // A process that is not our child has no exit status.
         #expect(waitForProcess(process, atMost: .seconds(60)).status == nil)
     }
 }

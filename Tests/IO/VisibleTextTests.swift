@@ -1,4 +1,4 @@
-// Goal: no text of strangers reaches a terminal as anything but text, and everything else stays as it is.
+// Goal: untrusted text reaches a terminal only as plain text, and everything else is unchanged.
 
 import PatinaIO
 import Testing

@@ -120,7 +120,7 @@ import Testing
         _ = try LivePlan(try Self.scenario("[node.disk]\nwrite = \"1ms\"\nsynchronous = \"full\"\n[node.clock]\nskew = \"1s\""), seed: 1)
     }
 
-    @Test("live plan: settings of the protocol reach the agents that they are for, and nobody else")
+    @Test("live plan: protocol settings reach only the agents that they are meant for")
     func settings() throws {
         let scenario = try Self.scenario(
             """
@@ -183,7 +183,7 @@ import Testing
         for _ in 0..<2 { report.delayError.record(.milliseconds(3)) }
         #expect(report.unusableReasons(.milliseconds(1)).count == 1)
         #expect(report.unusableReasons(.milliseconds(4)) == [])
-        // Without a bound the judge decides, and with one the bound does.
+        // Without a bound the evaluator decides, and with one the bound does.
         #expect(report.unusableReasons(nil) == [])
         #expect(report.unusableReasons(nil, effects: ["late"]) == ["the machine could not keep up: late"])
         #expect(report.unusableReasons(.milliseconds(4), effects: ["late"]) == [])

@@ -175,7 +175,7 @@ final class RelayBench {
         #expect(bench.relay.stop().corrupted == 1)
     }
 
-    @Test("relay: strangers are not forwarded, and are counted")
+    @Test("relay: packets from unknown senders are counted and not forwarded")
     func strangers() throws {
         let bench = try RelayBench()
         let stranger = try RelaySocket(bind: Address(ipv4: 0x7F01_0001, port: 0))

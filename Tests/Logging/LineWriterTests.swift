@@ -1,5 +1,5 @@
-// Goal: whoever logs never waits for standard error, and nothing is missing without a word.
-// Method: a pipe that nobody reads stands for a journal that hangs.
+// Goal: logging never waits for standard error, and no line is lost silently.
+// Method: a pipe without a reader stands for a journal that hangs.
 
 import Glibc
 import Testing
@@ -63,7 +63,7 @@ struct LineWriterTests {
         #expect(writer.flush(atMost: .seconds(60)))
     }
 
-    @Test("log: a descriptor that takes nothing holds up nobody; what is lost is counted and said")
+    @Test("log: a blocked descriptor blocks no caller; lost lines are counted and reported")
     func blocked() throws {
         let pipe = try Pipe()
         defer { pipe.close() }
@@ -72,7 +72,7 @@ struct LineWriterTests {
         let count = 5_000
         // This would never end if it waited.
         for _ in 0..<count { writer.write(Array("line\n".utf8)) }
-        // Ordinary lines find no room any more; the last words of a broken agent do.
+        // Ordinary lines no longer fit; the last lines of a failing agent do.
         writer.write(Array("critical\n".utf8), isCritical: true)
         #expect(!writer.flush(atMost: .milliseconds(1)))
         func lost(_ lines: [String]) -> Int { lines.compactMap { $0.hasPrefix("lost ") ? Int($0.dropFirst(5)) : nil }.reduce(0, +) }

@@ -1,37 +1,37 @@
-// Goal: no room of the house reaches into a room, or a library, that the dependency law does not give it.
+// Goal: no module imports a module or a library that the dependency law does not allow it.
 // Method: every import in Sources is looked up in Package.swift; the compiler lets a module import whatever others have brought along.
 
 import Testing
 
-/// The dependency law: the modules that each room may import. ARCHITECTURE.md shows it in section 1.
+/// The dependency law: what each module may import. ARCHITECTURE.md shows it in section 1.
 enum DependencyLaw {
-    /// What comes with the toolchain. Foundation and Dispatch are in no room: they would make the executable four times as large.
+    /// What comes with the toolchain. No module may import Foundation or Dispatch: they would make the executable four times as large.
     static let system: Set = ["Glibc", "Musl", "Darwin", "Synchronization"]
 
-    /// Rooms that do without the C library, by folder below `Sources`: what they do is the same everywhere, or others do it for them.
+    /// Modules that do not use the C library, by folder below `Sources`: they are platform-independent, or rely on other modules.
     static let withoutSystem: Set = [
         "Core", "Protocol", "TOML", "JSON", "HCL", "Sim/Measures", "Sim/Disk", "Sim/Engine", "Sim/Report", "Access", "Client",
     ]
 
     /// By folder below `Sources`: what `Package.swift` declares.
     static let allowed: [String: Set<String>] = {
-        var rooms: [String: Set<String>] = [:]
+        var imports: [String: Set<String>] = [:]
         for module in PackageModule.all {
             let libraries: Set<String> = withoutSystem.contains(module.folder) ? [] : system
-            rooms[module.folder] = libraries.union(module.dependencies)
+            imports[module.folder] = libraries.union(module.dependencies)
         }
-        return rooms
+        return imports
     }()
 
-    /// The room of a path below `Sources`; the simulator has several.
-    static func room(of parts: [Substring]) -> String { parts[1] == "Sim" ? "Sim/\(parts[2])" : String(parts[1]) }
+    /// The module folder of a path below `Sources`; the simulator has several.
+    static func folder(of parts: [Substring]) -> String { parts[1] == "Sim" ? "Sim/\(parts[2])" : String(parts[1]) }
 
     static func check(_ file: RepositoryFile) -> [Violation] {
         let parts = file.path.split(separator: "/")
         guard parts.count >= 3, parts[0] == "Sources" else { return [] }
-        let room = room(of: parts)
-        guard let modules = allowed[room] else {
-            return [Violation(path: file.path, line: 1, message: "Package.swift has no module in Sources/\(room); declare it first")]
+        let folder = folder(of: parts)
+        guard let modules = allowed[folder] else {
+            return [Violation(path: file.path, line: 1, message: "Package.swift has no module in Sources/\(folder); declare it first")]
         }
         // To tell code from comments takes long in a debug build; most files have nothing but plain imports that are allowed.
         let isPlain = file.lines.allSatisfy { line in !line.has("import") || importedModule(line).map(modules.contains) ?? false }
@@ -41,7 +41,7 @@ enum DependencyLaw {
             guard line.has("import"), let module = importedModule(line), !modules.contains(module) else { continue }
             violations.append(
                 Violation(
-                    path: file.path, line: index + 1, message: "\(room) must not import \(module) (dependency law, ARCHITECTURE.md)"))
+                    path: file.path, line: index + 1, message: "\(folder) must not import \(module) (dependency law, ARCHITECTURE.md)"))
         }
         return violations
     }
@@ -90,8 +90,8 @@ enum DependencyLaw {
         }
     }
 
-    @Test("dependency law: an unknown room is reported")
-    func unknownRoom() {
+    @Test("dependency law: an unknown module is reported")
+    func unknownModule() {
         let found = DependencyLaw.check(RepositoryFile(path: "Sources/Attic/A.swift", text: "let a = 1\n"))
         #expect(found.count == 1)
         #expect(DependencyLaw.check(RepositoryFile(path: "Sources/Sim/Attic/A.swift", text: "let a = 1\n")).count == 1)

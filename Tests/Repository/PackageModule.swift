@@ -6,8 +6,8 @@ struct PackageModule: Hashable, Sendable {
     /// What it may import: other modules, and module maps of the system's libraries.
     let dependencies: [String]
 
-    /// The part of the house that it belongs to: its folder, but for those of the simulator, which are one room together.
-    var room: String { String(folder.prefix(while: { $0 != "/" })) }
+    /// Its folder directly below `Sources`. All modules of the simulator share one.
+    var topFolder: String { String(folder.prefix(while: { $0 != "/" })) }
 
     /// Those of this repository, in the order of the file. None when there is no `Package.swift`.
     static let all = parse(Tree.file("Package.swift")?.text ?? "")

@@ -10,7 +10,7 @@ enum PureModules {
     struct Ban: Sendable {
         let identifier: String
         let instead: String
-        var rooms: Set<String> = ["Core", "Protocol", "SQLite", "Schema", "Store", "Feeds", "Sim"]
+        var modules: Set<String> = ["Core", "Protocol", "SQLite", "Schema", "Store", "Feeds", "Sim"]
     }
 
     /// Identifiers are matched as whole words; a pattern that ends in `(` or `.` matches as it stands.
@@ -23,7 +23,7 @@ enum PureModules {
         Ban(identifier: "async", instead: "events and effects"),
         Ban(identifier: "Task", instead: "events and effects"),
         Ban(identifier: "actor", instead: "a value type that one owner mutates"),
-        Ban(identifier: "Mutex", instead: "a value type that one owner mutates", rooms: ["Core", "Protocol"]),
+        Ban(identifier: "Mutex", instead: "a value type that one owner mutates", modules: ["Core", "Protocol"]),
         Ban(identifier: "Date(", instead: "the `now` argument"),
         Ban(identifier: "UUID(", instead: "ActorID.random(using:)"),
         Ban(identifier: "ContinuousClock.now", instead: "the `now` argument"),
@@ -45,8 +45,8 @@ enum PureModules {
     static func check(_ file: RepositoryFile) -> [Violation] {
         let parts = file.path.split(separator: "/")
         guard parts.count >= 3, parts[0] == "Sources" else { return [] }
-        let room = String(parts[1])
-        let bans = bans.filter { $0.rooms.contains(room) }
+        let module = String(parts[1])
+        let bans = bans.filter { $0.modules.contains(module) }
         guard !bans.isEmpty else { return [] }
         let code = file.codeLines
         // Most files mention nothing; one quick search of the whole text spares the look at every line.
@@ -55,7 +55,7 @@ enum PureModules {
         for (index, line) in code.enumerated() {
             for ban in suspects where line.has(ban.identifier) && mentions(line, ban.identifier) && !isExcepted(file.path, ban.identifier) {
                 let name = ban.identifier.trimmingPrefix(".").split(separator: "(")[0]
-                let message = "\(name) is banned in \(room): use \(ban.instead)"
+                let message = "\(name) is banned in \(module): use \(ban.instead)"
                 violations.append(Violation(path: file.path, line: index + 1, message: message))
             }
         }
@@ -123,7 +123,7 @@ enum UnorderedIteration {
         var names: Set<String> = []
         let typed = /\b(\w+)\s*:\s*(?:inout\s+)?(?:Set<|Dictionary<|\[\s*[\w.]+\s*:\s*[\w.(\[]+)/
         let made = /\b(?:let|var)\s+(\w+)\s*=\s*(?:Set<|Set\(|Dictionary<|Dictionary\(|\[\s*[A-Z][\w.]*\s*:\s*[\w.\[]+\]?\s*\]\()/
-        // Most lines can be told apart without these, which are slow in a debug build.
+        // Most lines can be ruled out without these, which are slow in a debug build.
         for line in code where line.has("Set") || line.has("Dictionary") || line.has("[") && line.has(":") {
             for match in line.matches(of: typed) { names.insert(String(match.1)) }
             for match in line.matches(of: made) { names.insert(String(match.1)) }

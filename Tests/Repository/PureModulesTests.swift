@@ -21,8 +21,8 @@ import Testing
         case let member where member.hasPrefix("."): use = "let a = Int\(member): 0..<3)"
         default: use = "let a = \(identifier) + 1"
         }
-        for room in ban.rooms.sorted() {
-            let found = PureModules.check(RepositoryFile(path: "Sources/\(room)/A.swift", text: "import Swift\n\(use)\n"))
+        for module in ban.modules.sorted() {
+            let found = PureModules.check(RepositoryFile(path: "Sources/\(module)/A.swift", text: "import Swift\n\(use)\n"))
             #expect(found.map(\.line) == [2], "\(use)")
             #expect(found.first?.message.contains(ban.instead) == true)
         }

@@ -1,4 +1,4 @@
-/// Tells the code of a Swift file from its comments and string literals, well enough for rules about identifiers.
+/// Separates the code of a Swift file from its comments and string literals, well enough for rules about identifiers.
 enum SwiftText {
     /// The text with every character of comments and string literals replaced by a blank. Line ends stay, so that line numbers do.
     /// Code inside of string interpolations stays visible.

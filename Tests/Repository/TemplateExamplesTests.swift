@@ -1,4 +1,4 @@
-// Goal: who copies a template from the documents writes what rows say as text, and not as configuration.
+// Goal: a template copied from the documents writes the values of rows as text, and not as configuration.
 // Method: every `<%= row.column %>` of a document needs a function around it, or `is_word` or `is_address` in the same example.
 
 import Testing

@@ -1,5 +1,5 @@
-// Goal: a type's name says which type is meant, in whichever room one reads.
-// Method: the types that stand by themselves in a file of Sources, but for private ones, are collected over all rooms.
+// Goal: a type's name identifies one type across all modules.
+// Method: the top-level types of Sources, except private ones, are collected over all modules.
 
 import Testing
 

@@ -1,4 +1,4 @@
-// Goal: no text ends the process or runs past its limits, whatever somebody makes of a script.
+// Goal: no script, however malformed, ends the process or runs past its limits.
 // Method: recorded scripts, cut, mixed and sprinkled with pieces of the language. RHAI_FUZZ_SCRIPTS says how many, RHAI_FUZZ_FIRST from
 // which on, RHAI_FUZZ_VERBOSE names each.
 

@@ -33,7 +33,7 @@ final class AnsweringServer: Sendable {
         while true {
             let listener = try Sockets.listen(on: address)
             let port = try Sockets.localAddress(of: listener).port
-            // Names lead to the other loopback as well: there the port is ours, and nobody listens.
+            // Names also resolve to the other loopback address: there the port is ours, and has no listener.
             var held: [CInt] = []
             do throws(SystemError) { held.append(try Self.hold(Address(high: other.high, low: other.low, port: port))) } catch {
                 // Not every machine has the other one.
@@ -49,7 +49,7 @@ final class AnsweringServer: Sendable {
         startThread(named: "services-test") { [self] in serve() }
     }
 
-    /// Keeps a port at which everybody is refused.
+    /// Reserves a port that refuses every connection.
     private static func hold(_ address: Address) throws(SystemError) -> CInt {
         let descriptor = try Sockets.listen(on: address)
         shutdown(descriptor, CInt(SHUT_RDWR))
@@ -59,7 +59,7 @@ final class AnsweringServer: Sendable {
     /// What was asked so far, a head each.
     var requests: [String] { state.withLock { $0.requests } }
 
-    /// Accepts nobody any more. Connections stay.
+    /// Stops accepting. Existing connections stay open.
     func stopListening() {
         state.withLock { state in
             guard state.isListening else { return }

@@ -4,7 +4,7 @@ import Testing
 
 @testable import PatinaServices
 
-// Goal: the catalogue is what the tables say, whatever the order in which it is told, and wakes whom a change concerns, and nobody else.
+// Goal: the catalogue matches the tables, whatever the order of updates, and a change wakes only the waiters that it concerns.
 
 @Suite struct CatalogueTests {
     private let catalogue = ServiceCatalogue(now: 1_000)
@@ -93,7 +93,7 @@ import Testing
         service("a", "web", "web", tags: "[\"v2\"]")
         service("b", "new", "new")
         #expect(woken.withLock { $0 } == ["forgotten", "health", "instances", "new"])
-        // A row that stays as it is wakes nobody.
+        // An unchanged row wakes no waiter.
         #expect(wait(.services, "services") != nil)
         service("b", "new", "new")
         #expect(woken.withLock { $0.count } == 4)

@@ -26,7 +26,7 @@ import Testing
         try await body(server)
     }
 
-    @Test("checks: a program that accepts nobody any more fails, whatever connections it keeps")
+    @Test("checks: a server that no longer accepts connections fails, whatever connections it keeps")
     func newConnections() async throws {
         try await withServer(Self.always(.unfinished("HTTP/1.1 200 OK\r\ncontent-length: 2\r\n\r\nok"))) { server in
             let url = "\"HTTP\":\"http://127.0.0.1:\(server.port)/\""
@@ -106,7 +106,7 @@ import Testing
                 #expect(result.status == .passing, "\(result.output)")
             }
             #expect(server.requests.first?.contains("\r\nhost: localhost:\(server.port)\r\n") == true)
-            // The resolver reads it as 127.0.0.1, without asking anybody.
+            // The resolver reads it as 127.0.0.1, without a DNS query.
             let named = try await look("\"HTTP\":\"http://127.1:\(server.port)/\"")
             #expect(named.status == (host == "127.0.0.1" ? .passing : .critical))
         }
@@ -119,7 +119,7 @@ import Testing
         #expect(result.status == .passing && result.output.hasSuffix("xend\n") && result.output.utf8.count == 4_096)
     }
 
-    @Test("checks: user and password in a URL are shown to the server, and to nobody else")
+    @Test("checks: the user and password in a URL are sent to the server, and appear nowhere else")
     func user() async throws {
         try await withServer(Self.always(.whole("HTTP/1.1 200 OK\r\ncontent-length: 0\r\n\r\n"))) { server in
             let result = try await look("\"HTTP\":\"http://ann:p%40ss@127.0.0.1:\(server.port)/\"")

@@ -121,7 +121,7 @@ import Testing
         #expect(parts.values.map(\.count).max() ?? 0 < 50)
     }
 
-    @Test("checks: a place without a port is refused where somebody types it, and programs are told what Consul tells them")
+    @Test("checks: an address without a port is refused when a user types it, and API clients get Consul's response")
     func places() throws {
         for json in [#""TCP":"10.0.0.1""#, #""H2PING":"a:0""#, #""GRPC":"a""#, #""HTTP":"localhost/health""#] {
             let check = try CheckDefinition(try JSONValue(json: Array("{\"Name\":\"c\",\(json)}".utf8)))

@@ -3,7 +3,7 @@ import Testing
 
 @testable import PatinaServices
 
-// Goal: whoever writes a key that Consul documents, in any spelling of it, is obeyed or told why not.
+// Goal: every key that Consul documents, in any spelling, is honoured or refused with a reason.
 
 @Suite struct DefinitionKeysTests {
     /// As Consul 1.12 documents them for its HTTP API, for its files, and as its Go library writes them.

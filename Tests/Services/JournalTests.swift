@@ -27,7 +27,7 @@ import Testing
             let journal = ServiceJournal(path: path)
             _ = try journal.write((0..<3_000).map { try entry("service-\($0)", String(repeating: "x", count: 200)) })
             let before = try Files.read(path).count
-            // Whoever writes all of it anew puts another file in its place.
+            // A full rewrite replaces the file.
             var (first, second) = (stat(), stat())
             try #require(stat(path, &first) == 0)
             _ = try journal.write([try entry("one")])

@@ -68,7 +68,7 @@ import Testing
         }
     }
 
-    @Test("own rows: what nobody registered here goes once the other hosts are known, and what is not the agent's stays")
+    @Test("own rows: rows that were not registered here go once the other hosts are known, and rows that are not the agent's stay")
     func others() async throws {
         try await withDefinitions { path in
             let host = try RegisteredHost(path: path)
@@ -91,7 +91,7 @@ import Testing
         }
     }
 
-    @Test("own rows: a host that was set up anew takes back what the one before had, but for what an operator said of the host")
+    @Test("own rows: a reinstalled host deregisters what its predecessor had, except what an operator set for the host")
     func setUpAnew() async throws {
         try await withDefinitions { path in
             let host = try RegisteredHost(path: path)
@@ -100,7 +100,7 @@ import Testing
             try await host.registry.setMaintenance(of: nil, true, reason: "disk")
             let again = try RegisteredHost(path: "\(path)-new", tables: host.tables)
             await again.registry.open()
-            // Its twin is still there, or another agent on the same machine.
+            // Its clone is still there, or another agent on the same machine.
             try host.tables.show(ActorID(high: 1, low: 1), host: "h", address: "10.0.0.2:1")
             await again.registry.checkHostNames()
             await again.registry.reconcileRows()
@@ -120,7 +120,7 @@ import Testing
             for name in ["a", "b", "c"] {
                 try await host.register("{\"Name\":\"\(name)\",\"Check\":{\"TTL\":\"1h\",\"DeregisterCriticalServiceAfter\":\"1m\"}}")
             }
-            // While the first goes, one passes and one is registered anew.
+            // While the first is removed, one passes and one is registered again.
             host.tables.before = { statements in
                 guard statements.contains(where: { $0.sql.hasPrefix("DELETE") }) else { return }
                 host.tables.before = nil
@@ -150,7 +150,7 @@ import Testing
             // What an operator said of the service is true of it still.
             await second.registry.reconcileRows()
             #expect(try first.checks().map { $0[0] } == ["_service_maintenance:web", "up"])
-            // Its container is made anew again, and the name before is somebody else's.
+            // Its container is recreated once more, and the previous name now belongs to another host.
             try first.tables.show(ActorID(high: 1, low: 1), host: "new", address: "10.0.0.2:1")
             let third = try RegisteredHost(path: path, host: "third", tables: first.tables)
             await third.registry.open()
@@ -160,7 +160,7 @@ import Testing
         }
     }
 
-    @Test("own rows: what was copied from Consul goes once it is not copied any more, also under a former name, and nothing else")
+    @Test("own rows: only what was copied from Consul goes once copying stops, also under a previous name")
     func copies() async throws {
         try await withDefinitions { path in
             let copying = try RegisteredHost(path: path, host: "old", syncsConsul: true)
@@ -187,7 +187,7 @@ import Testing
             await off.registry.checkHostNames()
             #expect(try copying.tables.texts("SELECT node, id FROM consul_services ORDER BY node") == [["new", "own"], ["other", "web"]])
             #expect(try copying.tables.texts("SELECT node FROM consul_checks") == [["other"]])
-            // Whoever copies by himself from now on is left alone.
+            // Rows that an external sync writes from now on are left alone.
             try copy("new")
             let later = try RegisteredHost(path: path, host: "new", tables: copying.tables)
             await later.registry.open()
@@ -215,7 +215,7 @@ import Testing
         }
     }
 
-    @Test("own rows: another host of the same name is told of, and neither writes over the other's rows for ever")
+    @Test("own rows: another host of the same name is reported, and the two do not overwrite each other's rows forever")
     func namesakes() async throws {
         try await withDefinitions { path in
             let host = try RegisteredHost(path: path)

@@ -1,4 +1,4 @@
-// Goal: whoever registers again changes what is new, and nothing else: programs do so at each start, and every minute.
+// Goal: registering again changes only what is new, because clients do it at each start and every minute.
 // Method: a registry on the tables of a real store, whose rows and versions are looked at.
 
 import PatinaIO
@@ -154,7 +154,7 @@ import Testing
             }
             #expect(try await left(after: .seconds(40)) == ["long", "never", "short", "well"])
             #expect(try await left(after: .seconds(62)) == ["long", "never", "well"])
-            // Who recovers begins anew.
+            // A check that recovers starts over.
             try await host.registry.report("service:long", CheckResult(.passing, ""))
             #expect(try await left(after: .seconds(3_600)) == ["long", "never", "well"])
             try await host.registry.report("service:well", CheckResult(.critical, ""))

@@ -1,4 +1,4 @@
-// Goal: a definition is judged as it was understood, whatever it came by and however it is spelled, and before anything of it counts.
+// Goal: a definition is validated as it was parsed, whatever its source and spelling, and before any of it takes effect.
 
 import PatinaIO
 import PatinaJSON
@@ -44,7 +44,7 @@ import Testing
     }
 
     @Test(
-        "registrations: what would send something else than a request is refused, whoever asks",
+        "registrations: a check that would send anything but a request is refused, for any caller",
         arguments: [
             #""Method":"SET k v\r\nGET""#, #""method":"SET""#, #""Method":"GET /x""#, #""Header":{"x-a":["1\r\nx-b: 2\r\n\r\nPING"]}"#,
             #""Header":{"x-a\r\nb":["1"]}"#, #""Header":{"x a":["1"]}"#, #""header":{"Host":["a\r\nb: c"]}"#,

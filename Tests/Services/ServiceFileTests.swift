@@ -1,4 +1,4 @@
-// Goal: a file means what it means to Consul, whoever wrote it with whatever editor.
+// Goal: a file means what it means to Consul, whichever editor saved it.
 
 import PatinaJSON
 import PatinaProtocol

@@ -35,7 +35,7 @@ import Testing
         for report in reports { #expect(report.valid, "\(report.failures)") }
     }
 
-    @Test("branching: faults that have begun stay, and those that have not are drawn anew, as is the next transaction")
+    @Test("branching: faults that have begun stay, and the others are drawn again, as is the next transaction")
     func plans() throws {
         let scenario = try Sample.scenario("workload.0.rate=3/s", adding: Self.crashes)
         let (same, other) = (branched(scenario, nil), branched(scenario, 1))

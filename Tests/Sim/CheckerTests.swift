@@ -88,7 +88,7 @@ import Testing
         #expect(record.wrong(table: 0, rows: [(7, [0, 0])]) == nil)
     }
 
-    @Test("checker no-acked-write-lost: a row is gone only when somebody deleted it for good")
+    @Test("checker no-acked-write-lost: a row may be gone only when it was deleted for good")
     func lostRow() throws {
         var record = AcknowledgedWrites()
         record.record(host: 0, actor: alice, version: 1, rows: [upsert(7, 1)])
@@ -133,7 +133,7 @@ import Testing
         let known = ledger((alice, 1...26))
         #expect(origins.problem(known, open: [(0, alice, 26), (1, bob, 3)]) == nil)
         #expect(origins.problem(known, open: [(0, alice, 25)]) != nil)
-        // A copy of the machine has gone on.
+        // A clone of the machine has kept running.
         #expect(origins.problem(known, open: [(0, alice, 25), (1, alice, 26)]) == nil)
         origins.note(alice, 26)
         origins.note(alice, 4)
@@ -143,7 +143,7 @@ import Testing
 
     // MARK: no-resurrection
 
-    @Test("checker no-resurrection: an objection counts, whenever it is read, and nobody else's does")
+    @Test("checker no-resurrection: a member's own refutation counts, whenever it is read, and no other member's does")
     func resurrection() {
         let record = MemberRecord(actor: alice, address: Address(ipv4: 1, port: 1), generation: 4)
         func returns(objected: UInt64?, reads incarnation: UInt64, running: Int?, startedAgain: Bool = false, lostData: Bool = false)
@@ -159,7 +159,7 @@ import Testing
         #expect(!returns(objected: 1, reads: 1, running: 1))
         // It ended between its objection and the moment at which that is read.
         #expect(!returns(objected: 1, reads: 1, running: nil))
-        // Old news of it, or news that it never gave.
+        // An old update about it, or one that it never sent.
         #expect(returns(objected: nil, reads: 0, running: nil))
         #expect(returns(objected: 1, reads: 2, running: nil))
         // Another process under its generation; one whose disk is older cannot know.
@@ -167,7 +167,7 @@ import Testing
         #expect(!returns(objected: 1, reads: 1, running: 2, startedAgain: true, lostData: true))
     }
 
-    @Test("checker no-resurrection: who said goodbye comes back with a greater generation only")
+    @Test("checker no-resurrection: a member that left comes back only with a greater generation")
     func farewell() {
         func record(_ generation: UInt64) -> MemberRecord {
             MemberRecord(actor: alice, address: Address(ipv4: 1, port: 1), generation: generation)
@@ -223,7 +223,7 @@ import Testing
         late.evaluate(0, at: .zero + .seconds(11)) { _ in nil }
         let result = late.results(metrics: [])[0]
         #expect(!result.valid && result.detail.contains("not within 2s after 8.000000s: the rows differ"))
-        // Nobody ever looked: not proven.
+        // Never evaluated, so not proven.
         #expect(try !board(check).results(metrics: [])[0].valid)
     }
 

@@ -59,7 +59,7 @@ import Testing
         return try #require(report.checks.last)
     }
 
-    @Test("where: what happens during a fault is told from what happens without it")
+    @Test("where: what happens during a fault is distinguished from what happens without it")
     func during() throws {
         #expect(try !result("never = \"suspected\"").valid)
         #expect(try !result("never = \"suspected\"\nwhere = \"during(cut, 2s)\"").valid)

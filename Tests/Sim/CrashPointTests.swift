@@ -52,7 +52,7 @@ struct CrashPointTests {
         #expect(workload.judge(points: 300, promised: .full, seed: 11).contains { $0.contains("durable transactions are lost") })
     }
 
-    @Test("crash points: a log whose bits turned over is mended or refused, and never read beside a database of another time")
+    @Test("crash points: a WAL with flipped bits is repaired or refused, and never read beside a database of another time")
     func damagedLogs() throws {
         let workload = try CrashWorkload(synchronous: .normal, notedOnly: true, steps: 150, seed: 7)
         let outcome = workload.judgeDamagedLogs(points: 300, seed: 11)

@@ -5,7 +5,7 @@ import PatinaProtocol
 @testable import PatinaSimDisk
 @testable import PatinaStore
 
-/// A write workload on a simulated disk, run once and recorded, and the judgement of what a power loss at any point of it leaves.
+/// A write workload on a simulated disk, run once and recorded, and the verification of what a power loss at any point leaves.
 struct CrashWorkload {
     /// What was true of the store after some operation of the disk.
     struct State {
@@ -41,8 +41,8 @@ struct CrashWorkload {
 
     /// - Parameters:
     ///   - coalescesWALWrites: the store writes its log by way of a `WALWriterVFS`, as it does to files.
-    ///   - notedOnly: nobody moves the log but the store, which notes how far.
-    ///   - spills: the store has room for a few pages, so that many reach the log before their transaction ends. Some transactions are
+    ///   - notedOnly: only the store checkpoints the WAL, and it notes how far.
+    ///   - spills: the store caches only a few pages, so that many reach the WAL before their transaction ends. Some transactions are
     ///     taken back then, and another program commits after them.
     init(
         synchronous: Synchronous, reserves: Bool = true, coalescesWALWrites: Bool = false, notedOnly: Bool = false, spills: Bool = false,
@@ -167,9 +167,9 @@ struct CrashWorkload {
                 content: try store.contentFingerprint(), version: version))
     }
 
-    // MARK: The judgement
+    // MARK: Verification
 
-    /// Judges `points` power losses, spread over the whole run. Returns what was wrong.
+    /// Verifies `points` power losses, spread over the whole run. Returns the violations.
     ///
     /// - Parameter promised: what counts as acknowledged for good; the workload's own setting unless a test wants to see it break.
     func judge(points: Int, promised: Synchronous? = nil, seed: UInt64) -> [String] {
@@ -200,8 +200,7 @@ struct CrashWorkload {
     }
 
     /// Ends the process at points of the run, and more often where a mark was written, turns bits of its log over, and opens what is left:
-    /// it must be refused by name, or be sound.
-    /// Returns how often it was refused and mended, and what was wrong.
+    /// it must be refused by name, or be sound. Returns how often it was refused and repaired, and the violations.
     func judgeDamagedLogs(points: Int, seed: UInt64) -> (refused: Int, mended: Int, violations: [String]) {
         var violations: [String] = []
         var random = Random(seed: seed)
@@ -210,7 +209,7 @@ struct CrashWorkload {
         var (judged, refused, mended) = (0, 0, 0)
         for position in 0...operations.count {
             if position > 0 { content.apply(operations[position - 1]) }
-            // The mark was just written: pages are moved next, or all of them were, and the next commit begins the log anew.
+            // The mark was just written: pages are checkpointed next, or all of them were, and the next commit restarts the WAL.
             if position > 0, case .write("db.reservation", _, at: 8_192) = operations[position - 1] { judged -= 2 }
             let due = points * (position + 1) / (operations.count + 1)
             while judged < due {
@@ -228,7 +227,7 @@ struct CrashWorkload {
                         continue
                     }
                 }
-                // Opened once more, so that what the first one did about it is judged as well.
+                // Opened once more, so that the first recovery is verified as well.
                 if let problem = judge(disk, position: position, durable: 0) {
                     violations.append("after \(position) of \(operations.count) operations: \(problem)")
                 }
@@ -237,7 +236,7 @@ struct CrashWorkload {
         return (refused, mended, violations)
     }
 
-    /// Judges what is on the disk. States up to the operation `durable` must be there, later ones may.
+    /// Verifies what is on the disk. States up to the operation `durable` must be there; later ones may be.
     private func judge(_ disk: SimulatedDisk, position: Int, durable: Int) -> String? {
         do {
             let store = try open(disk)

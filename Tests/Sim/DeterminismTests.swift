@@ -58,7 +58,7 @@ import Testing
         #expect(Set(traces).count == 6)
     }
 
-    @Test("determinism: nothing is left of a simulation that is over, and what somebody still holds is taken for nobody else's")
+    @Test("determinism: a finished simulation leaves nothing behind, and what a caller still holds is not mistaken for another's")
     func nothingLeft() throws {
         let following = """
 

@@ -126,7 +126,7 @@ struct DiskTests {
         #expect(failures > 2 && acknowledged.count > 20)
     }
 
-    @Test("disk: a full disk refuses writes and loses nothing; with room again the same store goes on")
+    @Test("disk: a full disk refuses writes and loses nothing; with free space again the same store continues")
     func full() throws {
         let disk = disk()
         let store = try open(disk)

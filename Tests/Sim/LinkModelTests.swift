@@ -77,7 +77,7 @@ import Testing
         let fates = (0..<15).map { _ in model.sendDatagram(1_000, at: .zero, over: &state) }
         let arrivals = (1...10).map { DatagramFate.delivered(at: .zero + .milliseconds($0)) }
         #expect(fates == arrivals + Array(repeating: .queueFull, count: 5))
-        // Three milliseconds later there is room for three more.
+        // Three milliseconds later the queue has space for three more.
         let later = (0..<4).map { _ in model.sendDatagram(1_000, at: .zero + .milliseconds(3), over: &state) }
         #expect(later == (11...13).map { .delivered(at: .zero + .milliseconds($0)) } + [.queueFull])
     }

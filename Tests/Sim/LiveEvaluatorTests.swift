@@ -1,5 +1,5 @@
-// Goal: the judge of a live run says of recordings what the simulator says of the run that they were made of, and finds what is wrong.
-// Method: a simulated run keeps the event logs of its nodes; the judge reads them as if real agents had written them. Then one thing
+// Goal: the live evaluator gives for recordings the simulator's result for the run that produced them, and finds what is wrong.
+// Method: a simulated run keeps the event logs of its nodes; the evaluator reads them as if real agents had written them. Then one thing
 // after the other is not as it should be.
 
 import PatinaProtocol
@@ -64,7 +64,7 @@ import Testing
         try #require(LiveEvaluator(evidence).evaluate().report.checks.first { $0.name.hasPrefix(name) })
     }
 
-    @Test("live judge: recordings of a simulated run give the numbers of that run")
+    @Test("live evaluator: recordings of a simulated run give the numbers of that run")
     func sameNumbers() throws {
         let (report, evidence) = try Self.recorded()
         let verdict = LiveEvaluator(evidence).evaluate().report
@@ -74,11 +74,11 @@ import Testing
         for metric in compared { #expect(verdict.metric(metric.name) == metric.value, "\(metric.name)") }
         #expect((report.metric("propagation.count") ?? 0) > 100)
         #expect(verdict.metric("catch_up.count") == report.metric("catch_up.count"))
-        // What nobody told the judge, it does not make up.
+        // The evaluator does not make up what it was not given.
         #expect(verdict.metric("network.sessions") == nil)
     }
 
-    @Test("live judge: conditions are true of the same occurrences and latencies as in the simulated run")
+    @Test("live evaluator: conditions are true of the same occurrences and latencies as in the simulated run")
     func conditions() throws {
         let (report, evidence) = try Self.recorded()
         let verdict = LiveEvaluator(evidence).evaluate().report
@@ -88,7 +88,7 @@ import Testing
         #expect(conditional[0].detail != "0.0" && conditional[1].occurrences ?? 0 > 0)
     }
 
-    @Test("live judge: the messages of the recordings are those that the simulator sent")
+    @Test("live evaluator: the messages of the recordings are those that the simulator sent")
     func messages() throws {
         struct Passage: Hashable { let from, to, bytes: Int, sent: Int64, arrival: Int64?, traffic: TrafficClass }
         func passages(_ messages: [RecordedMessage]) -> Set<Passage> {
@@ -115,7 +115,7 @@ import Testing
         #expect(recorder.samples.last?.agreement == 1_000_000)
     }
 
-    @Test("live judge: a run that is as it should be holds, and says which checks it could not judge")
+    @Test("live evaluator: a correct run passes, and says which checks it could not evaluate")
     func holds() throws {
         let report = LiveEvaluator(try Self.recorded().evidence).evaluate().report
         #expect(report.valid, "\(report.checks.filter { !$0.valid })")
@@ -124,7 +124,7 @@ import Testing
         #expect(report.json.contains("\"valid\": null"))
     }
 
-    @Test("live judge: an acknowledged version that an agent lacks is lost")
+    @Test("live evaluator: an acknowledged version that an agent lacks is lost")
     func lostWrite() throws {
         var evidence = try Self.recorded().evidence
         let actor = try #require(LiveEvaluator(evidence).processes.first).actor
@@ -134,7 +134,7 @@ import Testing
         #expect(result.detail.contains("1000000"), "\(result.detail)")
     }
 
-    @Test("live judge: an agent that is on its way has not caught up")
+    @Test("live evaluator: an agent that is on its way has not caught up")
     func starting() throws {
         var evidence = try Self.recorded().evidence
         // The crash is over a second before the agent is there.
@@ -145,7 +145,7 @@ import Testing
         #expect(!result.valid && result.detail.contains("node:1 has not started yet"), "\(result.detail)")
     }
 
-    @Test("live judge: a row that nobody deleted must be there, unless nobody knows whether it was written")
+    @Test("live evaluator: a row that was never deleted must exist, unless it is unknown whether it was written")
     func lostRow() throws {
         var evidence = try Self.recorded().evidence
         let actor = try #require(LiveEvaluator(evidence).processes.first).actor
@@ -156,7 +156,7 @@ import Testing
         #expect(try Self.result("always no-acked-write-lost", of: evidence).valid)
     }
 
-    @Test("live judge: rows that differ at the end, or cannot be read, are no convergence")
+    @Test("live evaluator: rows that differ at the end, or cannot be read, are no convergence")
     func differingRows() throws {
         var evidence = try Self.recorded().evidence
         evidence.tables[2] = .rows(evidence.scenario.tables.map { _ in [[.integer(1)]] })
@@ -167,7 +167,7 @@ import Testing
         #expect(try Self.result("eventually converged", of: evidence).valid)
     }
 
-    @Test("live judge: a database that does not verify, an agent that died, and a recording that is cut off are found")
+    @Test("live evaluator: a database that does not verify, an agent that died, and a recording that is cut off are found")
     func incidents() throws {
         let evidence = try Self.recorded().evidence
         var broken = evidence
@@ -184,7 +184,7 @@ import Testing
         #expect(try !Self.result("recordings replay", of: broken).valid)
     }
 
-    @Test("live judge: a node that does not do again what it did is found")
+    @Test("live evaluator: a node that does not do again what it did is found")
     func otherEffects() throws {
         var evidence = try Self.recorded().evidence
         guard case .bytes(let bytes) = evidence.processes[2].log else {
@@ -217,7 +217,7 @@ import Testing
         #expect(result.detail.contains("node:2"), "\(result.detail)")
     }
 
-    @Test("live judge: a pause counts as one, and what was lost on the way is an occasion")
+    @Test("live evaluator: a pause counts as one, and what was lost on the way is an occasion")
     func pauseAndLoss() throws {
         var evidence = try Self.recorded().evidence
         evidence.pauses = [LiveEvidence.Pause(node: 2, from: .zero + .seconds(9), to: .zero + .seconds(10))]

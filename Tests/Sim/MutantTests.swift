@@ -58,7 +58,7 @@ enum MutantScenarios {
         #expect(GapShape.problem(complete: [0...3]) != nil)
     }
 
-    @Test("checker incarnation-ascends: the same incarnation again is found, a new generation starts anew")
+    @Test("checker incarnation-ascends: the same incarnation again is found, and a new generation starts over")
     func incarnations() {
         var incarnations = Incarnations()
         let given: [(UInt64, Int, UInt64)] = [(1, 1, 1), (2, 1, 1), (2, 1, 1), (1, 1, 2), (1, 2, 2)]

@@ -27,7 +27,7 @@ import Testing
         return logs.take()
     }
 
-    /// The log of a node that is started twice, its second life.
+    /// The log of the second process run of a node that is started twice.
     private static func log() throws -> [UInt8] { try #require(logs().last { $0.host == 1 }).bytes }
 
     /// What differs, and how the replay ends.

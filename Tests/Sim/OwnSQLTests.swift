@@ -1,5 +1,5 @@
-// Goal: transactions and rules in SQL do what the manual says, mistakes in them are told with their line, and the mistakes of applications
-// fail and hold as their page says.
+// Goal: transactions and rules in SQL do what the manual says, errors in them are reported with their line, and the application bugs fail
+// and pass as their page says.
 // Method: small scenarios whose rules show what was written; the files of scenarios/mistakes with their first seed.
 
 import PatinaProtocol

@@ -133,7 +133,7 @@ extension String {
     }
 
     @Test(
-        "names: identities and addresses of nodes are nodes; strangers and values of rows stay",
+        "names: identities and addresses of nodes become node names; unknown ones and values of rows stay",
         arguments: [
             ("applied version 1 of KNOWN twice", "applied version 1 of node:4 twice"), ("KNOWN: odd", "node:4: odd"),
             ("KNOWN/134[0-2 of 2]: refused", "version 134 of node:4 (its changes 0-2): refused"),

@@ -1,4 +1,4 @@
-// Goal: whoever replays a folder of logs is told which are identical, where one is not, and which cannot be read, with an exit code.
+// Goal: replaying a folder of logs reports which are identical, where one differs and which cannot be read, with an exit code.
 // Method: logs of simulated nodes in a folder, whole, changed and damaged.
 
 import Foundation
@@ -8,7 +8,7 @@ import Testing
 @testable import PatinaSim
 
 @Suite struct RecordingReplayTests {
-    /// A folder with the logs of one simulated node in two lives; `change` may do something to the effects of an event.
+    /// A folder with the logs of two process runs of one simulated node; `change` may alter the effects of an event.
     private static func withLogs(
         change: (Int, [Effect]) -> [Effect] = { $1 }, _ body: (_ folder: String, _ logs: [String]) throws -> Void
     ) throws {

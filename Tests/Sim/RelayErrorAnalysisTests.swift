@@ -1,5 +1,5 @@
-// Goal: the relay's error is taken out of the figures of a live run, and the run is unusable only when its answer may be another.
-// Method: the recordings of a simulated run, whose links take 10 ms, are judged as if a relay had been late by some part of that.
+// Goal: the relay's error is subtracted from the metrics of a live run, and the run is unusable only when its result may be wrong.
+// Method: the recordings of a simulated run, whose links take 10 ms, are evaluated as if a relay had been late by part of that.
 
 import PatinaProtocol
 import Testing
@@ -50,7 +50,7 @@ import Testing
         return LiveEvaluator(evidence).evaluate()
     }
 
-    @Test("live error: what the relay added at each hop is taken out, and the figures as measured stay")
+    @Test("live error: what the relay added at each hop is subtracted, and the measured values stay")
     func corrected() throws {
         let verdict = LiveEvaluator(Self.late(try Self.recorded(nodes: 8), by: .milliseconds(9))).evaluate()
         let measured = try #require(verdict.report.metric("propagation.undisturbed.p99_ms"))

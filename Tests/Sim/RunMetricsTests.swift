@@ -1,4 +1,4 @@
-// Goal: numbers of a run say what their names promise: latencies are not the time that somebody was away.
+// Goal: the metrics of a run mean what their names promise: latencies exclude the time that a node was away.
 
 import PatinaProtocol
 import PatinaSimMeasures

@@ -117,7 +117,7 @@ import Testing
         #expect(report.faults.allSatisfy { $0.strikes > 0 })
     }
 
-    @Test("sound nodes: a copy says that it has a transaction, and its original has not", arguments: 1...4 as ClosedRange<UInt64>)
+    @Test("sound nodes: a clone says that it has a transaction, and its original does not", arguments: 1...4 as ClosedRange<UInt64>)
     func confirmedByCopy(seed: UInt64) throws {
         let report = try run(
             """

@@ -1,4 +1,4 @@
-// Goal: the parts of `patina sim why` tell the truth; whole explanations are in `make e2e ONLY=explanations`.
+// Goal: the parts of `patina sim why` are correct; whole explanations are in `make e2e ONLY=explanations`.
 // Method: a mutant that acknowledges a write without committing it has one step at which the write is lost for good.
 
 import PatinaProtocol

@@ -109,7 +109,7 @@ import Testing
         var files = [String](repeating: "", count: 3)
         for transaction in transactions {
             guard let step = transaction.schema else {
-                // Whoever writes a column has it.
+                // A node that writes a column has it.
                 let column = try #require(
                     transaction.statements[0].sql.split(separator: " ").first { $0.hasPrefix("extra_") }.map { $0.dropLast() })
                 #expect(files[transaction.node].contains("\(column) TEXT"))

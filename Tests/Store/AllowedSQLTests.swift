@@ -76,7 +76,7 @@ struct AllowedSQLTests {
         ("SELECT count(*) FROM sqlite_stmt a JOIN sqlite_stmt b USING (sql)", "sqlite_stmt"), ("SELECT name FROM dbstat", "dbstat"),
     ]
 
-    @Test("allowed SQL: the same is refused in queries, in transactions and in followed queries, by name", arguments: refused)
+    @Test("allowed SQL: the same is refused in queries, in transactions and in subscriptions, by name", arguments: refused)
     func refusals(sql: String, name: String) throws {
         let store = try StoreHarness("allowed-\(sql)").store(schema: "CREATE TABLE t (id INTEGER PRIMARY KEY, v)")
         defer { store.close() }
@@ -137,7 +137,7 @@ struct AllowedSQLTests {
         #expect(try store.text("SELECT offsets FROM optimize") == ["a"])
     }
 
-    @Test("followed queries: a table function is followed, also as the first that the connection meets")
+    @Test("subscriptions: a table function can be subscribed to, also as the first that the connection meets")
     func tableFunctions() throws {
         let store = try StoreHarness("allowed-following").store(schema: "CREATE TABLE t (id INTEGER PRIMARY KEY, tags TEXT)")
         defer { store.close() }

@@ -207,7 +207,7 @@ struct ApplyTests {
         #expect(reborn.ledger.head(of: reborn.actor) == 0)
         let answer = try other.serve([.versions(reborn.actor, 4...5)])
         reborn.take(answer.chunks)
-        // Whoever wrote them may still run, and write the next ones.
+        // Their writer may still be running, and write the next ones.
         #expect(try reborn.run("INSERT INTO t VALUES (9, 9, 9)").version ?? 0 > 1 << 35)
         reborn.take(try other.serve([.versions(reborn.actor, 1...3)]).chunks)
         #expect(reborn.ledger[reborn.actor]?.contiguous == 5)
@@ -355,7 +355,7 @@ struct ApplyTests {
         // Memory is read again after a failure, and goes on knowing.
         #expect(throws: StoreError.self) { try other.write(changesMemory: true) { () throws(StoreError) in throw .interrupted } }
         #expect(other.ledger[writer.actor]?.contiguous == 4)
-        // A connection that only reads, as those of an agent that serve peers, tells of them too.
+        // A read-only connection, like those of an agent that serve peers, reports them too.
         let reader = try other.makeReader()
         defer { reader.close() }
         for (want, told) in [
@@ -364,7 +364,7 @@ struct ApplyTests {
             let expected = StoreResult.read(chunks: [], empties: [EmptyVersions(actor: writer.actor, versions: told)], remaining: [])
             #expect(reader.read(ReadRequest(wants: [want], byteLimit: 1_024)) == expected)
         }
-        // Whoever asks the writer is told, and that is true on disk then.
+        // The writer reports it on request, and by then it is true on disk.
         #expect(try other.serve([.versions(writer.actor, 2...4)]).empties == [EmptyVersions(actor: writer.actor, versions: 2...4)])
         #expect(try written() == other.ledger[writer.actor]?.complete)
         // The next merge that writes takes them along.

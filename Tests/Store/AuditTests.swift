@@ -1,4 +1,4 @@
-// Goal: a row that was changed behind the store's back is told apart from those of other stores, and becomes as theirs.
+// Goal: a row that was changed behind the store's back is detected as different from those of other stores, and is repaired.
 // Method: three stores with the same versions; plain SQLite writes one of them; what a node would ask is asked by hand.
 
 import CSQLite
@@ -77,7 +77,7 @@ import Testing
             try writeForeign(stores[1], sql)
             let other = try survey(stores[1])
             #expect(other.ranges != whole.ranges, "\(sql)")
-            // The other store tells its rows of the range that differs, and no others.
+            // The other store sends its rows of the range that differs, and no others.
             var question = AuditQuestion(table: other.table, shape: other.shape)
             question.ranges = other.ranges
             let theirs = try answer(stores[0], question)
@@ -90,10 +90,10 @@ import Testing
             #expect(try survey(stores[1]) == whole, "\(sql)")
             #expect(try stores[1].contentFingerprint() == stores[0].contentFingerprint(), "\(sql)")
             #expect(try stores[1].verify() == [], "\(sql)")
-            // Once more: somebody else may have written the row meanwhile.
+            // Once more: another node may have written the row meanwhile.
             #expect(try audit(stores[1], repair) == .outdated, "\(sql)")
         }
-        // What was mended is served as it was.
+        // The repaired row is served as it was.
         let late = try harness.store(4, schema: Self.schemas[schema])
         defer { late.close() }
         let wants = stores[1].ledger.actors.map { ReadRequest.Want.versions($0, 1...1_000) }
@@ -102,7 +102,7 @@ import Testing
         #expect(try late.contentFingerprint() == stores[0].contentFingerprint())
     }
 
-    @Test("audit: a row of one copy of a machine goes where the other copy's version of that number is", arguments: 0..<3)
+    @Test("audit: a row of one clone of a machine goes where the other clone's version of that number is", arguments: 0..<3)
     func copies(schema: Int) throws {
         let (harness, copy) = (StoreHarness("audit-copies-\(schema)"), StoreHarness("audit-copies-other-\(schema)"))
         let (original, twin) = (try harness.store(1, schema: Self.schemas[schema]), try copy.store(1, schema: Self.schemas[schema]))
@@ -179,7 +179,7 @@ import Testing
     }
 
     @Test(
-        "audit: where deletions were forgotten since a row was written, nobody knows whether it was one of them", arguments: [false, true])
+        "audit: if tombstones were collected since a row was written, it is unknown whether it was deleted", arguments: [false, true])
     func forgotten(isByRule: Bool) throws {
         let hour: Int64 = 3_600_000_000_000
         let harness = StoreHarness("audit-forgotten")
@@ -215,7 +215,7 @@ import Testing
         let new = try row(stores[1], PackedKey.encode([.integer(3)]))
         #expect(try uncertainRows(stores[0], about: new) == [])
         #expect(try repair(stores[0], new) == .repaired(nil))
-        // Nor does a row that was inserted anew take anything of its former life.
+        // Nor does a reinserted row inherit anything from before its deletion.
         try stores[0].run("INSERT INTO t VALUES (1, 'again', 1)")
         #expect(try repair(stores[0], old) == .unproven(.forgotten))
     }

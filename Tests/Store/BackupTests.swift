@@ -5,7 +5,7 @@ import Testing
 
 @testable import PatinaStore
 
-/// Goal: a backup is whole, consistent and nobody's; a restored database loses nothing and gives out no number twice.
+/// Goal: a backup is whole, consistent and has no identity; a restored database loses nothing and assigns no number twice.
 @Suite("Backup")
 final class BackupTests {
     private let directory: URL
@@ -76,7 +76,7 @@ final class BackupTests {
         try store.expectSound()
     }
 
-    @Test("backup: free pages stay behind, and steps are told of")
+    @Test("backup: free pages are left out, and progress is reported")
     func shrinks() throws {
         let store = try open("db", schema: Self.schema)
         defer { store.close() }
@@ -111,7 +111,7 @@ final class BackupTests {
         #expect(try files().filter { $0.hasPrefix("copy") }.isEmpty)
     }
 
-    @Test("restore: without an identity the database writes as somebody new, and peers lose nothing")
+    @Test("restore: without an identity the database writes as a new actor, and peers lose nothing")
     func restoreFresh() throws {
         let store = try open("db", schema: Self.schema)
         try fill(store, 1...20)
@@ -134,7 +134,7 @@ final class BackupTests {
         #expect(try files().filter { $0.contains("restoring") || $0.contains("partial") }.isEmpty)
     }
 
-    @Test("restore: with the former identity, no number is given out that peers may have seen")
+    @Test("restore: with the previous identity, no number is assigned that peers may have seen")
     func restoreSelf() throws {
         let harness = StoreHarness("restore-self")
         let peer = try harness.store(2, schema: Self.schema)
@@ -184,7 +184,7 @@ final class BackupTests {
         #expect(throws: BackupError.self) { try Backup.restore(path("nothing"), to: path("db"), as: .fresh) }
     }
 
-    @Test("restore: refused while somebody has the database open, and when the file is no backup; the database stays as it was")
+    @Test("restore: refused while the database is open, and when the file is no backup; the database is unchanged")
     func restoreRefused() throws {
         let store = try open("db", schema: Self.schema)
         try fill(store, 1...10)

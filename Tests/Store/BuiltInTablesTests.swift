@@ -3,7 +3,7 @@ import Testing
 
 @testable import PatinaStore
 
-/// Goal: no file loses data of a table that an agent may have made unasked, and who is refused is told what is accepted.
+/// Goal: no schema file loses data of a table that an agent may have created by itself, and a refusal says what is accepted.
 @Suite("Built-in tables")
 struct BuiltInTablesTests {
     private static let made =
@@ -29,7 +29,7 @@ struct BuiltInTablesTests {
     }
 
     @Test(
-        "built-in tables: a file that would lose data is refused, whoever made the table, with what is accepted",
+        "built-in tables: a file that would lose data is refused with what is accepted, however the table was created",
         arguments: [
             "CREATE TABLE s (node TEXT NOT NULL, id TEXT NOT NULL, v TEXT, PRIMARY KEY (node, id))",
             "CREATE TABLE S (node TEXT NOT NULL, id TEXT NOT NULL, v TEXT, w INTEGER, PRIMARY KEY (node, id)) STRICT",
@@ -37,7 +37,7 @@ struct BuiltInTablesTests {
         ], [false, true])
     func refused(text: String, isDeclared: Bool) throws {
         try withStore("refused") { store in
-            // As whoever had services before agents made their tables.
+            // Like a deployment that had services before agents created their tables.
             if isDeclared { _ = try apply(store, Self.made) }
             let error = #expect(throws: StoreError.self) { try apply(store, text) }
             #expect(error?.description.contains(Self.advice) == true, "\(error?.description ?? "")")

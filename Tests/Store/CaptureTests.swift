@@ -290,7 +290,7 @@ struct CaptureTests {
         let (store, other) = (try harness.store(1, schema: schema), try harness.store(2, schema: schema))
         defer { store.close() }
         defer { other.close() }
-        // Schema files have no triggers; somebody made them by hand.
+        // Schema files have no triggers; an operator created them by hand.
         for sql in [
             "CREATE TRIGGER after_insert AFTER INSERT ON t BEGIN INSERT INTO log (what) VALUES ('insert ' || new.id); END",
             "CREATE TRIGGER after_delete AFTER DELETE ON t BEGIN DELETE FROM log WHERE what = 'insert ' || old.id; END",
@@ -409,7 +409,7 @@ struct CaptureTests {
             }
             #expect(throws: StoreError.self, "\(sql)") { try store.run(sql) }
         }
-        // A column's type makes one of both, before anybody compares bytes.
+        // A column's type converts both to one value before any bytes are compared.
         for table in ["n", "i", "r", "x"] {
             other.take(try store.run("INSERT INTO \(table) VALUES (1, 'first')").chunks)
             let text = table == "x" ? "'1'" : "1.0"

@@ -51,7 +51,7 @@ import Testing
         #expect(try rowsInFile(folder) == (shrinks ? 80 : 100))
     }
 
-    @Test("checkpoint: one beside the writer moves a log of several regions, and tells the next log from it")
+    @Test("checkpoint: one beside the writer moves a WAL of several regions, and distinguishes the next WAL from it")
     func besideWriter() throws {
         let folder = try DatabaseFolder()
         let store = try folder.makeStore()

@@ -61,7 +61,7 @@ struct DateCallsTests {
     }
 
     @Test(
-        "dates: a modifier that nobody knows is an error that names it",
+        "dates: an unknown modifier is an error that names it",
         arguments: ["'subsek'", "'+1 fortnight'", "''", "'+5days'", "5", "'weekday 9'", "'start of' || ' hour'"])
     func unknown(modifier: String) throws {
         let (store, reader) = try pair("unknown-\(modifier)")
@@ -176,7 +176,7 @@ struct DateCallsTests {
     }
 
     @Test(
-        "dates: a schema with a modifier that nobody knows is refused, wherever it stands",
+        "dates: a schema with an unknown modifier is refused, wherever it appears",
         arguments: [
             "at TEXT DEFAULT (datetime('now', '+1 dya'))", "at TEXT DEFAULT (strftime('%Y', 'now', 'start of weak'))",
             "at TEXT CHECK (date(at, '+1 dya') > '2000')", "at TEXT AS (date(v, '+1 dya'))",
@@ -202,7 +202,7 @@ struct DateCallsTests {
         #expect(message { try store.run("INSERT INTO t (id, v) VALUES (2, 'now')") }.contains("non-deterministic use of datetime()"))
     }
 
-    @Test("dates: a followed query has fractions of seconds")
+    @Test("dates: a subscription has fractions of seconds")
     func followed() throws {
         let (store, reader) = try pair("followed")
         defer { store.close() }
@@ -212,7 +212,7 @@ struct DateCallsTests {
         _ = try following.tables()
         let query = try following.examine(Statement("SELECT id, datetime(v, 'subsec') FROM t"))
         #expect(query.columns == ["id", "datetime(v, 'subsec')"])
-        // What is kept is compiled anew after each start.
+        // What is stored is recompiled after each start.
         #expect(query.text == "SELECT id, datetime(v, 'subsec') FROM t" && query.expanded == query.text)
         _ = try following.compile(query.text)
     }

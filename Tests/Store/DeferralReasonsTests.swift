@@ -2,10 +2,10 @@ import Testing
 
 @testable import PatinaStore
 
-/// What a node lacks is told as a whole: who looks after one table finds it, whatever else is missing.
+/// Everything that a node lacks is reported, so that an operator finds one table whatever else is missing.
 @Suite("Reasons of waiting")
 struct WaitingReasonsTests {
-    @Test("waiting: every table that is lacked is named, once, and none that has come")
+    @Test("deferred versions: every table that is lacked is named, once, and none that has come")
     func reasons() throws {
         let harness = StoreHarness("waiting-reasons")
         let (first, second) = ("CREATE TABLE t (id INTEGER PRIMARY KEY);", "CREATE TABLE u (id INTEGER PRIMARY KEY);")
@@ -24,7 +24,7 @@ struct WaitingReasonsTests {
         #expect(reader.waitingVersions == 3)
     }
 
-    @Test("waiting: however much is lacked, none is left out for good")
+    @Test("deferred versions: however much is lacked, none is left out for good")
     func many() {
         var reasons = DeferralReasons()
         for number in 0..<17 { reasons.note(.missingTable("\(number)")) }

@@ -78,7 +78,7 @@ struct DroppedColumnTests {
         try late.expectSound()
         // Asking again brings no row.
         #expect(try sync(late, from: dropper).allSatisfy { $0.reason.hasPrefix("the peer has dropped ") })
-        // Whoever has everything completes it.
+        // A peer that has everything completes it.
         #expect(try sync(late, from: writer) == [])
         #expect(late.ledger == writer.ledger && late.waitingVersions == 0)
         #expect(try late.clockedCells() == writer.clockedCells())
@@ -113,7 +113,7 @@ struct DroppedColumnTests {
         _ = try sync(wide, from: writer)
         #expect(try wide.text("SELECT id, v FROM t") == ["a|2"])
         #expect(try wide.text("SELECT * FROM k ORDER BY y") == ["x|1|1", "x|2|1"])
-        // A node with the old schema, and nobody who has the column: it goes on once its schema does.
+        // A node with the old schema, and no peer that has the column: it continues once its schema is updated.
         let alone = try harness.store(5, schema: Self.wide)
         defer { alone.close() }
         _ = try sync(alone, from: dropper)
@@ -137,7 +137,7 @@ struct DroppedColumnTests {
         try hearsay.expectSound()
     }
 
-    @Test("dropped columns: who joins when all have dropped a column and made it anew gets everything after a while")
+    @Test("dropped columns: a node that joins after all have dropped and recreated a column gets everything after a while")
     func cameBack() throws {
         let harness = StoreHarness("dropped-back")
         let writer = try harness.store(1, schema: Self.wide)
@@ -150,7 +150,7 @@ struct DroppedColumnTests {
         defer { for store in [writer, late] { store.close() } }
         _ = try sync(late, from: writer)
         #expect(try late.text("SELECT * FROM t") == ["b|2|new"])
-        // Somebody might have kept it.
+        // A peer might have kept it.
         harness.clock.nanoseconds += MissingCellTimeouts.timeout / 2
         _ = try sync(late, from: writer)
         #expect(try late.text("SELECT * FROM t") == ["b|2|new"])
@@ -161,7 +161,7 @@ struct DroppedColumnTests {
         for store in [writer, late] { try store.expectSound() }
     }
 
-    @Test("dropped columns: when cells were given up, what is written later waits for whoever has its cells")
+    @Test("dropped columns: when cells were given up, later writes wait for a peer that has their cells")
     func givenUpOnce() throws {
         let harness = StoreHarness("dropped-later")
         let (dropper, keeper, late) = (
@@ -187,7 +187,7 @@ struct DroppedColumnTests {
         for writer in [keeper, newcomer] { _ = try sync(late, from: writer) }
         #expect(try late.text("SELECT * FROM t WHERE id > 'b' ORDER BY id") == ["c|1|there", "d|1|there"])
         #expect(late.waitingVersions == 0)
-        // What was given up and is there after all is mended by an audit: this node never dropped it.
+        // An audit repairs what was given up and exists after all: this node never dropped it.
         #expect(try late.versionsLacking("t", column: "v")[keeper.actor] == IntervalSet(1...1))
         let table = try #require(late.catalog.table(named: "t"))
         let auditor = RowAuditor(clocks: keeper.clocks)
@@ -213,7 +213,7 @@ struct DroppedColumnTests {
         for store in [writer, peer] { try store.expectSound() }
     }
 
-    @Test("dropped columns: a table that comes back without one of its columns keeps nobody's versions waiting")
+    @Test("dropped columns: a table that comes back without one of its columns defers no actor's versions")
     func tableWithoutColumn() throws {
         let harness = StoreHarness("dropped-less")
         let (writer, other) = (try harness.store(1, schema: Self.wide), try harness.store(2, schema: Self.wide))
@@ -245,7 +245,7 @@ struct DroppedColumnTests {
             if let outcome = try? stores[writer].transact(statements) { chunks += outcome.chunks }
             let target = stores[random.below(3)]
             if random.below(2) == 0 {
-                // From the writers, or read back from somebody else, who may have dropped something.
+                // From the writers, or read back from another node, which may have dropped something.
                 var batch = chunks.filter { _ in random.chance(partsPerMillion: 300_000) }
                 random.shuffle(&batch)
                 _ = target.perform(.apply(chunks: batch, empties: []))

@@ -83,7 +83,7 @@ struct ExactValuesTests {
         #expect(try writer.run("UPDATE t SET number = 5").version == nil)
     }
 
-    @Test("exact keys: the function that tells them is not for users")
+    @Test("exact keys: the function that returns them is not for users")
     func refusedFunction() throws {
         let store = try StoreHarness("exact-function").store(schema: "CREATE TABLE t (v REAL, id INTEGER PRIMARY KEY) WITHOUT ROWID")
         defer { store.close() }

@@ -71,13 +71,13 @@ final class FileTests {
         #expect(!FileManager.default.fileExists(atPath: path("link.lock")))
     }
 
-    @Test("file: whoever may only read reads it, also after a clean end")
+    @Test("file: a user with read-only access can read it, also after a clean shutdown")
     func readOnly() async throws {
         #expect(FileManager.default.createFile(atPath: path(), contents: nil, attributes: [.posixPermissions: 0o644]))
         let store = try makeStore()
         try store.run("INSERT INTO i VALUES (1, 'x')")
         store.close()
-        // Rights mean nothing to root, so somebody else reads.
+        // Permissions do not apply to root, so another user reads.
         let isRoot = geteuid() == 0
         try FileManager.default.setAttributes([.posixPermissions: 0o555], ofItemAtPath: directory.path)
         defer { try? FileManager.default.setAttributes([.posixPermissions: 0o755], ofItemAtPath: directory.path) }
@@ -203,7 +203,7 @@ final class FileTests {
         try open().close()
     }
 
-    @Test("file: a commit of somebody who gets past the guards is noticed")
+    @Test("file: a foreign commit that gets past the guards is detected")
     func intruder() throws {
         let store = try makeStore()
         defer { store.close() }
@@ -220,7 +220,7 @@ final class FileTests {
         let store = try makeStore()
         try store.run("INSERT INTO t VALUES ('a', 1, 1), ('b', 2, 2), ('c', 3, 3)")
         try store.connection.execute("PRAGMA foreign_keys = OFF")
-        // What .dump and restore do: rowids are dealt out anew.
+        // What .dump and restore do: rowids are reassigned.
         try store.connection.execute("UPDATE t SET rowid = -rowid")
         try store.connection.execute("UPDATE t SET rowid = rowid + 4")
         #expect(throws: StoreError.self) { try store.run("UPDATE t SET v = 9 WHERE id = 'a'") }
@@ -230,7 +230,7 @@ final class FileTests {
         store.close()
     }
 
-    @Test("file: a full disk takes the transaction back, and the store goes on once there is room")
+    @Test("file: a full disk rolls the transaction back, and the store continues once there is space")
     func full() throws {
         let store = try makeStore()
         defer { store.close() }
@@ -299,7 +299,7 @@ final class FileTests {
         last.finish()
     }
 
-    @Test("file: a log that has become long is cut in steps of 16 MB, each time it begins anew")
+    @Test("file: a long WAL is truncated in steps of 16 MB, each time it restarts")
     func longLog() throws {
         var options = StoreOptions()
         options.leavesCheckpoints = true

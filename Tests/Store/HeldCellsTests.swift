@@ -12,7 +12,7 @@ import Testing
         try store.finishUpkeep()
     }
 
-    /// Everything that the store has, for somebody who has nothing.
+    /// Everything that the store has, for an empty peer.
     private func everything(_ store: Store) throws -> [Chunk] {
         try store.ledger.actors.flatMap { try store.serve([.versions($0, 1...1_000)]).chunks }
     }
@@ -78,7 +78,7 @@ import Testing
         }
     }
 
-    @Test("held: CHECKs stay without force when SQLite compiles the statements anew")
+    @Test("held: CHECKs stay disabled when SQLite recompiles the statements")
     func checksAfterExpiry() throws {
         let harness = StoreHarness("held-expiry")
         let (writer, other) = (
@@ -128,7 +128,7 @@ import Testing
             ])
         third.take(try everything(other))
         #expect(try third.contentFingerprint() == writer.contentFingerprint())
-        // A later value takes its place, whoever writes it.
+        // A later value from any writer replaces it.
         other.take(try writer.run("UPDATE t SET doc = '{\"k\":3}' WHERE id = 'bad doc'").chunks)
         #expect(try other.text("SELECT doc, kind FROM t WHERE id = 'bad doc'") == ["{\"k\":3}|3"])
         writer.take(try other.run("UPDATE t SET s = '{}' WHERE id = 'type'").chunks)
@@ -169,7 +169,7 @@ import Testing
         try third.expectSound()
     }
 
-    @Test("held: what is held of a column goes with it, and comes into nobody's way", arguments: [false, true])
+    @Test("held: the held values of a column are dropped with it, and block nothing", arguments: [false, true])
     func droppedColumn(isFromEarlierVersion: Bool) throws {
         let harness = StoreHarness("held-dropped-\(isFromEarlierVersion)")
         func table(_ columns: String) -> String { "CREATE TABLE t (id INTEGER PRIMARY KEY, a\(columns))" }

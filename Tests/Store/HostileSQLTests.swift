@@ -18,7 +18,7 @@ struct HostileSQLTests {
         } catch { return "\(error)" }
     }
 
-    /// On a connection for which nobody has asked for guards.
+    /// On a connection for which no guards were requested.
     private func answer(_ expression: String, _ value: Value) throws -> String {
         let connection = try Connection.scratch()
         defer { connection.close() }

@@ -60,7 +60,7 @@ import Testing
         try third.expectSound()
     }
 
-    @Test("large versions: a merge gives way to whoever waits to write, shows nothing of itself, and ends all the same", arguments: [1, 2])
+    @Test("large versions: a merge yields to a waiting writer, shows nothing of itself, and still finishes", arguments: [1, 2])
     func givesWay(parts: Int) throws {
         let harness = StoreHarness("large-courtesy-\(parts)")
         let (writer, other) = (
@@ -81,7 +81,7 @@ import Testing
             try other.run("INSERT INTO u VALUES ('\(written)', 0)")
             result = other.perform(operation)
         }
-        // Once for each time that its patience doubled.
+        // Once for each time that its timeout doubled.
         #expect((2...5).contains(written))
         guard case .applied = result else {
             Issue.record("the merge did not end: \(result)")

@@ -4,7 +4,7 @@ import Testing
 
 @testable import PatinaStore
 
-/// Rows that were deleted, forgotten, inserted anew and deleted again, at a node that hears of all that in any order.
+/// Rows that were deleted, forgotten, reinserted and deleted again, at a node that receives all of that in any order.
 @Suite("Deletions after forgotten ones")
 struct LaterDeletionTests {
     private static let hour: Int64 = 3_600_000_000_000
@@ -21,7 +21,7 @@ struct LaterDeletionTests {
         return store
     }
 
-    @Test("tombstones: a row that was deleted last stays away, in whatever order its lives are heard of", arguments: 1...3)
+    @Test("tombstones: a row that was deleted last stays deleted, in whatever order its inserts and deletions arrive", arguments: 1...3)
     func order(lives: Int) throws {
         let harness = StoreHarness("later-deletion-\(lives)")
         harness.clock.nanoseconds = 1_000 * Self.hour
@@ -51,7 +51,7 @@ struct LaterDeletionTests {
         }
     }
 
-    @Test("tombstones: a change of a former life brings no row back that was inserted anew and deleted since", arguments: [true, false])
+    @Test("tombstones: an old change does not resurrect a row that was reinserted and deleted since", arguments: [true, false])
     func formerLife(hasForgotten: Bool) throws {
         let harness = StoreHarness("later-deletion-former-\(hasForgotten)")
         harness.clock.nanoseconds = 1_000 * Self.hour

@@ -59,7 +59,7 @@ struct LogDamageTests {
             #expect(try checkpointer.run().waitingPages > 0)
             for number in 41...43 { try store.run("INSERT INTO t VALUES (\(number), zeroblob(3000))") }
         } else {
-            // The next commit would begin the log anew.
+            // The next commit would restart the WAL.
             #expect(try checkpointer.run().waitingPages == 0)
         }
         return store
@@ -153,7 +153,7 @@ struct LogDamageTests {
         opened.close()
     }
 
-    /// Where a checkpoint was under way, a power loss may have left half of any page that it moved. The others tell.
+    /// Where a checkpoint was under way, a power loss may have left half of any page that it moved. The other pages reveal it.
     @Test(
         "log damage: a copy of the database beside the log of a later day is noticed, also if a transaction that was taken back began it",
         arguments: [(false, false), (true, false), (false, true)])

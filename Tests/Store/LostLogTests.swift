@@ -4,7 +4,7 @@ import Testing
 
 @testable import PatinaStore
 
-/// Logs that somebody deletes, moves, cuts or overwrites under a store, and what is left beside a database.
+/// WALs that are deleted, moved, truncated or overwritten under a store, and what is left beside a database.
 @Suite("Lost log")
 struct LostLogTests {
     enum Harm: CaseIterable {
@@ -40,7 +40,7 @@ struct LostLogTests {
         for row in 1...20 { try store.run("INSERT INTO t VALUES (\(row), randomblob(3000))") }
         let old = try Data(contentsOf: URL(filePath: files.path + "-wal"))
         let checkpointer = try store.makeCheckpointer()
-        // Of what comes now, nothing is moved while somebody reads.
+        // Nothing that is written now is checkpointed while a reader is open.
         let reader = try Plain(files.path)
         if isRead {
             _ = reader.run("BEGIN")
@@ -145,7 +145,7 @@ struct LostLogTests {
         store.lookAfterFile()
         store.close()
         #expect(try files.rights("db.saved-1") == expected)
-        // An earlier release made the files beside it for everybody.
+        // An earlier release made the files beside it accessible to all users.
         #expect(
             FileManager.default.createFile(atPath: files.directory + "/backup.lock", contents: nil, attributes: [.posixPermissions: 0o666]))
         try files.open("backup").close()
@@ -176,7 +176,7 @@ struct LostLogTests {
         #expect(plain.run("PRAGMA integrity_check") == "ok\n")
     }
 
-    @Test("upkeep: a step over large rows ends after some megabytes, and to delete writes no zeros")
+    @Test("schema work: a step over large rows ends after some megabytes, and deleting writes no zeros")
     func largeRows() throws {
         let files = try DatabaseFolder()
         let store = try files.makeStore()
@@ -194,7 +194,7 @@ struct LostLogTests {
         #expect((1...2 * 1_024 + 64).contains(most), "\(most) pages in one step")
     }
 
-    @Test("lost log: one that is deleted after a kill is told, one that another program moved is not (runs that ended well before it)")
+    @Test("lost log: one that is deleted after a kill is reported, one that another program moved is not (runs that ended well before it)")
     func told() throws {
         for runs in 0...2 {
             let files = try DatabaseFolder()
@@ -212,7 +212,7 @@ struct LostLogTests {
             let after = try deleted.open()
             defer { after.close() }
             #expect(after.notes.count == 1 && after.notes[0].contains("write-ahead log was deleted"), "\(runs): \(after.notes)")
-            // Whoever opens it last moves the log.
+            // The last connection checkpoints the WAL.
             #expect(try Plain(moved.path).run("SELECT 1 FROM t WHERE v = 1") == "")
             let whole = try moved.open()
             defer { whole.close() }

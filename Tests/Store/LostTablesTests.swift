@@ -16,7 +16,7 @@ struct LostTablesTests {
     ]
 
     @Test(
-        "lost tables: what another program does to a table is mended with the schema (statement, agent running)",
+        "lost tables: what another program does to a table is repaired with the schema (statement, agent running)",
         arguments: ["DROP TABLE t", "ALTER TABLE t RENAME TO x", "DROP TABLE r", "ALTER TABLE r RENAME TO x"], [true, false])
     func lost(statement: String, isRunning: Bool) throws {
         let files = try DatabaseFolder()
@@ -49,7 +49,7 @@ struct LostTablesTests {
         #expect(again.isEmpty && again.notes.isEmpty)
     }
 
-    @Test("lost tables: a trigger that another program has made on a replicated table is told at the next start")
+    @Test("lost tables: a trigger that another program created on a replicated table is reported at the next start")
     func triggers() throws {
         let files = try DatabaseFolder()
         try files.makeStore().close()

@@ -11,7 +11,7 @@ struct MadeUpKeysTests {
         CREATE TABLE source (id TEXT NOT NULL PRIMARY KEY, n)
         """
 
-    /// Two stores that insert at the same moment, without having heard of each other, and then tell each other.
+    /// Two stores that insert at the same moment, without having heard of each other, and then exchange their changes.
     private func insertAtOnce(_ name: String, _ statements: [Statement], rows: Int, table: String = "t") throws {
         let harness = StoreHarness("made-up-\(name)")
         let (first, second) = (try harness.store(1, schema: Self.schema), try harness.store(2, schema: Self.schema))

@@ -8,7 +8,7 @@ import Testing
 
     private func plan() -> MaintenancePlan { MaintenancePlan(MaintenanceConfiguration(), now: start) }
 
-    @Test("maintenance plan: tombstones and failed upkeep have intervals of their own")
+    @Test("maintenance plan: tombstones and failed schema work have their own intervals")
     func ownIntervals() {
         var configuration = MaintenanceConfiguration()
         (configuration.tombstoneInterval, configuration.retryInterval) = (.seconds(2), .seconds(1))
@@ -58,7 +58,7 @@ import Testing
         #expect(step4 == .task(.clocks))
     }
 
-    @Test("maintenance plan: a pass that has more goes on at once when nobody waits, and now and then when somebody does")
+    @Test("maintenance plan: an unfinished pass continues at once when no writer waits, and now and then when one does")
     func more() {
         var plan = plan()
         let now = start + .seconds(60)
@@ -85,7 +85,7 @@ import Testing
         #expect(step9 == nil)
     }
 
-    @Test("maintenance plan: upkeep that failed is not tried all the time, however often it is asked for")
+    @Test("maintenance plan: failed schema work is not retried constantly, however often it is requested")
     func failedUpkeep() {
         var plan = plan()
         plan.needsUpkeep()
@@ -105,7 +105,7 @@ import Testing
         var log = LogGrowth()
         let asked = (1...3_000).filter { log.needsCheckpoint(pages: $0) }
         #expect(asked == Array(stride(from: 1_024, through: 3_000, by: 256)))
-        // It began anew.
+        // It restarted.
         #expect((1...1_100).filter { log.needsCheckpoint(pages: $0) } == [1_024])
         // And again, with commits of which each is long.
         #expect([9_000, 2_000, 4_000].filter { log.needsCheckpoint(pages: $0) } == [9_000, 2_000, 4_000])

@@ -137,7 +137,7 @@ struct MaintenanceTests {
     }
 
     @Test(
-        "tombstones: after a collection rows are inserted anew on nodes that have collected and on nodes that have not"
+        "tombstones: after a collection rows are reinserted on nodes that have collected and on nodes that have not"
     )
     func insertedAnew() throws {
         let harness = harness("maintenance-anew")
@@ -162,7 +162,7 @@ struct MaintenanceTests {
         try two.expectSound()
     }
 
-    @Test("tombstones: a deletion that arrives long after its row was inserted anew has no force")
+    @Test("tombstones: a deletion that arrives long after its row was reinserted has no effect")
     func lateDeletion() throws {
         let harness = harness("maintenance-late-deletion")
         let (one, two, three) = (try store(harness, 1), try store(harness, 2), try store(harness, 3))
@@ -196,7 +196,7 @@ struct MaintenanceTests {
             one.close()
             two.close()
         }
-        // Node 2 inserts the same row, and is cut off before anybody hears of it.
+        // Node 2 inserts the same row, and is cut off before any peer receives it.
         let late = try two.run("INSERT INTO t VALUES ('a', 9, 9)", "INSERT INTO t VALUES ('own', 9, 9)")
             .chunks
         try one.run("INSERT INTO t VALUES ('a', 1, 1)")
@@ -244,7 +244,7 @@ struct MaintenanceTests {
                 try away.run("UPDATE t SET v = 5 WHERE id = 'b'", "INSERT INTO t VALUES ('c', 1, 1)").chunks
             ) == [])
         #expect(try one.text("SELECT id, v FROM t ORDER BY id") == ["b|5", "c|1"])
-        // When somebody still has the deletion, the node learns of it, and what it did to the row comes to nothing.
+        // When a peer still has the deletion, the node learns of it, and its changes to the row have no effect.
         away.take(try two.serve([.versions(one.actor, 2...2)]).chunks)
         #expect(try away.text("SELECT id FROM t ORDER BY id") == ["b", "c"])
         let left = try away.serve([.versions(away.actor, 1...1)])
@@ -327,7 +327,7 @@ struct MaintenanceTests {
             plain.clock.nanoseconds = harness.clock.nanoseconds
             let writer = random.below(3 as Int)
             let key = "k\(random.below(6 as Int))"
-            // Nobody fights for a row: whether one exists may then not depend on who collects when.
+            // No writes conflict, so whether a row exists must not depend on which node collects when.
             guard key.utf8.last.map({ Int($0 - 48) % 3 }) == writer else { continue }
             let sql =
                 switch random.below(3 as Int) {
@@ -454,7 +454,7 @@ struct MaintenanceTests {
     }
 
     @Test(
-        "checkpoint: the log is moved beside the writer, begins anew, and a reader holds it back only as long as it reads"
+        "checkpoint: the WAL is checkpointed beside the writer, restarts, and a reader holds it back only while it reads"
     )
     func checkpoint() throws {
         let directory = FileManager.default.temporaryDirectory.appendingPathComponent(
@@ -471,7 +471,7 @@ struct MaintenanceTests {
         for number in 1...1_200 {
             try store.run("INSERT INTO t VALUES ('k\(number)', 1, zeroblob(2000))")
         }
-        // Nobody moves the pages by the way.
+        // No automatic checkpoint moves the pages.
         #expect(store.logPages > 1_200)
         let reader = try Connection(.file(path), readOnly: true, userStatementLimit: 0)
         try reader.execute("BEGIN")

@@ -59,7 +59,7 @@ import Testing
         #expect(try store.connection.integer("SELECT total_changes()") == before + 1)
     }
 
-    @Test("members table: nobody is alive in it whom this run has not heard of")
+    @Test("members table: it shows no member as alive that this run has not heard of")
     func restart() throws {
         let harness = StoreHarness("members-restart")
         let anchor = try MemoryAnchor(name: "members-restart-1")

@@ -24,7 +24,7 @@ struct MixedSchemaTests {
     }
 
     @Test(
-        "mixed schemas: a row inserted anew by a node without the column holds its default, in whatever order its deletion comes",
+        "mixed schemas: a row reinserted by a node without the column holds its default, in whatever order its deletion arrives",
         arguments: 0..<3)
     func insertedAnew(form: Int) throws {
         let harness = StoreHarness("mixed-anew-\(form)")

@@ -4,7 +4,8 @@ import Testing
 @testable import PatinaStore
 
 /// Goal: the chunk of a transaction that wrote a single cell, which is made in a way of its own, is the chunk that any other way makes.
-/// Method: it is compared byte by byte with what the version is served as, for every type of value, two lives of the row, and each column.
+/// Method: it is compared byte by byte with what the version is served as, for every type of value, two incarnations of the row, and each
+/// column.
 @Suite("OneCellChunk")
 struct OneCellChunkTests {
     private static let schema = """

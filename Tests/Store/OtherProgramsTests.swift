@@ -22,7 +22,7 @@ struct OtherProgramsTests {
         try again.expectSound()
     }
 
-    @Test("other programs: the log goes on after a checkpoint, somebody else moves the rest, and the agent is killed", arguments: work)
+    @Test("other programs: the WAL continues after a checkpoint, another process checkpoints the rest, and the agent is killed", arguments: work)
     func rest(of work: String) throws {
         let files = try DatabaseFolder()
         let store = try files.makeStore()
@@ -30,7 +30,7 @@ struct OtherProgramsTests {
         for number in 1...40 { try store.run("INSERT INTO t VALUES (\(number), randomblob(3000))") }
         let checkpointer = try store.makeCheckpointer()
         defer { checkpointer.close() }
-        // A reader of the newest rows lets all be moved, and keeps the log from beginning anew.
+        // A reader of the newest rows lets everything be checkpointed, and keeps the WAL from restarting.
         let reader = try Plain(files.path)
         _ = reader.run("BEGIN")
         #expect(reader.run("SELECT count(*) FROM t") == "40\n")

@@ -4,7 +4,7 @@ import Testing
 
 @testable import PatinaStore
 
-/// Database files that somebody writes to past SQLite, or has by two names, while a store is open.
+/// Database files that are written to without SQLite, or have two names, while a store is open.
 @Suite("Overwritten file")
 final class OverwrittenFileTests {
     private let directory: URL
@@ -37,7 +37,7 @@ final class OverwrittenFileTests {
         for row in rows { try store.run("INSERT INTO i VALUES (\(row), hex(randomblob(1500)))") }
     }
 
-    @Test("the log's index: tells which frames hold a page as the log does, in its first region and behind it")
+    @Test("WAL index: finds the frames that hold a page as the WAL does, in its first region and after it")
     func framesOfPages() throws {
         let store = try makeStore()
         defer { store.close() }

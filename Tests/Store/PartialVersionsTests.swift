@@ -23,7 +23,7 @@ struct PartialVersionsTests {
         return refused.map(\.id)
     }
 
-    @Test("partial versions: over the bound none begins, and it is taken once there is room")
+    @Test("partial versions: none begins beyond the limit, and it is accepted once there is space")
     func bound() throws {
         let harness = StoreHarness("partial-bound")
         let versions = try versions(harness, 3)
@@ -38,9 +38,9 @@ struct PartialVersionsTests {
         #expect(refused(reader, Array(dead[..<5])) == [])
         #expect(refused(reader, [late[0]]) == [late[0].id])
         #expect(reader.ledger[late[0].id.actor]?.partials[2] == nil)
-        // What is whole needs no room.
+        // A complete version needs no buffer space.
         #expect(refused(reader, small) == [])
-        // What has begun goes on, and makes room.
+        // A version that has begun continues, and frees space.
         #expect(refused(reader, Array(dead[5...])) == [])
         #expect(refused(reader, [late[0]]) == [])
         #expect(refused(reader, Array(late[1...])) == [])

@@ -43,7 +43,7 @@ struct PauseTests {
         }
     }
 
-    @Test("pause: a node tells it from a resumption and from other writes, also when it replaces an earlier one")
+    @Test("pause: a node distinguishes it from a resumption and from other writes, also when it replaces an earlier one")
     func known() throws {
         let harness = StoreHarness("pause-known")
         let (store, _, _) = try stores(harness)
@@ -101,7 +101,7 @@ struct PauseTests {
         #expect(try reader.text("SELECT * FROM t") == origin.text("SELECT * FROM t"))
     }
 
-    @Test("pause: what was overwritten is never written, also when the mend comes a moment behind the resumption")
+    @Test("pause: what was overwritten is never written, also when the fix arrives a moment after the resumption")
     func poisonUnseen() throws {
         let harness = StoreHarness("pause-unseen")
         let (origin, reader, third) = try stores(harness)
@@ -142,7 +142,7 @@ struct PauseTests {
         try reader.expectSound()
     }
 
-    @Test("pause: what a twin writes again has pauses and rows in versions of their own")
+    @Test("pause: what a clone reissues has pauses and rows in versions of their own")
     func reissued() throws {
         let harness = StoreHarness("pause-reissued")
         let (origin, newcomer, _) = try stores(harness)
@@ -153,7 +153,7 @@ struct PauseTests {
         #expect(try newcomer.isPausing && newcomer.text("SELECT v FROM u") == ["free"])
     }
 
-    @Test("pause: beyond the bounds sync is told when to ask, and what waits is merged behind what it brings", arguments: [true, false])
+    @Test("pause: beyond the limits sync learns when to ask, and deferred versions are merged after what it brings", arguments: [true, false])
     func bounds(isBrought: Bool) throws {
         let harness = StoreHarness("pause-bounds-\(isBrought)")
         let origin = try harness.store(1, schema: Self.schema)
@@ -269,7 +269,7 @@ struct PauseTests {
         }
     }
 
-    @Test("pause: one that a former build has kept for a schema to come is obeyed after the upgrade")
+    @Test("pause: one that an older release deferred for a later schema is obeyed after the upgrade")
     func upgrade() throws {
         let harness = StoreHarness("pause-upgrade")
         let origin = try harness.store(1, schema: Self.schema)

@@ -17,7 +17,7 @@ extension StoreReader {
         try rows(sql, parameters).map { $0.map(text(of:)).joined(separator: "|") }
     }
 
-    /// What `crsql_changes` has, as `Store.clockedCells` tells it.
+    /// The contents of `crsql_changes`, as `Store.clockedCells` reports them.
     func changes(_ condition: String = "1", _ parameters: [Value] = []) throws -> [ClockedCell] {
         let columns = "\"table\", lower(hex(pk)), cid, val, col_version, db_version, lower(hex(site_id)), cl, seq, ts"
         return try rows("SELECT \(columns) FROM crsql_changes WHERE \(condition)", parameters).map { row in
@@ -265,7 +265,7 @@ struct QueryTablesTests {
     }
 
     @Test(
-        "reserved names: transactions do not write the tables, and are told why",
+        "reserved names: transactions cannot write the tables, and the error says why",
         arguments: [
             "INSERT OR REPLACE INTO __corro_state (key, value) VALUES ('a', 1)", "DELETE FROM crsql_changes",
             "UPDATE crsql_db_versions SET db_version = 9", "INSERT INTO kv (id) SELECT db_version FROM crsql_db_versions",

@@ -3,7 +3,7 @@ import Testing
 
 @testable import PatinaStore
 
-/// Somebody ran VACUUM, or restored a dump, and the rows of tables without INTEGER PRIMARY KEY have other rowids.
+/// After a VACUUM or the restore of a dump, the rows of tables without INTEGER PRIMARY KEY have other rowids.
 @Suite struct RenumberedRowsTests {
     private static let schema = "CREATE TABLE t (id TEXT NOT NULL PRIMARY KEY, v, w); CREATE TABLE i (id INTEGER PRIMARY KEY, v)"
 

@@ -1,5 +1,5 @@
 // Goal: a transaction that is sent again under its key is run once, whatever happened in between.
-// Method: stores in memory and in files; the same transaction comes again, alone and beside others, after a restart, and in a copy.
+// Method: stores in memory and in files; the same transaction is repeated, alone and beside others, after a restart, and in a snapshot.
 
 import Foundation
 import PatinaProtocol
@@ -66,7 +66,7 @@ import Testing
         try store.expectSound()
     }
 
-    @Test("request key: it is known after a restart, not in the copy that another node gets, and not after a day")
+    @Test("request key: it is known after a restart, not in the snapshot that another node gets, and not after a day")
     func kept() throws {
         let folder = FileManager.default.temporaryDirectory.appending(path: "patina-requests-\(UUID().uuidString)")
         try FileManager.default.createDirectory(at: folder, withIntermediateDirectories: true)

@@ -82,7 +82,7 @@ struct ReservationTests {
         _ = try store.applySchema([SchemaFile(path: "s", text: schema)])
         #expect(try store.run("INSERT INTO t VALUES (1, 1)").version == 1)
         #expect(store.replica.numbers.reserved == VersionReservation.block)
-        // What the same actor wrote in another life, as a peer has it.
+        // What the same actor wrote in another process run, as a peer has it.
         let former = try harness.store(1, schema: schema)
         defer { former.close() }
         for number in 0..<5_000 { try former.run("INSERT OR REPLACE INTO t VALUES (\(number % 3 + 10), \(number))") }
@@ -97,7 +97,7 @@ struct ReservationTests {
         try store.expectSound()
     }
 
-    @Test("check: a file is judged without being written, and damage of each kind is a line")
+    @Test("check: a file is verified without being written, and each kind of damage gives a line")
     func check() throws {
         let directory = FileManager.default.temporaryDirectory.appendingPathComponent("patina-check-\(UUID().uuidString)")
         try FileManager.default.createDirectory(at: directory, withIntermediateDirectories: true)

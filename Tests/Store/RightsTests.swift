@@ -187,7 +187,7 @@ final class RightsTests {
         #expect(ask("SELECT * FROM unnest").hasPrefix("forbidden: no such table: unnest"))
     }
 
-    @Test("rights: counters of the connection and keys that are made up tell nothing of others")
+    @Test("rights: connection counters and generated keys reveal nothing about others")
     func counters() throws {
         #expect(run("INSERT INTO mine (v) VALUES ('made')") == "")
         try store.run("INSERT INTO secret (v) VALUES ('a'), ('b'), ('c')")

@@ -24,7 +24,7 @@ struct SQLiteHabitsTests {
         #expect(try SQLiteProbe.run() == SQLiteProbe.run())
     }
 
-    @Test("both known numberings of the preupdate hook are told apart")
+    @Test("both known numberings of the preupdate hook are distinguished")
     func numberings() throws {
         var trial = try SQLiteProbe.run()
         let row: [Value] = [.integer(11), .null, .real(3), .integer(SQLiteProbe.number), .null]

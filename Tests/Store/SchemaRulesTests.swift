@@ -1,5 +1,5 @@
 // Goal: every schema file is accepted and right, or refused with everything that is wrong and with statements that are accepted.
-// Method: one small file for each rule. Each rewritten file is judged again, and has to be accepted.
+// Method: one small file for each rule. Each rewritten file is validated again, and has to be accepted.
 
 import PatinaProtocol
 import Testing
@@ -243,7 +243,7 @@ struct SchemaRulesTests {
     }
 
     @Test(
-        "schema rules: what SQLite does not understand is refused with its words, and mended by nobody",
+        "schema rules: what SQLite cannot parse is refused with its message, and is not repaired",
         arguments: [
             ("CREATE TABL t (id INTEGER PRIMARY KEY)", 1, "near \"TABL\": syntax error"),
             ("CREATE TABLE t (id INTEGER PRIMARY KEY,\n v,\n v)", 1, "duplicate column name: v"),

@@ -21,7 +21,7 @@ struct ServeTests {
         #expect(answer.remaining.isEmpty)
         let first = try ChangesetCodec.decode(answer.chunks[2].body)
         #expect(first.tables == [.init(name: "t", columns: ["w"])])
-        // Nobody known, nothing asked, versions beyond the head: nothing.
+        // An unknown actor, an empty request, versions beyond the head: nothing.
         let nothing = try store.serve([
             .versions(harness.actor(8), 1...9), .versions(store.actor, 50...60), .sequences(store.actor, version: 99, IntervalSet(0...5)),
         ])

@@ -13,7 +13,7 @@ import Testing
 struct SpilledPagesTests {
     private static let numbers = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 400)"
 
-    /// A connection as the writing one is, with room for ten pages and a table of some hundred.
+    /// A connection like the writing one, with a cache of ten pages and a table of some hundred.
     private func open(_ location: StoreLocation, coalescesWALWrites: Bool) throws -> Connection {
         let connection = try Connection(location, readOnly: false, userStatementLimit: 0, coalescesWALWrites: coalescesWALWrites)
         for setting in ["journal_mode = WAL", "wal_autocheckpoint = 0", "temp_store = MEMORY", "cache_size = 10", "cache_spill = ON"] {
@@ -60,7 +60,7 @@ struct SpilledPagesTests {
         try connection.execute("BEGIN IMMEDIATE")
         try connection.execute("UPDATE t SET n = 1 WHERE id <= 200")
         #expect(spilledPages(connection) > 15)
-        // Reading needs no room.
+        // Reading needs no free space.
         disk.faults.capacity = 0
         #expect(try connection.integer("SELECT sum(n) FROM t") == 200)
         disk.faults.capacity = nil
@@ -81,7 +81,7 @@ struct SpilledPagesTests {
         #expect(try again.integer("SELECT count(*) FROM pragma_integrity_check WHERE integrity_check = 'ok'") == 1)
     }
 
-    @Test("spilled pages: a merge that finds the disk full says so, and is done once there is room")
+    @Test("spilled pages: a merge that finds the disk full reports it, and succeeds once there is space")
     func fullDiskInMerge() throws {
         let disk = SimulatedDisk(random: Random(seed: 1)) { 1_780_000_000_000_000_000 }
         var options = StoreOptions()

@@ -57,7 +57,7 @@ extension Store {
         return (chunks, empties, remaining)
     }
 
-    /// Does everything that there is for `upkeep`; returns what it told.
+    /// Runs all pending schema work and returns its results.
     @discardableResult
     func finishUpkeep() throws -> [LedgerChange] {
         var changes: [LedgerChange] = []

@@ -92,7 +92,7 @@ struct StoreTemplateTests {
         try third.expectSound()
     }
 
-    @Test("template: a copy that is its store's alone is so until somebody wants to read beside it; then both go on")
+    @Test("template: a copy is private to its store until a reader is requested; then both continue")
     func readBeside() throws {
         let template = try template()
         var alone = options(1, template)
@@ -102,7 +102,7 @@ struct StoreTemplateTests {
         let store = try Store(.memory(name: "template-beside"), options: alone)
         defer { store.close() }
         try store.run("INSERT INTO t (id, w) VALUES (1, 2)")
-        // Nobody else gets in.
+        // No other connection gets in.
         #expect(throws: StoreError.self) {
             let stranger = try StoreReader(.memory(name: "template-beside"), options: options(1, template))
             _ = try stranger.prepare(Statement("SELECT w FROM t")).next()
@@ -166,7 +166,7 @@ struct StoreTemplateTests {
         #expect(throws: StoreError.self) { try StoreTemplate([SchemaFile(path: "schema.sql", text: "CREATE TABLE t (id)")]) }
     }
 
-    @Test("template: tables have guards unless the options say that nobody else can write")
+    @Test("template: tables have guards unless the options say that there is no other writer")
     func guards() throws {
         var guarded = options(1, nil)
         guarded.guardsTables = true

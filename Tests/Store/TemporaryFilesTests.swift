@@ -33,7 +33,7 @@ import Testing
         }
     }
 
-    @Test("temporary files: a sort takes room for them while it lasts")
+    @Test("temporary files: a sort uses space for them while it lasts")
     func room() throws {
         try withReader { reader in
             try QueryMemory.counted { () throws in

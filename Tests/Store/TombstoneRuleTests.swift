@@ -137,7 +137,7 @@ struct TombstoneRuleTests {
         // Nothing is left of the insertion when sync brings the row.
         _ = try plain[1].run("INSERT INTO short VALUES ('tmp-9', 1)")
         #expect(try refusals(cluster[0], plain[1].run("UPDATE short SET v = 2").chunks) == [])
-        // The next start does not begin the time anew.
+        // The next start does not restart the retention period.
         cluster.wait(hours: 11)
         cluster[0].tombstones.openedAt = cluster.harness.clock.nanoseconds
         // The insertion is missing: the first pass takes the store for one that catches up, the second sees that the gap stays.
@@ -217,13 +217,13 @@ struct TombstoneRuleTests {
         try cluster.write(0, "INSERT INTO kept VALUES ('other', 1)")
         cluster.wait(hours: 11)
         #expect(try collect(cluster[0])[0] == left)
-        // One has forgotten and one has not: both take the rows anew.
+        // One has forgotten and one has not: both accept the rows again.
         try cluster.write(0, "INSERT INTO short VALUES ('tmp-1', 2), ('other', 2)")
         for store in cluster.stores { #expect(try store.text("SELECT id, v FROM short ORDER BY id") == ["other|2", "tmp-1|2"]) }
     }
 
     @Test(
-        "tombstone rules: one that cannot be followed is told, and the others are followed (table, filter)",
+        "tombstone rules: one that cannot be applied is reported, and the others are applied (table, filter)",
         arguments: [
             ("short", "v = 1", "no such column: v"), ("short", "id LIKE", "syntax error"), ("nothing", "1", "there is no such table"),
             ("short", "(WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) SELECT max(i) FROM n)", "SQLite instructions"),

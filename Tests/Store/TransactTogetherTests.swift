@@ -41,7 +41,7 @@ struct TransactTogetherTests {
         try other.expectSound()
     }
 
-    /// Whoever stops a transaction does so until it is told of the end: what is done to recover must not be stopped.
+    /// The caller keeps interrupting a transaction until it is notified of the end, and the recovery must not be interrupted.
     @Test("together: a transaction that fails has ended before it is taken back")
     func endsBeforeRecovery() throws {
         let harness = StoreHarness("together-end")

@@ -27,7 +27,7 @@ struct UnfittingRowsTests {
         Change(
             before: table + " STRICT", after: table.replacing("doc TEXT", with: "doc INT") + " STRICT", value: "no number",
             reason: "cannot store TEXT value in INT column t.doc",
-            // Refused for its type alone, before anybody looks at a row.
+            // Refused for its type alone, before any row is read.
             refusal: "t.sql:1: won't change column"),
         Change(
             before: table, after: table.replacing("n INTEGER", with: "n INTEGER, kind AS (json_extract(doc, '$.kind')) STORED"),
@@ -71,7 +71,7 @@ struct UnfittingRowsTests {
         #expect(try early.text("SELECT id, quote(doc), n FROM t ORDER BY id") == rows)
         #expect(try late.text("SELECT reason FROM __patina_unapplied") == [change.reason])
         #expect(try late.contentFingerprint() == early.contentFingerprint())
-        // What was written is still there for whoever takes it.
+        // What was written is still there for a peer that accepts it.
         _ = try late.applySchema(files(change.before), allowDestructive: true)
         try late.finishUpkeep()
         #expect(try late.text("SELECT doc FROM t WHERE id = 'bad'") == [change.value])

@@ -1,5 +1,5 @@
 // Goal: wherever generated columns stand, and whatever the key is, what is written arrives, and only what changed is sent.
-// Method: the same statements on tables of many forms; a second store merges the chunks, and a feed tells rows as they are.
+// Method: the same statements on tables of many forms; a second store merges the chunks, and a feed reports rows as they are.
 
 import PatinaProtocol
 import Synchronization
@@ -45,7 +45,7 @@ import Testing
         return store
     }
 
-    @Test("virtual columns: each statement does the same at a peer, and a feed tells the rows as they are", arguments: tables.indices)
+    @Test("virtual columns: each statement does the same at a peer, and a feed reports the rows as they are", arguments: tables.indices)
     func everyForm(number: Int) throws {
         // STRICT and ANY take everything; so do the others.
         let schema = Self.tables[number]
@@ -92,7 +92,7 @@ import Testing
         }
     }
 
-    @Test("virtual columns: a default that is another one each time takes the place of no NULL that nobody could send")
+    @Test("virtual columns: a non-deterministic default does not replace a NULL that could not be sent")
     func madeUpDefault() throws {
         let harness = StoreHarness("virtual-default")
         let schema = "CREATE TABLE t (g AS (1), id INTEGER PRIMARY KEY, n TEXT NOT NULL DEFAULT (hex(randomblob(8))), m)"

@@ -47,7 +47,7 @@ struct WriteLogTests {
         try store.expectSound()
     }
 
-    @Test("log of writes: administrators read it, and nobody writes it")
+    @Test("log of writes: administrators can read it, and no client can write it")
     func readers() throws {
         let store = try open()
         defer { store.close() }

@@ -2,7 +2,7 @@ import Foundation
 
 /// A fresh directory that is removed at the end.
 public func withTemporaryDirectory<Result>(_ body: (_ path: String) async throws -> Result) async throws -> Result {
-    // Short: socket paths have little room.
+    // Short, because the length of socket paths is limited.
     let path = "/tmp/patina-\(UInt32.random(in: 0...UInt32.max))"
     try FileManager.default.createDirectory(atPath: path, withIntermediateDirectories: false)
     defer { try? FileManager.default.removeItem(atPath: path) }

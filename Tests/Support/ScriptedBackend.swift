@@ -6,7 +6,7 @@ import Synchronization
 
 /// A node of closures: small, in memory, and answering what a test wants.
 ///
-/// Unless told otherwise it accepts every transaction, and answers a query with one row: the values of its parameters.
+/// By default it accepts every transaction, and answers a query with one row: the values of its parameters.
 public struct ScriptedBackend: NodeAccess, SQLAccess {
     public var actor = ActorID(high: 0x1122_3344_5566_7788, low: 0x99AA_BBCC_DDEE_FF00)
     public var gossipAddress = Address(ipv4: 0x7F00_0001, port: 4_001)

@@ -1,10 +1,10 @@
 import PatinaIO
 import Synchronization
 
-/// A door that tasks wait at until it is opened. Gives up waiting when the task is cancelled.
+/// A gate that tasks wait at until it is opened. A cancelled task stops waiting.
 public final class Gate: Sendable {
     private let opened = OneShot<Void>()
-    /// How many tasks have come to the door.
+    /// How many tasks have reached the gate.
     public let arrivals = Mutex(0)
 
     public init() {}
@@ -17,7 +17,7 @@ public final class Gate: Sendable {
     }
 }
 
-/// Waits until something holds, for at most ten seconds; tells whether it does.
+/// Waits until a condition holds, for at most ten seconds, and returns whether it does.
 public func eventually(_ condition: @Sendable () -> Bool) async -> Bool {
     for _ in 0..<2_000 {
         if condition() { return true }

@@ -1,4 +1,4 @@
-// Goal: a template that takes a cell for a value of the language is told what to write, and goes on where it always did.
+// Goal: a template that mistakes a cell for a script value gets advice on what to write, and what worked before still works.
 
 import PatinaIO
 import PatinaProtocol

@@ -75,7 +75,7 @@ import Testing
             #expect(try isWrittenAgain())
             try Files.remove("\(folder)/2/out")
             #expect(try isWrittenAgain())
-            // As a release that was unpacked anew, with the file of another day.
+            // Like a release that was unpacked again, with the file of another day.
             #expect(rename("\(folder)/2", "\(folder)/old") == 0)
             try Files.makeDirectory("\(folder)/2")
             try Files.write(Array("changed".utf8), to: "\(folder)/2/out")
@@ -88,7 +88,7 @@ import Testing
         }
     }
 
-    @Test("template destination: what somebody edits stays, also while its command fails, until there is another text or it is overruled")
+    @Test("template destination: a manual edit stays, also while its command fails, until there is another text or it is overruled")
     func edited() throws {
         try withFolder { folder in
             let path = "\(folder)/out"
@@ -142,7 +142,7 @@ import Testing
     @Test("template destination: a terminal is written to and stays one")
     func device() throws {
         try withFolder { folder in
-            // Without its other side a terminal forgets what nobody has read.
+            // Without its other side a terminal discards unread output.
             var (terminal, side): (CInt, CInt) = (-1, -1)
             try #require(openpty(&terminal, &side, nil, nil, nil) == 0)
             defer {

@@ -1,4 +1,4 @@
-// Goal: text around tags comes out as it stands in the file, and mistakes are told with their place there.
+// Goal: text around tags comes out as it is in the file, and errors are reported with their position.
 // Method: small templates rendered without a database; each rule of whitespace, each tag, each way to forget an end.
 
 import PatinaRhai
@@ -27,14 +27,14 @@ import Testing
         ])
     func rendered(template: String, text: String) throws { #expect(try render(template) == text) }
 
-    @Test("template text: tags that are never closed are told with their place")
+    @Test("template text: unclosed tags are reported with their position")
     func unclosed() throws {
         #expect(try ScriptProgram("a\n b <% let x = 1;", .template).unclosedTags == [ScriptPosition(line: 2, column: 4)])
         #expect(try ScriptProgram("a <%= 1 %> %>", .template).unclosedTags == [])
     }
 
     @Test(
-        "template text: mistakes are told where they are in the template",
+        "template text: errors are reported with their position in the template",
         arguments: [
             ("one\n<%= missing %>", 2, 5, "Variable not found: missing"), ("<% let x = 1 %>text", 1, 16, "Expecting ';'"),
             ("a\n\n<% // hidden %>\nb", 3, 4, "hides the end of its tag"), ("<%= 1; %>", 1, 6, "Expecting '%>'"),

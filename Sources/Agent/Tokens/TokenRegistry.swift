@@ -13,7 +13,7 @@ final class TokenRegistry: TokenSource {
         /// The cached verification result for the one token that matches the salt; nil until that token is presented.
         let verdict: Mutex<Bool?>
 
-        /// - Parameter previous: the previous entry of this name. Its open streams continue unless the secret changed or a right was removed.
+        /// - Parameter previous: the old entry of this name. Its open streams continue unless the secret changed or a right was removed.
         init(_ token: NamedToken, after previous: Entry?) {
             let same = previous?.token.verifier == token.verifier ? previous : nil
             let lease = same.flatMap { token.rights.covers($0.token.rights) ? $0.lease : nil } ?? TokenLease()

@@ -43,7 +43,9 @@ final class AgentPool: Sendable {
         inDoubtKeys.withLock { inDoubtKeys in
             inDoubtKeys.count += 1
             inDoubtKeys.keys[key] = isInDoubt ? inDoubtKeys.count : nil
-            guard inDoubtKeys.keys.count > Self.maximumInDoubtKeys, let oldest = inDoubtKeys.keys.min(by: { $0.value < $1.value }) else { return }
+            guard inDoubtKeys.keys.count > Self.maximumInDoubtKeys, let oldest = inDoubtKeys.keys.min(by: { $0.value < $1.value }) else {
+                return
+            }
             inDoubtKeys.keys[oldest.key] = nil
         }
     }

@@ -118,7 +118,8 @@ struct LiveRun: Sendable {
         await fleet.stop(gracefully: true)
         _ = relay.stop()
         return Evidence(
-            plan: plan, files: files, zero: zero, relay: relayed, processEvents: await fleet.processEvents, incidents: await fleet.incidents,
+            plan: plan, files: files, zero: zero, relay: relayed, processEvents: await fleet.processEvents,
+            incidents: await fleet.incidents,
             workload: workload.results, rules: rules.board, tables: tables, verification: verified(files, except: broken),
             faultLateness: lateness,
             busyShare: busy)

@@ -95,7 +95,9 @@ extension Membership {
                 let known = members[place].precedence
                 if !known.state.isPresent, claim.state.isPresent, known > claim.precedence { gone.append(place) }
                 if known.state.isPresent, claim.state == .down {
-                    if questioned < Self.questionedLimit, question(claim, at: place, by: peer.actor, now: now, into: &outputs) { questioned += 1 }
+                    if questioned < Self.questionedLimit, question(claim, at: place, by: peer.actor, now: now, into: &outputs) {
+                        questioned += 1
+                    }
                     continue
                 }
             }

@@ -27,7 +27,8 @@ struct CloneResolver {
 
     private mutating func ask(_ resolution: CloneResolution) -> CloneResolution? {
         let isCovered = asked.contains { known in
-            known.copy == resolution.copy && known.floor <= resolution.floor && (known.step == .giveUpIdentity || resolution.step == .renumber)
+            known.copy == resolution.copy && known.floor <= resolution.floor
+                && (known.step == .giveUpIdentity || resolution.step == .renumber)
         }
         guard !isCovered else { return nil }
         if asked.count == Self.limit { asked.removeFirst() }

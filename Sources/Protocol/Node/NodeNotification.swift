@@ -45,7 +45,9 @@ extension Node {
     private mutating func appendCloneResolutions(into effects: inout Effects) {
         if let twin = membership.twin, let life = configuration.attributes.life {
             let own = MemberRecord(actor: configuration.actor, address: configuration.address, generation: configuration.generation)
-            if let resolution = notified.cloneResolver.meet(twin, beside: own, life) { effects.append(notification: .resolveClone(resolution)) }
+            if let resolution = notified.cloneResolver.meet(twin, beside: own, life) {
+                effects.append(notification: .resolveClone(resolution))
+            }
         }
         for resolution in notified.cloneResolver.observe(of: membership.copies) { effects.append(notification: .resolveClone(resolution)) }
     }

@@ -117,7 +117,9 @@ enum PackedDigits {
             let digits: StaticString = form & capitals == 0 ? "0123456789abcdef" : "0123456789ABCDEF"
             for place in back..<back + count {
                 if isUUID, isDashOfUUID(at: written - start) { (scratch[written], written) = (UInt8(ascii: "-"), written + 1) }
-                (scratch[written], scratch[written + 1]) = (digits.utf8Start[Int(bytes[place] >> 4)], digits.utf8Start[Int(bytes[place] & 15)])
+                (scratch[written], scratch[written + 1]) = (
+                    digits.utf8Start[Int(bytes[place] >> 4)], digits.utf8Start[Int(bytes[place] & 15)]
+                )
                 written += 2
             }
         }

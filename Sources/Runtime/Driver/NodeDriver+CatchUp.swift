@@ -17,7 +17,7 @@ extension NodeDriver {
 }
 
 extension WriterThread {
-    /// Runs in order with the node's store tasks. `completion` receives `Store.longAbsence` even if the write fails; the next report retries.
+    /// Runs in order with the node's store tasks. `completion` gets `Store.longAbsence` even if the write fails; the next report retries.
     fileprivate func noteProgress(hasFullHistory: Bool, isAudited: Bool, completion: @escaping @Sendable (Duration?) -> Void) {
         let ignore: @Sendable (StoreError?) -> Void = { _ in }
         write(ignore) { store throws(StoreError) in

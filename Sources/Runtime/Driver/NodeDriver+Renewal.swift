@@ -85,7 +85,8 @@ extension NodeDriver {
         monitor?.observe(SnapshotTask.dropTaken, now: .now)
         let snapshots = SnapshotThread(previous.readers.source)
         running = Running(
-            node: node, transport: previous.transport, writer: previous.writer, readers: previous.readers, recorder: nil, members: previous.members,
+            node: node, transport: previous.transport, writer: previous.writer, readers: previous.readers, recorder: nil,
+            members: previous.members,
             snapshots: snapshots)
         forgetNode(missing: others.isEmpty ? [.unmet] : others.map(\.record.actor))
         ownHealth.lagMeter = ReplicationLagMeter()

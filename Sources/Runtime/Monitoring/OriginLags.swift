@@ -61,7 +61,9 @@ struct OriginLags {
         }
         if lags.count < windows.count {
             for (origin, _, total) in windows where !lags.contains(where: { $0.origin == origin }) {
-                guard case .region(let name) = origin, previousTotals[name] != nil || previousTotals.count < Self.regionLimit else { continue }
+                guard case .region(let name) = origin, previousTotals[name] != nil || previousTotals.count < Self.regionLimit else {
+                    continue
+                }
                 previousTotals[name, default: LagTotal()].add(total)
             }
             windows.removeAll { each in !lags.contains { $0.origin == each.origin } }

@@ -30,7 +30,8 @@ extension QUICEndpoint {
             return
         }
         let peer = isClosing ? nil : peer(at: address)
-        guard let peer, peer.messages.count < configuration.queuedMessages, peer.hasCapacity(for: bytes.count + MessageLane.headerBytes) else {
+        guard let peer, peer.messages.count < configuration.queuedMessages, peer.hasCapacity(for: bytes.count + MessageLane.headerBytes)
+        else {
             counters.messagesDropped += 1
             return
         }

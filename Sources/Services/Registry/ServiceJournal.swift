@@ -146,8 +146,8 @@ final class ServiceJournal: Sendable {
                 // Leave space for the document and as many bytes of lines: a file over the limit could not be read back.
                 let isNew = changed.contains { $0.value != nil }
                 // Nor could JSON that is nested too deeply.
-                for (_, value) in changed where value.map({ JSONReader.syntaxError(in: JSONValue.array([.array([$0])]).json()) != nil }) == true
-                {
+                for (_, value) in changed
+                where value.map({ JSONReader.syntaxError(in: JSONValue.array([.array([$0])]).json()) != nil }) == true {
                     throw SystemError("write \(path)", code: EINVAL)
                 }
                 guard !isNew || 2 * contents.entryBytes < fileBytes - Limits.lineBytes else {

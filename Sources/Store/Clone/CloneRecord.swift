@@ -21,7 +21,7 @@ enum CloneRecord {
 
     static func key(_ name: String, _ place: Int) -> String { place == 0 ? name : "\(name)_\(place)" }
 
-    /// Adjusts `drawn` to be greater than the previous identity. The greater actor wins a tie between equal writes. If that were the previous
+    /// Adjusts `drawn` to be greater than the previous identity. The greater actor wins a tie between equal writes. If that were the old
     /// one, the write would keep a number that the clone has used for something else, and would never be replicated.
     static func identity(_ drawn: ActorID, above former: ActorID) -> ActorID {
         let taken = former.bytes

@@ -62,7 +62,8 @@ struct VersionReissuer {
         for table in ["__patina_chunks", "__patina_waiting"] {
             try connection.execute("DELETE FROM \(table) WHERE site = \(site) AND version > \(floor)")
         }
-        try connection.execute("DELETE FROM __patina_meta WHERE key IN ('\(CloneRecord.previousSiteKey)', '\(CloneRecord.previousFloorKey)')")
+        try connection.execute(
+            "DELETE FROM __patina_meta WHERE key IN ('\(CloneRecord.previousSiteKey)', '\(CloneRecord.previousFloorKey)')")
     }
 }
 

@@ -238,7 +238,7 @@ final class VisibleSchema {
                 + "so the token's rights cannot be checked: simplify its arguments and reduce nesting", sql: sql)
     }
 
-    /// Inspects the tables that the compiled program opens, to catch what SQLite does not report to the authorizer. Throws for an unreadable table.
+    /// Inspects the tables that the compiled program opens, to catch what bypasses the authorizer. Throws for an unreadable table.
     ///
     /// - Parameter mentions: case-folded text that contains every name the program uses. The program itself does not name virtual tables.
     private func readsSchema(_ text: String, mentions: [UInt8], _ sql: String) throws(StoreError) -> Bool {

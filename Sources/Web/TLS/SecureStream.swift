@@ -12,7 +12,7 @@ final class SecureStream: @unchecked Sendable {
     /// A server's policy for client certificates.
     enum Clients: Hashable, Sendable {
         /// No certificate is requested.
-        case anybody
+        case unverified
         /// A certificate is optional, but must be signed by the CA.
         case checked
         /// A certificate signed by the CA is required.
@@ -69,7 +69,7 @@ final class SecureStream: @unchecked Sendable {
         switch role {
         case .server(let clients):
             isServer = true
-            looksAfterwards = clients != .anybody
+            looksAfterwards = clients != .unverified
             wanted = nil
         case .client(let name, let isVerified, _, _):
             isServer = false
@@ -94,7 +94,7 @@ final class SecureStream: @unchecked Sendable {
         switch role {
         case .server(let clients):
             try offer(["h2", "http/1.1"])
-            guard clients != .anybody else { break }
+            guard clients != .unverified else { break }
             gnutls_certificate_server_set_request(session, clients == .demanded ? GNUTLS_CERT_REQUIRE : GNUTLS_CERT_REQUEST)
         case .client(let name, _, let alpn, _):
             try offer([alpn])

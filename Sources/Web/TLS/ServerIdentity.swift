@@ -78,7 +78,7 @@ public final class ServerIdentity: Sendable {
         let credentials = try StreamCredentials()
         try credentials.present(files.server, (content.certificate, content.key))
         if let path = files.ca, let ca = content.ca { try credentials.trust(path, ca) }
-        let clients: SecureStream.Clients = files.demandsClients ? .demanded : files.ca == nil ? .anybody : .checked
+        let clients: SecureStream.Clients = files.demandsClients ? .demanded : files.ca == nil ? .unverified : .checked
         return Current(credentials: credentials, clients: clients, content: content)
     }
 }

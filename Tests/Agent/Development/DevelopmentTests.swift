@@ -88,7 +88,7 @@ private func withFolder<Value>(_ body: (String) async throws -> Value) async thr
         }
     }
 
-    @Test("development layout: a kept folder keeps its authority, a temporary one goes")
+    @Test("development layout: a persistent folder keeps its CA, and a temporary one is removed")
     func folders() async throws {
         try await withFolder { folder in
             let first = try DevelopmentLayout(.init(nodes: 1, directory: folder, executable: "/bin/true"))

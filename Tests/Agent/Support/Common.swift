@@ -9,5 +9,5 @@ extension ScriptedBackend: AgentNode {}
 
 let loopback = Address(ipv4: 0x7F00_0001, port: 0)
 
-/// Errors only: what tests provoke on purpose need not be told.
+/// Errors only: what tests provoke on purpose need not be logged.
 let quietLog = AgentLog(filter: LogFilter(level: .critical))

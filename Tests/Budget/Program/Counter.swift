@@ -2,7 +2,7 @@ import CCallgrind
 
 /// Tells callgrind when to count.
 struct Counter {
-    /// Each unit of work makes one allocation that nobody needs: the budget must notice.
+    /// Each unit of work makes one needless allocation, which the budget must detect.
     let isWasteful: Bool
 
     /// Has `body` counted.

@@ -1,6 +1,6 @@
 import PatinaSim
 
-/// What an event of a simulated cluster costs: 40 nodes, from reading the scenario to judging its checks.
+/// The cost of an event in a simulated cluster of 40 nodes, from reading the scenario to evaluating its checks.
 enum SimulationWorkloads {
     static let scenario = "scenarios/scale/hundred.toml"
     static let nodes = "topology.nodes=40"

@@ -41,7 +41,7 @@ enum Sizes {
         return heapBytes(for: count) { (0..<count).map { _ in connect() } }
     }
 
-    /// A followed query of its own, with one row and one client.
+    /// A distinct subscription with one row and one client.
     private static func subscription() throws -> Int {
         let feed = CommitFeed()
         var options = StoreOptions()

@@ -55,7 +55,7 @@ final class StoreBackend: ClientAccess, SQLAccess, @unchecked Sendable {
         return {}
     }
 
-    // Nobody asks for the rest.
+    // The remaining requirements are never called.
 
     func transact(_ statements: [Statement], timeout: Duration?) async throws(StoreError) -> TransactionOutcome { throw .closed }
     func query(_ statement: Statement, timeout: Duration?) async throws(StoreError) -> RowBatches { throw .closed }

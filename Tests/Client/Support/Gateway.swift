@@ -10,7 +10,7 @@ final class Gateway: Sendable {
         case pass
         /// The agent gets the request; the client a broken connection.
         case lose
-        /// As `lose`, and nobody listens any more.
+        /// Like `lose`, and the listener closes.
         case loseAndEnd
         /// The agent gets the request; the client this.
         case replace(Int, String)

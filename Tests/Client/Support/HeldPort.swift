@@ -2,7 +2,7 @@ import Glibc
 import PatinaIO
 import PatinaProtocol
 
-/// A port of this machine that nobody else gets while the test runs. Nobody listens there but an agent that the test starts.
+/// A local port that is reserved while the test runs. Only an agent that the test starts listens on it.
 final class HeldPort: Sendable {
     let address: Address
     private let descriptor: CInt

@@ -1,4 +1,4 @@
-// Goal: however many rows differ, a pass mends them all, or says how many it left.
+// Goal: however many rows differ, a pass repairs them all, or reports how many it left.
 // Method: an audit by hand, with a peer that has rows which are missing here.
 
 import Testing
@@ -19,9 +19,9 @@ import Testing
     /// Passes over one slice of which nothing is here, until it is passed.
     ///
     /// - Parameters:
-    ///   - rows: what the peer has, of which it tells `told` at a time.
-    ///   - isMended: whether our store can mend a row.
-    private func pass(over rows: Int, told: Int = 1_000, isMended: (Int) -> Bool = { _ in true }) -> (audit: Audit, comparisons: Int) {
+    ///   - rows: the peer's rows, of which it sends `perAnswer` at a time.
+    ///   - isRepaired: whether our store can repair a row.
+    private func pass(over rows: Int, perAnswer: Int = 1_000, isRepaired: (Int) -> Bool = { _ in true }) -> (audit: Audit, comparisons: Int) {
         let survey = AuditSurvey(
             table: "t", shape: 1, ranges: [AuditRange(after: nil, through: nil, digest: 1)], rows: 0)
         var missing = Array(0..<rows)
@@ -37,7 +37,7 @@ import Testing
             comparisons += 1
             var (ours, theirs) = (AuditAnswer(), AuditAnswer())
             ours.ranges = [.init(index: 0, rows: [], isCut: false)]
-            theirs.ranges = [.init(index: 0, rows: missing.prefix(told).map(row), isCut: missing.count > told)]
+            theirs.ranges = [.init(index: 0, rows: missing.prefix(perAnswer).map(row), isCut: missing.count > perAnswer)]
             audit.compare(ours, theirs, survey)
             audit.checkInvariants()
             if let question = audit.question(for: Self.peer) {
@@ -47,8 +47,8 @@ import Testing
             }
             for decision in audit.decide(own: Self.own, others: 1, knows: { _ in true }) {
                 let number = Int(decision.name.key[2])
-                audit.settled(decision, .repaired(isMended(number) ? nil : "a constraint"))
-                if isMended(number) { missing.removeAll { $0 == number } }
+                audit.settled(decision, .repaired(isRepaired(number) ? nil : "a constraint"))
+                if isRepaired(number) { missing.removeAll { $0 == number } }
             }
         } while audit.isStaying && comparisons < 1_000
         audit.finishPass(now: .zero)
@@ -63,27 +63,29 @@ import Testing
         #expect(result.audit.status.passes == 1)
     }
 
-    @Test("audit: of a range that is told in parts the rest is found, too")
+    @Test("audit: the rest of a range that is sent in parts is found, too")
     func cut() {
-        let result = pass(over: 200, told: 10)
+        let result = pass(over: 200, perAnswer: 10)
         #expect(result.audit.status.repaired == 200 && result.audit.status.left == 0)
     }
 
-    @Test("audit: rows that cannot be mended are tried once a pass, and what lies behind them is counted as left")
+    @Test("audit: rows that cannot be repaired are tried once per pass, and the rows after them are counted as left")
     func unmended() {
         let all = pass(over: 100) { $0 % 2 == 0 }
         #expect((all.audit.status.repaired, all.audit.status.refused, all.audit.status.left) == (50, 50, 0))
-        let behind = pass(over: 100, told: 10) { _ in false }
+        let behind = pass(over: 100, perAnswer: 10) { _ in false }
         #expect((behind.audit.status.refused, behind.audit.status.left) == (10, 1))
     }
 
-    @Test("audit: what a node cannot know is told behind its rows, where released builds do not look")
+    @Test("audit: uncertain rows are encoded after the other rows, where released builds do not read")
     func doubtsOnTheWire() throws {
         var answer = AuditAnswer()
         answer.rows = [AuditedRow(key: [1, 9, 1], causalLength: 0, cells: [], sentinel: nil)]
         var plain = ByteWriter()
         plain.write(answer)
-        answer.uncertainRows = [AuditAnswer.UncertainRow(key: [1, 9, 2], reason: .forgotten), AuditAnswer.UncertainRow(key: [1, 9, 3], reason: .dropped)]
+        answer.uncertainRows = [
+            AuditAnswer.UncertainRow(key: [1, 9, 2], reason: .forgotten), AuditAnswer.UncertainRow(key: [1, 9, 3], reason: .dropped),
+        ]
         var whole = ByteWriter()
         whole.write(answer)
         #expect(Array(whole.bytes.prefix(plain.count)) == plain.bytes)

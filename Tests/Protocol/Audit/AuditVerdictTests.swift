@@ -1,5 +1,5 @@
-// Goal: of rows that differ the right one wins, and nothing is lost where nobody deleted it.
-// Method: one suspect, and what others tell of it.
+// Goal: the correct one of differing rows wins, and no row is lost unless it was deleted.
+// Method: one suspect row, and what the peers report about it.
 
 import Testing
 
@@ -17,7 +17,7 @@ import Testing
 
     private func none(length: UInt64 = 0) -> AuditedRow { AuditedRow(key: [1, 9, 1], causalLength: length, cells: [], sentinel: nil) }
 
-    /// The row that is to be here in the end; nil when nobody can tell.
+    /// The row that should be here in the end; nil when that cannot be decided.
     private func outcome(_ here: AuditedRow, _ others: AuditedRow...) -> AuditedRow? {
         var suspect = Audit.Suspect(table: "t", shape: 1, row: here)
         suspect.votes = others.enumerated().map { (Sample.actor($0.offset + 2), $0.element) }
@@ -28,7 +28,7 @@ import Testing
         }
     }
 
-    @Test("audit: of different values those that most have win, whoever wrote them")
+    @Test("audit: of different values the majority's wins, regardless of the writer")
     func majority() {
         #expect(outcome(row(1), row(2), row(2)) == row(2))
         #expect(outcome(row(1), row(1), row(2)) == row(1))
@@ -51,7 +51,7 @@ import Testing
     func overwritten() {
         var later = row(2)
         later.cells[0].columnVersion = 2
-        // Under the same mark it is a clock that was spoilt.
+        // Under the same mark, the clock was corrupted.
         #expect(outcome(later, row(1), row(1), row(1)) == row(1))
         later.cells[0].mark.version = 6
         #expect(outcome(later, row(1), row(1), row(1)) == later)
@@ -76,14 +76,14 @@ import Testing
         #expect(verdict(row(1), [none()], []) == "ours")
     }
 
-    @Test("audit: in a tie the author of what differs is right; where he is not asked nobody is")
+    @Test("audit: in a tie the author of the difference is right; without the author's vote there is no winner")
     func author() {
         #expect(outcome(row(1, by: 1), row(2, by: 1)) == row(1, by: 1))
         #expect(outcome(row(1, by: 2), row(2, by: 2)) == row(2, by: 2))
         #expect(outcome(row(1, by: 9), row(2, by: 9)) == nil)
     }
 
-    @Test("audit: in a tie a row that is only missing comes back, and one that was deleted or that nobody wrote goes")
+    @Test("audit: in a tie a row that is only missing comes back, and one that was deleted or never written goes")
     func missing() {
         #expect(outcome(none(), row(1, by: 1)) == row(1, by: 1))
         #expect(outcome(row(1, by: 2), none()) == row(1, by: 2))

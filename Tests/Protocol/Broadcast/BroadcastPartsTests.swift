@@ -113,7 +113,7 @@ import Testing
         #expect(missing.count == 1)
     }
 
-    @Test("missing: a chunk that came and is announced again waits anew, whatever its old deadline")
+    @Test("missing: a chunk that arrived and is announced again gets a new deadline")
     func staleDeadline() {
         var missing = missing()
         let id = Sample.id(1, 1)

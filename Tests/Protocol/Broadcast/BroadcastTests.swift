@@ -265,7 +265,7 @@ import Testing
         #expect(wanted.sent.flatMap { receive(&other, $0.bytes).arrived }.count == 3)
     }
 
-    @Test("broadcast: what nobody delivers is left to sync")
+    @Test("broadcast: a chunk that no peer delivers is left to sync")
     func leftToSync() {
         var leaf = machine(1)
         _ = receive(&leaf, list(.announcement, [Sample.id(0, 1)], from: 5))

@@ -46,7 +46,7 @@ final class RegionalNet {
 
     /// Members take turns over the regions. They have greeted each other, and a minute has passed.
     init(
-        _ count: Int, regions: Int, former: Set<Int> = [], views: Views = Views { _, _ in true },
+        _ count: Int, regions: Int, older: Set<Int> = [], views: Views = Views { _, _ in true },
         _ change: (inout BroadcastConfiguration) -> Void = { _ in }
     ) {
         self.regions = regions
@@ -55,12 +55,12 @@ final class RegionalNet {
             var configuration = Sample.configuration(number)
             configuration.attributes = attributes[number % regions]
             configuration.broadcast.fanout = 3
-            if former.contains(number) { configuration.broadcast.shape = .ring }
+            if older.contains(number) { configuration.broadcast.shape = .ring }
             change(&configuration.broadcast)
             var table = MemberTable(own: Sample.record(number))
             for other in 0..<count where other != number && views.knows(number, other) {
                 var entry = MemberTable.Entry(record: Sample.record(other), state: .alive, incarnation: 0)
-                entry.attributes = former.contains(other) ? 0 : AttributePool.Index(other % regions + 1)
+                entry.attributes = older.contains(other) ? 0 : AttributePool.Index(other % regions + 1)
                 _ = table.insert(entry)
             }
             let context = NodeContext(

@@ -1,4 +1,4 @@
-// Goal: the regional trees reach everybody over one long link, once for each tree, whoever is dead, cut off or unknown.
+// Goal: the regional trees reach every member over one long link, once per tree, even if some members are dead, cut off or unknown.
 // Method: machines in a `RegionalNet`, where a long link takes 50 ms and a short one 1 ms.
 
 import Testing
@@ -25,7 +25,7 @@ import Testing
         #expect(try #require(slowest(net.write(at: 0))) >= .milliseconds(150))
     }
 
-    @Test("regional trees: but for the origin's own part, nobody passes chunks on in both trees")
+    @Test("regional trees: except in the origin's own part, no member relays chunks in both trees")
     func disjoint() {
         let net = RegionalNet(96, regions: 2) { $0.fanout = 6 }
         net.write(at: 4)
@@ -36,7 +36,7 @@ import Testing
         #expect(inner[0].isDisjoint(with: inner[1]))
     }
 
-    @Test("regional trees: every duty across regions goes to a member that was greeted before")
+    @Test("regional trees: every relay assignment across regions goes to a member that was greeted before")
     func greeted() {
         let net = RegionalNet(45, regions: 3)
         let greetings = Set(net.sent.map { [$0.from, $0.to] })
@@ -75,7 +75,7 @@ import Testing
         #expect(net.measured.contains(.leftToSync(chunks: 1)))
     }
 
-    @Test("regional trees: lists of members that differ double nobody, and who is known to those near it is reached")
+    @Test("regional trees: differing member lists cause no duplicates, and a member that its neighbours know is reached")
     func views() {
         // Every fifth member has just come, and other regions have not heard of it.
         let net = RegionalNet(75, regions: 3, views: .init { $1 % 5 != 4 || $0 % 3 == $1 % 3 }) { $0.trees = 1 }
@@ -83,7 +83,7 @@ import Testing
         #expect(net.hosts.allSatisfy { $0.copies <= 1 })
     }
 
-    @Test("regional trees: a member that only its neighbour knows is told of the chunk, and asks for it")
+    @Test("regional trees: a member that only its neighbour knows gets an announcement, and requests the chunk")
     func unknown() throws {
         // Of the ten in region 0, the one half-way round from 3 is 21.
         let net = RegionalNet(30, regions: 3, views: .init { $1 != 21 || $0 == 3 })
@@ -92,7 +92,7 @@ import Testing
         #expect(net.measured.contains(.graftSent(chunks: 1)))
     }
 
-    @Test("regional trees: a leaf whose connection broke is told what there was")
+    @Test("regional trees: a leaf whose connection broke gets announcements of what it missed")
     func peerLost() throws {
         let net = RegionalNet(30, regions: 3)
         net.isLost = { $0.to == 27 }
@@ -107,9 +107,9 @@ import Testing
         #expect(net.hosts[27].arrivals.count == 1)
     }
 
-    @Test("regional trees: a former build whose connection broke is told what there was, wherever it is")
+    @Test("regional trees: an older release whose connection broke gets announcements of what it missed, wherever it is")
     func formerLost() throws {
-        let net = RegionalNet(30, regions: 3, former: [28])
+        let net = RegionalNet(30, regions: 3, older: [28])
         net.isLost = { $0.to == 28 }
         #expect(slowest(net.write(at: 24)) == nil)
         net.isLost = { _ in false }
@@ -118,7 +118,7 @@ import Testing
         #expect(net.hosts[28].arrivals.count == 1)
     }
 
-    @Test("regional trees: a member that is alone in its region is told what its broken connection has lost", arguments: [0, 1])
+    @Test("regional trees: a member that is alone in its region gets announcements of what its broken connection lost", arguments: [0, 1])
     func lonerLost(teller: Int) throws {
         let net = RegionalNet(20, regions: 20) { $0.trees = 1 }
         net.isLost = { $0.to == 7 }
@@ -131,11 +131,11 @@ import Testing
         #expect(net.sent[before...].contains { $0.to == 7 && $0.head == nil } == (teller == 0), "by the one that has sent to it")
     }
 
-    @Test("regional trees: beside former builds nobody has a chunk later than in the ring tree", arguments: [0, 1, 20])
+    @Test("regional trees: beside older releases no member gets a chunk later than in the ring tree", arguments: [0, 1, 20])
     func mixed(origin: Int) throws {
         let before = RegionalNet(45, regions: 3) { $0.shape = .ring }.write(at: origin)
-        let net = RegionalNet(45, regions: 3, former: [1, 2, 9, 30, 44])
-        for (mixed, former) in zip(net.write(at: origin), before) { #expect(try #require(mixed) <= #require(former)) }
+        let net = RegionalNet(45, regions: 3, older: [1, 2, 9, 30, 44])
+        for (mixed, older) in zip(net.write(at: origin), before) { #expect(try #require(mixed) <= #require(older)) }
         #expect(!net.sent.contains { $0.head != nil && [1, 2, 9, 30, 44].contains($0.to) })
     }
 
@@ -186,7 +186,7 @@ import Testing
         #expect(net.hosts[0].machine.batches.count == 0)
     }
 
-    @Test("regional trees: a duty that comes again gets a receipt, and is not done again")
+    @Test("regional trees: a repeated relay assignment is acknowledged, and not carried out again")
     func repeated() throws {
         let net = RegionalNet(30, regions: 3)
         net.write(at: 0)

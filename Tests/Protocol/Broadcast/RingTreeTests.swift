@@ -1,4 +1,4 @@
-// Goal: each of the two trees of every origin reaches everybody exactly once, however many members there are.
+// Goal: each of the two trees of every origin reaches every member exactly once, for any cluster size.
 // Method: exhaustive over sizes, origins and fanouts; every node computes its children by itself, as it would in a cluster.
 
 import Testing
@@ -11,7 +11,7 @@ import Testing
         RingTree(members: members, own: own, origin: origin, fanout: fanout)
     }
 
-    /// How often each member is somebody's child, in one of the trees, and the most hops to it.
+    /// How often each member is a child in one of the trees, and the most hops to it.
     private func reached(_ members: MemberTable, origin: ActorID, fanout: Int, isLazy: Bool) -> [Int] {
         var counts = Array(repeating: 0, count: members.count)
         for own in members.indices {
@@ -24,7 +24,7 @@ import Testing
         return counts
     }
 
-    @Test("tree: everybody but the origin has one parent in each tree (fanout)", arguments: [1, 2, 3, 8])
+    @Test("tree: every member but the origin has one parent in each tree (fanout)", arguments: [1, 2, 3, 8])
     func everybodyOnce(fanout: Int) {
         for size in 1...30 where size < 3 || size > 2 * fanout {
             let members = Sample.table(size)
@@ -39,7 +39,7 @@ import Testing
     }
 
     @Test(
-        "tree: in a small cluster everybody hears from the origin and from a neighbour, and of it from the other neighbour",
+        "tree: in a small cluster every member hears from the origin and from a neighbour, and gets an announcement from the other one",
         arguments: [2, 8])
     func everybodyTwice(fanout: Int) {
         for size in 3...(2 * fanout) {

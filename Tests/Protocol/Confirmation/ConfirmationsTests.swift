@@ -1,4 +1,4 @@
-// Goal: whoever waits for others to have a version hears of it once, at the right moment and from the right members.
+// Goal: a caller that waits for peers to have a version is notified once, at the right moment and about the right members.
 // Method: the machine alone; members are made up, and their answers are given to it.
 
 import Testing
@@ -78,7 +78,7 @@ import Testing
         asker.ask(.atLeast(2), among: members(1...3))
         #expect(asker.asked == [1, 2, 3] && asker.told == nil)
         asker.answer(by: 3, 5)
-        // Twice, of another version, of another actor, of a stranger: none of them counts.
+        // A duplicate, another version, another actor, a non-member: none of them counts.
         asker.answer(by: 3, 5)
         asker.answer(by: 1, 4)
         asker.answer(by: 1, 5, of: 2)
@@ -103,7 +103,7 @@ import Testing
         #expect(asker.effects.isEmpty)
     }
 
-    @Test("confirmations: when the time is over, those that have it and those that are missing are told")
+    @Test("confirmations: on timeout, the members that have the version and those that are missing are reported")
     func timeOver() {
         var asker = Asker()
         asker.ask(.atLeast(3), among: members(1...2))
@@ -154,7 +154,7 @@ import Testing
         #expect(asker.effects.isEmpty, "answered once")
     }
 
-    @Test("confirmations: too many at once are answered with nobody, and questions beyond the bound are counted")
+    @Test("confirmations: too many at once are answered with no holders, and questions beyond the limit are counted")
     func bounds() {
         var asker = Asker()
         for version in 1...UInt64(Confirmations.Bounds.waits) { asker.ask(.atLeast(1), version: version, among: members(1...1)) }
@@ -171,7 +171,7 @@ import Testing
         }
         #expect(asker.effects == [.measure(.dropped(.confirmations))])
     }
-    @Test("confirmations: all are not none where others should be, and whoever comes up is asked")
+    @Test("confirmations: all does not mean none when peers are expected, and a member that comes up is asked")
     func nobodyHeard() {
         var asker = Asker()
         let down = members(1...2).map { Member(record: $0.record, incarnation: 0, state: .down, roundTrip: nil) }
@@ -224,7 +224,7 @@ import Testing
         #expect(messenger.asked == [1])
         messenger.run { $0.confirmed(answer, by: Sample.actor(2), into: &$2) }
         #expect(messenger.effects.isEmpty)
-        // What another messenger has asked, and what is for a former holder of this address.
+        // What another messenger has asked, and what is meant for a previous holder of this address.
         messenger.run { $0.confirmed(list, by: Sample.actor(2), asker: Sample.record(1), into: &$2) }
         #expect(messenger.effects.isEmpty)
         let former = MemberRecord(actor: Sample.actor(1), address: Sample.address(0), generation: 1)

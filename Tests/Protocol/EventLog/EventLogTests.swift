@@ -217,7 +217,7 @@ import Testing
         #expect(EventLogWriter(EventLogSamples.header, recordBytes: 100) == nil)
     }
 
-    @Test("event log: one with a limit never exceeds it, and has room for its end")
+    @Test("event log: one with a limit never exceeds it, and reserves space for its end record")
     func limit() throws {
         var unlimited = try #require(EventLogWriter(EventLogSamples.header))
         let headerBytes = unlimited.count

@@ -36,7 +36,7 @@ import Testing
         }
     }
 
-    /// Everybody but the first two has a problem with a long text.
+    /// Every member but the first two has a problem with a long text.
     private static let storm: [HealthUpdate] = {
         var health = NodeHealth.sample
         health.problems[0].text = String(repeating: "x", count: 250)
@@ -48,7 +48,7 @@ import Testing
         try #require(try HealthMessage(from: ByteReader(bytes[Envelope.overhead...])).body)
     }
 
-    @Test("conditions: when a thousand change at once, a node passes each on once to each child, at a bounded rate")
+    @Test("health reports: when a thousand change at once, a node passes each on once to each child, at a bounded rate")
     func stormPassedOn() throws {
         var player = Player(1)
         var rounds = [player.hear(.updates(Self.storm), from: 0, now: .zero)]
@@ -63,7 +63,7 @@ import Testing
         #expect(passed == Self.storm.map(\.actor))
     }
 
-    @Test("conditions: one of a thousand tells a figure that keeps drifting rarely, and flapping at a bounded rate")
+    @Test("health reports: one member of a thousand reports a drifting value rarely, and flapping at a bounded rate")
     func pace() {
         func withAttributes(_ alter: (inout NodeHealth, Int) -> Void) -> Int {
             var player = Player(1)
@@ -80,7 +80,7 @@ import Testing
         #expect((20...30).contains(withAttributes { $0.hasCaughtUp = $1 % 2 == 0 }))
     }
 
-    @Test("conditions: a newcomer gets those of a thousand in a few bounded answers, and does not pass them on")
+    @Test("health reports: a newcomer gets those of a thousand in a few bounded answers, and does not pass them on")
     func newcomer() throws {
         var (old, new) = (Player(0), Player(1))
         _ = old.hear(.updates(Self.storm), from: 2, now: .zero)
@@ -109,7 +109,7 @@ import Testing
         #expect((1...2).contains(answers.count))
     }
 
-    @Test("conditions: no more are kept than members may be")
+    @Test("health reports: no more are kept than members may be")
     func bound() {
         var limits = Limits()
         limits.members = 100

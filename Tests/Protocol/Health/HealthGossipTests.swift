@@ -1,5 +1,5 @@
 // Goal: every node comes to know how every member is, the dead included, and that costs little.
-// Method: whole nodes in a `TestCluster` are told every three seconds how they are, as an agent does it.
+// Method: whole nodes in a `TestCluster` get their health report every three seconds, as in an agent.
 
 import Testing
 
@@ -11,16 +11,16 @@ private final class ReportingCluster {
     var reports: [NodeHealth]
     /// Messages about conditions.
     var sent: [(from: Int, to: Address, bytes: Int)] = []
-    private let former: Set<Int>
+    private let older: Set<Int>
 
-    /// - Parameter former: these are of a build that knows no conditions.
-    init(_ count: Int, seed: UInt64 = 1, former: Set<Int> = [], configure: @escaping (inout NodeConfiguration) -> Void = { _ in }) {
-        self.former = former
+    /// - Parameter older: these run a release without health reports.
+    init(_ count: Int, seed: UInt64 = 1, older: Set<Int> = [], configure: @escaping (inout NodeConfiguration) -> Void = { _ in }) {
+        self.older = older
         reports = Array(repeating: .sample, count: count)
         cluster = TestCluster(count, seed: seed) { configuration in
             let number = Int(configuration.actor.low)
             configuration.attributes = MemberAttributes(
-                host: "host-\(number)", region: "ams", features: former.contains(number) ? [] : .healthReports)
+                host: "host-\(number)", region: "ams", features: older.contains(number) ? [] : .healthReports)
             configure(&configuration)
         }
         (cluster.keepsMeasurements, cluster.checksInvariants) = (false, false)
@@ -31,7 +31,7 @@ private final class ReportingCluster {
         cluster.run(for: .seconds(1))
     }
 
-    private var telling: [Int] { cluster.members.indices.filter { cluster.members[$0].isUp && !former.contains($0) } }
+    private var telling: [Int] { cluster.members.indices.filter { cluster.members[$0].isUp && !older.contains($0) } }
 
     func beat(_ times: Int = 1) {
         for _ in 0..<times {
@@ -55,7 +55,7 @@ private final class ReportingCluster {
 }
 
 @Suite struct HealthGossipTests {
-    @Test("conditions: a change reaches each member once, within a beat; while nothing changes only sums are sent, rarely")
+    @Test("health reports: a change reaches each member once, within a beat; while nothing changes only sums are sent, rarely")
     func spreading() {
         let net = ReportingCluster(12)
         #expect(net.agrees(withinBeats: 5))
@@ -70,7 +70,7 @@ private final class ReportingCluster {
         #expect(net.sent.count { $0.bytes > 100 } == 11)
     }
 
-    @Test("conditions: what changed during loss and a cut is known everywhere afterwards", arguments: 1...3)
+    @Test("health reports: what changed during loss and a cut is known everywhere afterwards", arguments: 1...3)
     func healing(seed: UInt64) {
         let net = ReportingCluster(10, seed: seed)
         net.cluster.lossPartsPerMillion = 100_000
@@ -84,7 +84,7 @@ private final class ReportingCluster {
         #expect(net.agrees(withinBeats: 40))
     }
 
-    @Test("conditions: news that the tree loses is found by comparing")
+    @Test("health reports: updates that the tree loses are found by comparison")
     func lostNews() {
         let net = ReportingCluster(6)
         net.beat(8)
@@ -97,7 +97,7 @@ private final class ReportingCluster {
         #expect(net.agrees(withinBeats: 40))
     }
 
-    @Test("conditions: a new process supersedes the old one, also with a generation that was there before", arguments: [false, true])
+    @Test("health reports: a new process supersedes the old one, also with a generation that was there before", arguments: [false, true])
     func restart(isSameGeneration: Bool) {
         let net = ReportingCluster(4) { if isSameGeneration { $0.generation = 1 } }
         for round in 0..<4 {
@@ -110,7 +110,7 @@ private final class ReportingCluster {
         }
     }
 
-    @Test("conditions: who starts after a member's death knows its name, its last words and since when; in the end all forget it")
+    @Test("health reports: who starts after a member's death knows its name, its last words and since when; in the end all forget it")
     func dead() throws {
         let net = ReportingCluster(4) { $0.membership.forgetDownAfter = .seconds(120) }
         #expect(net.agrees(withinBeats: 5))
@@ -132,16 +132,16 @@ private final class ReportingCluster {
         }
     }
 
-    @Test("conditions: members of a former build are sent nothing, say nothing, and stand in nobody's way")
+    @Test("health reports: members of an older release are sent nothing, report nothing, and block no other member")
     func mixed() {
-        let net = ReportingCluster(8, former: [0, 1, 5])
+        let net = ReportingCluster(8, older: [0, 1, 5])
         #expect(net.agrees(withinBeats: 6))
         net.cluster.handle(Event(.command(.requestLags)), at: 2)
         #expect(net.sent.allSatisfy { ![0, 1, 5].contains($0.from) && ![0, 1, 5].map(Sample.address).contains($0.to) })
         #expect(net.known(at: 2, of: 0) == nil && net.known(at: 0, of: 2) == nil)
     }
 
-    @Test("lags: they travel only when somebody asks, are not asked for again at once, and are forgotten")
+    @Test("lags: they are sent only on request, are not requested again at once, and expire")
     func lags() {
         let net = ReportingCluster(4)
         net.beat(6)

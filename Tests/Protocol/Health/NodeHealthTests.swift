@@ -1,5 +1,5 @@
-// Goal: a condition is small, safe to show, and told only when it has changed enough.
-// Method: values are written and read back, and compared with what was told before.
+// Goal: a health report is small, safe to display, and published only when it has changed enough.
+// Method: values are written and read back, and compared with what was published before.
 
 import Testing
 
@@ -14,7 +14,7 @@ import Testing
         return (try NodeHealth(from: &reader), writer.count)
     }
 
-    @Test("condition: many long problems of one kind are cut, and do not hide one of another")
+    @Test("health report: many long problems of one kind are cut, and do not hide one of another")
     func bounded() throws {
         var health = NodeHealth.sample
         #expect(try passed(health).read == health)
@@ -26,7 +26,7 @@ import Testing
         #expect(read.problems[0].text == String(repeating: "ü", count: 158) + "...")
     }
 
-    @Test("condition: what a peer writes cannot steer a terminal, and its figures can be reckoned with")
+    @Test("health report: a peer's text cannot control a terminal, and its numbers are safe for arithmetic")
     func hostile() throws {
         var writer = ByteWriter()
         writer.writeRecord { fields in
@@ -42,7 +42,7 @@ import Testing
         #expect(health.missingVersions == 1 << 53 && health.behind == .milliseconds(1 << 40))
     }
 
-    @Test("condition: figures that waver are no change, those that drift a slight one, and what calls for somebody a grave one")
+    @Test("health report: jitter is no change, drift is a slight one, and what needs an operator is a grave one")
     func changes() {
         func change(_ alter: (inout NodeHealth) -> Void) -> NodeHealth.Change {
             var health = NodeHealth.sample

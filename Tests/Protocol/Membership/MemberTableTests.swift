@@ -1,4 +1,4 @@
-// Goal: the table of members finds everybody, keeps the present ones in order, and gives places back.
+// Goal: the member table finds every member, keeps the present ones in order, and reuses slots.
 // Method: random operations beside a naive model; invariants of the whole table after each of them.
 
 import Testing

@@ -85,7 +85,7 @@ import Testing
         return cluster
     }
 
-    @Test("attributes: everybody learns them, however many datagrams are lost", arguments: [0, 100_000, 400_000] as [UInt32])
+    @Test("attributes: every member learns them, however many datagrams are lost", arguments: [0, 100_000, 400_000] as [UInt32])
     func loss(partsPerMillion: UInt32) throws {
         let cluster = Self.cluster(seed: 21, nodes: 0)
         cluster.loss = partsPerMillion
@@ -95,7 +95,7 @@ import Testing
         #expect(cluster.largestDatagram <= cluster.limits.datagramBytes)
     }
 
-    @Test("attributes: whoever joins late learns all of them with its first list")
+    @Test("attributes: a member that joins late learns all of them with its first list")
     func lateJoin() throws {
         let cluster = Self.cluster(seed: 22, nodes: 20)
         cluster.run(for: .seconds(60))
@@ -132,7 +132,7 @@ import Testing
         cluster.attributes = { $0 < earlier ? MemberAttributes() : Self.said($0, $0 == 19 ? "fra" : "ams") }
         cluster.restart(19)
         _ = try #require(cluster.run(limit: .seconds(60)) { Self.know($0, rest) })
-        // Once everybody knows them no more lists travel than among builds that know none.
+        // Once every member knows them, no more lists are sent than among builds without attributes.
         cluster.run(for: .seconds(60))
         let mixed = Self.bytesAtRest(cluster)
         let plain = MembershipCluster(seed: seed, nodes: 20)
@@ -196,7 +196,7 @@ import Testing
         claim.attributes = MemberAttributes(region: "nowhere").bytes[...]
         bench.receive(.gossip, from: 1, claims: [claim])
         #expect(bench.machine.identity.record.generation == 2)
-        // Once, and not because of what nobody reads.
+        // Once, and not because of data that is never read.
         bench.receive(.gossip, from: 1, claims: [claim])
         claim.record.generation = 2
         claim.attributes = [1]

@@ -66,11 +66,11 @@ final class MembershipBench {
     func meet(_ count: UInt64) {
         handle(.started)
         for number in 1...count { receive(.gossip, from: number) }
-        // Spreads the news until nothing is pending, so that packets hold nothing that a test did not ask for.
+        // Gossips until no update is pending, so that packets hold nothing that a test did not ask for.
         for _ in 0..<200 where !machine.updates.isEmpty { fire(.gossip(life: machine.life), after: .milliseconds(200)) }
     }
 
-    /// Node 1 suspects members and, as nobody objects, says some seconds later that they are down.
+    /// Node 1 suspects members and, as none refutes, declares them down some seconds later.
     func bury(_ numbers: UInt64...) {
         receive(.gossip, from: 1, claims: numbers.map { MembershipBench.claim($0, .suspect, by: [1]) })
         now = now + .seconds(3)

@@ -3,7 +3,7 @@ import Testing
 @testable import PatinaCore
 @testable import PatinaProtocol
 
-/// News about members, one transition a test: which claim wins, suspicion, refutation, joining, leaving, bounds.
+/// Updates about members, one transition per test: which claim wins, suspicion, refutation, joining, leaving, limits.
 @Suite struct MembershipClaimTests {
     typealias Bench = MembershipBench
 
@@ -49,7 +49,7 @@ import Testing
         #expect(gossip.allSatisfy { $0.packet.claims == [Bench.claim(2, .alive)] && $0.packet.body == .gossip })
     }
 
-    @Test("claims: nobody is introduced as down or left")
+    @Test("claims: no member is introduced as down or left")
     func unknownDeparted() {
         let bench = MembershipBench()
         bench.meet(1)
@@ -67,7 +67,7 @@ import Testing
         #expect(bench.state(of: 2) == .left)
     }
 
-    @Test("claims: whoever is said to be down and was not suspected here has the time of a confirmed suspicion to object")
+    @Test("claims: a member that is reported down without a local suspicion has the time of a confirmed suspicion to refute")
     func rumour() throws {
         let bench = MembershipBench()
         bench.meet(7)
@@ -84,7 +84,7 @@ import Testing
         #expect(objection.notices.isEmpty && bench.state(of: 2) == .alive)
         bench.receive(.gossip, from: 3, claims: [Bench.claim(2, .down)])
         #expect(bench.state(of: 2) == .alive)
-        // Of whoever does not object: after the floor.
+        // For a member that does not refute: after the floor.
         let start = bench.now
         bench.receive(.gossip, from: 1, claims: [Bench.claim(5, .down)])
         let dead = Bench.record(5).actor
@@ -128,12 +128,12 @@ import Testing
         bench.meet(1_000)
         #expect(bench.machine.suspicionTimeout.after(confirmations: 0) == .seconds(5) * 10 / 7)
         #expect(bench.machine.suspicionTimeout.after(confirmations: 3) == .milliseconds(2_500) * 59 / 56)
-        // An objection may have to wait behind other news.
+        // A refutation may have to wait behind other updates.
         bench.receive(.gossip, from: 1, claims: (2...200).map { Bench.claim($0, .alive, incarnation: 1) })
         #expect(bench.machine.suspicionTimeout.after(confirmations: 3) == .milliseconds(2_500) * 10 / 7)
     }
 
-    @Test("suspicion: one that names nobody who suspects lasts as long as one without confirmations", arguments: [1, 2, 3, 7] as [UInt64])
+    @Test("suspicion: one that names no accuser lasts as long as one without confirmations", arguments: [1, 2, 3, 7] as [UInt64])
     func nobodySuspects(members: UInt64) throws {
         let bench = MembershipBench()
         bench.meet(members)
@@ -155,7 +155,7 @@ import Testing
         #expect(bench.fire(.suspicion(Bench.record(2).actor), after: .seconds(60)).isEmpty)
     }
 
-    @Test("refutation: of suspicion and of death, told to the accuser reliably", arguments: [Member.State.suspect, .down])
+    @Test("refutation: of suspicion and of death, sent to the accuser reliably", arguments: [Member.State.suspect, .down])
     func refutation(state: Member.State) throws {
         let bench = MembershipBench()
         bench.meet(2)
@@ -171,7 +171,7 @@ import Testing
         #expect(bench.receive(.gossip, from: 2, claims: [Bench.claim(0, state)]).notices.isEmpty)
     }
 
-    @Test("refutation: a former or copied life is overridden by a higher generation")
+    @Test("refutation: a previous or cloned process run is overridden by a higher generation")
     func formerLife() {
         let bench = MembershipBench()
         bench.meet(1)
@@ -201,7 +201,7 @@ import Testing
         #expect(refused.notices.count == 1)
     }
 
-    @Test("claims: whoever is down and sends something is told")
+    @Test("claims: a member that is down and sends something is notified")
     func tellDown() throws {
         let bench = MembershipBench()
         bench.meet(2)
@@ -217,7 +217,7 @@ import Testing
         #expect(up.packets.isEmpty)
     }
 
-    @Test("claims: a copy of a member that goes on at another address is told of it", arguments: [1, 2, 3] as [UInt64])
+    @Test("claims: a clone of a member that runs at another address is notified", arguments: [1, 2, 3] as [UInt64])
     func copyTold(generation: UInt64) {
         let bench = MembershipBench()
         bench.meet(1)
@@ -226,7 +226,7 @@ import Testing
         copy.address = Bench.record(3).address
         let packet = MembershipPacket(sender: copy, incarnation: 0, body: .gossip)
         let told = bench.handle(.datagramReceived(packet.encoded[...], from: bench.source)).packets.filter { $0.address == copy.address }
-        // A later life is believed: it has moved.
+        // A later process run is believed: the member has moved.
         #expect(told.map(\.packet.claims) == (generation > 2 ? [] : [[Bench.claim(2, .alive, generation: 2)]]))
     }
 

@@ -10,7 +10,7 @@ final class MembershipCluster {
     final class Peer {
         var machine: Membership
         var isUp = true
-        /// Counts crashes, so that deliveries and timers of a former life are dropped.
+        /// Counts crashes, so that deliveries and timers of a previous process run are dropped.
         var epoch = 0
         var digests: [(from: ActorID, digest: Fingerprint)] = []
 

@@ -1,4 +1,4 @@
-// Goal: large clusters pay for what differs, and for each arrival once; nobody is left out for that.
+// Goal: large clusters pay for what differs, and for each arrival once, without leaving any member out.
 // Method: clusters of some dozen nodes, which is above `Membership.smallCluster`, and one machine on the bench.
 
 import Testing
@@ -107,7 +107,7 @@ import Testing
         #expect(later.filter(\.reliably).map(\.address) == [Bench.record(2).address])
     }
 
-    @Test("join storm: a member of an earlier build ends it, and gossip makes up for what it has not told")
+    @Test("join storm: a member of an earlier build ends it, and gossip makes up for what that member did not relay")
     func abandoned() {
         let bench = bench(knowing: 1...40)
         #expect(bench.machine.joinStorm.isOn)
@@ -131,7 +131,7 @@ import Testing
         #expect(cluster.peers.count(where: { $0.machine.joinStorm.isOn }) == 1)
     }
 
-    @Test("join storm: nodes that die in it cut nobody off for long (40 nodes, then 20 more)")
+    @Test("join storm: nodes that die in it cut no member off for long (40 nodes, then 20 more)")
     func brokenLinks() throws {
         let cluster = cluster(40, seed: 2)
         _ = try #require(cluster.run(limit: .seconds(3)) { $0.agree(on: 0..<40) })

@@ -55,7 +55,7 @@ import Testing
         #expect(list.packet.claims.map(\.state) == [.alive, .alive, .alive, .down])
     }
 
-    /// Of a node that knows nobody's attributes.
+    /// From a node that knows no member's attributes.
     private static func list(_ wantsAnswer: Bool) -> MembershipPacket.Body { .list(wantsAnswer: wantsAnswer, attributes: .zero) }
 
     @Test("join: long lists are cut into messages, each within the bound; the last asks for an answer")
@@ -118,7 +118,7 @@ import Testing
         #expect(seen == [Bench.record(2).address, Bench.record(9).address])
     }
 
-    @Test("leave: says goodbye by datagram and message, then is silent")
+    @Test("leave: announces itself by datagram and message, then is silent")
     func leave() throws {
         let bench = MembershipBench()
         bench.meet(10)
@@ -133,7 +133,7 @@ import Testing
         #expect(bench.handle(.leaveRequested).isEmpty)
     }
 
-    @Test("rejoin: takes a new generation, announces itself, and ignores the timers of its former life")
+    @Test("rejoin: takes a new generation, announces itself, and ignores the timers of its previous run")
     func rejoin() throws {
         let bench = MembershipBench(bootstrap: [Bench.record(9).address])
         bench.meet(4)

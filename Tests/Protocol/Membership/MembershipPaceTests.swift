@@ -80,7 +80,7 @@ import Testing
     }
 
     @Test(
-        "wariness: among very many that keep objecting, two probes must fail (members, objections, seconds since, probes)",
+        "damping: among very many members that keep refuting, two probes must fail (members, refutations, seconds since, probes)",
         arguments: [(600, 3, 0, 2), (600, 2, 0, 1), (600, 30, 500, 2), (600, 30, 600, 1), (400, 3, 0, 1)] as [(UInt64, UInt64, Int, Int)])
     func wariness(members: UInt64, objections: UInt64, seconds: Int, probes: Int) throws {
         let bench = Bench()
@@ -97,7 +97,7 @@ import Testing
         #expect(bench.state(of: target) == .suspect)
     }
 
-    @Test("claims: in a large cluster what was said before the sender's last objection accuses nobody else", arguments: [0, 1] as [UInt64])
+    @Test("claims: in a large cluster, claims from before the sender's last refutation accuse no other member", arguments: [0, 1] as [UInt64])
     func stale(incarnation: UInt64) {
         let bench = bench()
         let claims = [Bench.claim(2, .suspect, by: [40]), Bench.claim(0, .suspect, by: [40])]

@@ -31,7 +31,7 @@ import Testing
         #expect(orders.count == 20)
     }
 
-    @Test("probe order: comings and goings in the middle of a round hide nobody")
+    @Test("probe order: joins and departures in the middle of a round hide no member")
     func changes() {
         var random = Random(seed: 2)
         var order = ProbeOrder()

@@ -71,7 +71,7 @@ import Testing
         #expect(outputs.notices == [.memberSuspected(record)])
         #expect(bench.state(of: target) == .suspect)
         #expect(bench.machine.prober.localHealth == 0)
-        // The suspect is told at once.
+        // The suspect is notified at once.
         let told = try #require(outputs.packets.first { $0.address == record.address && $0.reliably })
         #expect(told.packet.claims.first == Bench.claim(target, .suspect, by: [0]))
     }
@@ -103,7 +103,7 @@ import Testing
         #expect(bench.state(of: target) == .suspect)
     }
 
-    @Test("probe: whoever restarts or objects during the probe is not suspected", arguments: [(2, 0), (1, 1)] as [(UInt64, UInt64)])
+    @Test("probe: a member that restarts or refutes during the probe is not suspected", arguments: [(2, 0), (1, 1)] as [(UInt64, UInt64)])
     func newsDuringProbe(generation: UInt64, incarnation: UInt64) throws {
         let bench = MembershipBench()
         bench.meet(2)
@@ -129,7 +129,7 @@ import Testing
         #expect(wait == .milliseconds(expected))
     }
 
-    @Test("probe: doubt grows with failures that nobody vouches for, slows the periods, and fades with answers")
+    @Test("probe: the local health multiplier grows with unexplained failures, slows the periods, and decays with acks")
     func doubt() throws {
         let bench = MembershipBench()
         bench.meet(2)
@@ -146,7 +146,7 @@ import Testing
         #expect(bench.machine.prober.localHealth == bench.machine.configuration.healthCap)
     }
 
-    @Test("probe: a process that stood still accuses nobody")
+    @Test("probe: a process that stalled accuses no member")
     func standstill() throws {
         let bench = MembershipBench()
         bench.meet(2)

@@ -11,7 +11,7 @@ import Testing
         let took = try #require(cluster.run(limit: .seconds(10)) { $0.agree(on: 0..<nodes) })
         #expect(took < .seconds(5))
         #expect(cluster.largestDatagram <= cluster.limits.datagramBytes)
-        // Silence afterwards: nobody is suspected, nobody comes or goes.
+        // Silence afterwards: no member is suspected, joins or leaves.
         let notices = cluster.notices.count
         cluster.run(for: .seconds(60))
         #expect(cluster.agree(on: 0..<nodes))
@@ -41,7 +41,7 @@ import Testing
         _ = try #require(cluster.run(limit: .seconds(10)) { $0.agree(on: 0..<3) })
     }
 
-    @Test("membership: a crash is declared by everybody within seconds", arguments: [(3, 1), (3, 2), (20, 3), (20, 4), (100, 5)])
+    @Test("membership: every member declares a crash within seconds", arguments: [(3, 1), (3, 2), (20, 3), (20, 4), (100, 5)])
     func crash(nodes: Int, seed: UInt64) throws {
         let cluster = MembershipCluster(seed: seed, nodes: nodes)
         _ = try #require(cluster.run(limit: .seconds(20)) { $0.agree(on: 0..<nodes) })
@@ -167,7 +167,7 @@ import Testing
         #expect(took < .seconds(45))
     }
 
-    @Test("membership: nobody is declared down while 30 % of the datagrams are lost (20 nodes, 5 minutes)")
+    @Test("membership: no member is declared down while 30 % of the datagrams are lost (20 nodes, 5 minutes)")
     func loss() throws {
         let cluster = MembershipCluster(seed: 1, nodes: 20)
         cluster.loss = 300_000

@@ -64,7 +64,7 @@ import Testing
         #expect(cluster.run(atMost: .seconds(60)) { $0.isJoined && $0.members.allSatisfy { $0.node.isLevel } } != nil)
     }
 
-    @Test("caught up: versions that a peer has told of hold a node back while that peer is asked, and no longer")
+    @Test("caught up: versions that a peer has reported hold a node back while that peer is asked, and no longer")
     func lapsedLead() {
         let cluster = TestCluster(5)
         #expect(cluster.run(atMost: .seconds(60)) { $0.isJoined } != nil)

@@ -1,4 +1,4 @@
-// Goal: each copy of a database is parted from once, and none hides another.
+// Goal: each clone of a database is resolved once, and none hides another.
 // Method: one process hears of others, call by call.
 
 import Testing
@@ -20,7 +20,7 @@ import Testing
         FormerIdentity(actor: own.actor, floor: floor, startedAt: startedAt)
     }
 
-    @Test("partings: who started later leaves the identity, and each is said once")
+    @Test("clone resolution: who started later leaves the identity, and each is said once")
     func once() {
         var cloneResolver = CloneResolver()
         let later = twin(at: 2, startedAt: 3_000)
@@ -33,7 +33,7 @@ import Testing
         #expect(cloneResolver.meet(twin(at: 3, startedAt: 1_000), beside: own, life) == nil)
     }
 
-    @Test("partings: a copy does not hide another one that was started in the same millisecond")
+    @Test("clone resolution: a clone does not hide another one that was started in the same millisecond")
     func sameStart() {
         var cloneResolver = CloneResolver()
         #expect(cloneResolver.observe(of: [copy(startedAt: 1_000)]).map(\.step) == [.renumber])

@@ -7,7 +7,7 @@ import Testing
 @testable import PatinaProtocol
 
 @Suite struct ClusterTests {
-    /// A cluster in which everybody knows everybody.
+    /// A cluster in which all members know each other.
     private func joined(_ count: Int, seed: UInt64 = 1, configure: @escaping (inout NodeConfiguration) -> Void = { _ in }) -> TestCluster {
         let cluster = TestCluster(count, seed: seed, configure: configure)
         let took = cluster.run(atMost: .seconds(60)) { $0.isJoined }
@@ -98,7 +98,7 @@ import Testing
         expectEqual(cluster)
     }
 
-    @Test("cluster: flooding reaches everybody, too, at the price of duplicates")
+    @Test("cluster: flooding reaches every member too, at the price of duplicates")
     func flood() {
         let cluster = joined(20) {
             $0.broadcast.kind = .flood
@@ -365,7 +365,7 @@ import Testing
         #expect(cluster.run(atMost: .seconds(20)) { $0.isJoined } != nil)
     }
 
-    @Test("cluster: a node that leaves is told goodbye to, and comes back with rejoin")
+    @Test("cluster: a node leaves gracefully, and comes back with rejoin")
     func leaveAndRejoin() throws {
         let cluster = joined(4)
         cluster.handle(.commanded(.leave), at: 3)

@@ -36,7 +36,7 @@ struct LostTailTests {
         #expect(cluster.run(atMost: .seconds(20)) { $0.isConverged } != nil)
     }
 
-    @Test("lost tail: what is written before anything came back has a number above the reservation, and the gap is asked for by nobody")
+    @Test("lost tail: a write before any sync gets a number above the reservation, and no peer requests the gap")
     func writesAtOnce() throws {
         let cluster = try cluster(reserved: 40, seed: 4)
         let before = cluster.members[1].store.contents
@@ -47,7 +47,7 @@ struct LostTailTests {
         // Nothing of the old was touched, and one version is new.
         #expect(cluster.members[0].store.contents.isSuperset(of: before))
         #expect(cluster.members[0].store.ledger[Sample.actor(0)]?.complete.ranges == [1...15, 41...41])
-        // Digests are equal: 16 to 40, which nobody has, are asked for by nobody.
+        // Digests are equal: no node has 16 to 40, and none requests them.
         cluster.run(for: .seconds(5))
         var reads = 0
         cluster.filter = { _, effect in
@@ -63,7 +63,7 @@ struct LostTailTests {
         let cluster = try cluster(reserved: 0, seed: 5)
         let lost = cluster.members[1].store.contents.filter { $0.id.version == 11 }
         cluster.restart(0)
-        // The node has heard from nobody yet.
+        // The node has not heard from any peer yet.
         #expect(cluster.transact(0) == 11)
         cluster.run(for: .seconds(30))
         #expect(cluster.firstDifference() != nil || cluster.members[0].store.contents.isDisjoint(with: lost))

@@ -40,7 +40,7 @@ import Testing
         return nil
     }
 
-    @Test("node: a stranger is news once, and news go with the effects")
+    @Test("node: a node of another cluster is reported once, and notifications go with the effects")
     func news() {
         let box = Box()
         var effects = Effects()
@@ -168,7 +168,7 @@ import Testing
         #expect(box.node.status.pendingChunks == 0)
     }
 
-    @Test("node: who introduces itself from another cluster is told so, once for each datagram, and both know of each other")
+    @Test("node: a node of another cluster gets one notice per datagram, and both know of each other")
     func otherClusters() throws {
         let (one, other) = (Box(), Box { $0.cluster = 8 })
         let greeting = Envelope(cluster: 8, kind: .membership).writer().bytes

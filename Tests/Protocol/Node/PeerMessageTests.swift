@@ -1,4 +1,4 @@
-// Goal: no valid message ends a node or breaks what must hold in it, whoever sends it and whatever its counters say.
+// Goal: no valid message crashes a node or breaks its invariants, whatever its sender and its counters.
 // Method: clusters of one to five nodes hear random messages of a peer that writes them properly. `make fuzz` looks for more.
 
 import Testing

@@ -1,8 +1,8 @@
 @testable import PatinaCore
 @testable import PatinaProtocol
 
-/// A cluster that is told wild things by a peer that writes valid messages: identities, counters and ranges at their limits, answers that
-/// nobody asked for, everything out of turn.
+/// A cluster with a peer that sends valid but extreme messages: identities, counters and ranges at their limits, unsolicited responses,
+/// everything out of order.
 struct PeerMessages {
     /// Of a cluster that one run builds.
     static let mostNodes = 5
@@ -67,7 +67,7 @@ struct PeerMessages {
 
     private mutating func envelope(_ kind: MessageKind) -> Envelope { Envelope(cluster: choices.one(in: 32) ? 8 : 7, kind: kind) }
 
-    /// The members, the peer, and a few that nobody knows.
+    /// The members, the peer, and a few unknown actors.
     private mutating func actor() -> ActorID { Sample.actor(choices.below(count + 4)) }
     private mutating func address() -> Address {
         choices.one(in: 16) ? Address(high: choices.word(), low: choices.word(), port: 0) : Sample.address(choices.below(count + 4))

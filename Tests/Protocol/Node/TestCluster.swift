@@ -12,7 +12,7 @@ final class TestCluster {
         var node: Node
         var store: FakeStore
         var isUp = true
-        /// Distinguishes the lives of a node that is restarted: what was meant for an earlier one is dropped.
+        /// Distinguishes the process runs of a restarted node: what was meant for an earlier one is dropped.
         var life = 0
         var nextPeerSession: UInt64 = 0
         var storeLatency: Duration = .milliseconds(1)
@@ -45,7 +45,7 @@ final class TestCluster {
     private var order: UInt64 = 0
     private var random: Random
     private var sessions: [End: End] = [:]
-    /// Ends of all sessions that there were, or that somebody tried to open.
+    /// The ends of all sessions that existed, or that a node tried to open.
     private var opened: Set<End> = []
     private var configure: (inout NodeConfiguration) -> Void
 
@@ -168,7 +168,7 @@ final class TestCluster {
         }
     }
 
-    /// True when everybody sees everybody who is up, and nobody else.
+    /// True when every node sees exactly the nodes that are up.
     var isJoined: Bool { up.allSatisfy { $0.node.aliveMembers.count == up.count } }
 
     /// The whole comparison, for the end of a story.
@@ -247,7 +247,7 @@ final class TestCluster {
     private func pass(_ event: Event, of id: SessionID, from number: Int) {
         let end = End(member: number, life: members[number].life, session: id)
         guard let other = sessions[end] else {
-            // What a node still says after its session was lost reaches nobody.
+            // What a node sends after its session was lost is dropped.
             #expect(opened.contains(end), "node \(number) uses a session that never was")
             return
         }

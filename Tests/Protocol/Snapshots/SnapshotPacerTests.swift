@@ -1,5 +1,5 @@
-// Goal: a large snapshot with one fast receiver needs no file, and nobody else is held up by that for long.
-// Method: two sync machines that talk to each other; the store that the test plays refuses what it was told to forget.
+// Goal: a large snapshot with one fast receiver needs no file, and delays no other receiver for long.
+// Method: two sync machines talk to each other; the fake store refuses what it was asked to forget.
 
 import Testing
 
@@ -111,7 +111,7 @@ import Testing
         #expect(pair.tasks.count { $0 == .make(isFirst: true) } == (isShared ? 1 : 2))
     }
 
-    @Test("snapshot: a session that broke unnoticed does not end the copy when its last thanks arrive")
+    @Test("snapshot: a session that broke unnoticed does not end the transfer when its last ack arrives")
     func stale() throws {
         breakOff(at: 200_000)
         let name = try #require(pair.sender.sync.snapshotSender.snapshot?.name)

@@ -5,7 +5,7 @@
 final class SnapshotPair {
     private(set) var receiver: SyncHarness
     let sender: SyncHarness
-    /// The copy, which is made ten pieces at a time.
+    /// The snapshot, which is produced ten pieces at a time.
     let content: [UInt8]
     var facts = SnapshotEstimate(shape: 5, freeSpace: 1 << 30)
     var receiverEstimate = SnapshotEstimate(shape: 5, freeSpace: 1 << 30)
@@ -24,7 +24,7 @@ final class SnapshotPair {
     private(set) var notifications: [SnapshotNotification] = []
     private(set) var notices: [Notice] = []
     private(set) var chunks = 0
-    /// Requests for versions since a copy was last spoken of.
+    /// Requests for versions since the last snapshot frame.
     private(set) var laterRequests = 0
     private var work = Queue<(isForReceiver: Bool, output: Sync.Output)>()
     private let newReceiver: () -> SyncHarness
@@ -46,7 +46,7 @@ final class SnapshotPair {
         (facts.databaseBytes, facts.wantedCells, facts.allCells) = (50_000, 90, 100)
     }
 
-    /// Lets a session be opened, and everything happen that follows. Returns with whom.
+    /// Lets a session open and run to its end. Returns the peer.
     @discardableResult
     func talk() -> Address? {
         receiver.handle(.digestHeard(sender.context.ledger.fingerprint, from: Sample.actor(1)))
@@ -59,7 +59,7 @@ final class SnapshotPair {
         return address
     }
 
-    /// Lets time pass, and a round at the sender, or at the receiver without anybody to answer it.
+    /// Advances time and runs a round at the sender, or at the receiver with no peer to respond.
     func pass(_ duration: Duration, atReceiver: Bool) {
         receiver.advance(duration)
         sender.now = receiver.now
@@ -83,7 +83,9 @@ final class SnapshotPair {
         sender.handle(.sessionOpened(id, from: Sample.address(3)))
         sender.receive(id, .greeting(.init(actor: Sample.actor(3), fingerprint: .zero, buckets: [0])), isFirst: true)
         sender.receive(
-            id, .snapshot(.ask(.init(shape: 5, freeSpace: 1 << 30, pieceBytes: 1_024, snapshot: part.snapshot, offset: part.offset, wants: []))))
+            id,
+            .snapshot(.ask(.init(shape: 5, freeSpace: 1 << 30, pieceBytes: 1_024, snapshot: part.snapshot, offset: part.offset, wants: [])))
+        )
         if sender.outputs.contains(where: { if case .snapshot = $0 { true } else { false } }) {
             sender.handle(.snapshotAnswered(.facts(facts), .estimate(id)))
         }

@@ -1,4 +1,4 @@
-// Goal: when a copy is taken, that it arrives whole, and that everything which goes wrong ends in versions.
+// Goal: when a snapshot is transferred, that it arrives whole, and that every failure falls back to versions.
 // Method: two sync machines that talk to each other; the test plays their stores.
 
 import Testing
@@ -10,7 +10,7 @@ import Testing
     private let sender = Sample.address(1)
     private var installed: SnapshotNotification { .installed(sender: sender, bytes: 41_000) }
 
-    @Test("snapshot: a session that has brought the threshold turns to a copy, which comes whole and is installed")
+    @Test("snapshot: a session that reaches the threshold switches to a snapshot, which arrives whole and is installed")
     func whole() {
         let pair = SnapshotPair()
         pair.talk()
@@ -73,7 +73,7 @@ import Testing
         #expect(pair.laterRequests > 100)
     }
 
-    @Test("snapshot: a transfer that breaks goes on where it was, with the same copy")
+    @Test("snapshot: an interrupted transfer resumes where it was, with the same snapshot")
     func resumed() {
         let pair = SnapshotPair()
         pair.cutAt = 5_000
@@ -162,7 +162,7 @@ import Testing
         #expect(pair.notifications.last == .installed(sender: Sample.address(3), bytes: 41_000))
     }
 
-    @Test("snapshot: of many receivers two share one snapshot, and the others are told to go elsewhere")
+    @Test("snapshot: of many receivers two share one snapshot, and the others are sent elsewhere")
     func joinStorm() throws {
         let pair = SnapshotPair()
         let harness = pair.sender
@@ -181,7 +181,7 @@ import Testing
         #expect(answers == [offer, offer, .decline(.busy)])
     }
 
-    @Test("snapshot: a frame of a copy that nobody asked for ends the session", arguments: [SnapshotFrame.more, .piece([1], isLast: true)])
+    @Test("snapshot: an unsolicited snapshot frame ends the session", arguments: [SnapshotFrame.more, .piece([1], isLast: true)])
     func outOfPlace(frame: SnapshotFrame) throws {
         let pair = SnapshotPair()
         let own = try #require(pair.receiver.openSession(with: 1, digest: Fingerprint(high: 1, low: 1)))

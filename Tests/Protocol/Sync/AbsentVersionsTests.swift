@@ -1,5 +1,5 @@
-// Goal: numbers that an actor skipped are told from versions that are missing.
-// Method: ledgers with holes are compared with what peers tell; then a cluster in which a node skips numbers.
+// Goal: numbers that an actor skipped are distinguished from missing versions.
+// Method: ledgers with holes are compared with what peers report; then a cluster in which a node skips numbers.
 
 import Testing
 
@@ -118,7 +118,7 @@ struct AbsentVersionsTests {
         #expect(try missing(absent, ledger(other, 1...1, 4_097...4_097, 8_193...8_193), other) == [])
     }
 
-    @Test("absent versions: of a database that was copied the next owner knows what the former one skipped")
+    @Test("absent versions: the next owner of a copied database knows what the previous one skipped")
     func copied() throws {
         let ledger = ledger(other, 1...3, 10...12)
         let third = Sample.actor(2)
@@ -175,7 +175,7 @@ struct AbsentVersionsTests {
         #expect(missing() == [0, 0])
     }
 
-    @Test("absent versions: in a cluster nobody misses numbers that a node skipped")
+    @Test("absent versions: no node of a cluster misses numbers that another skipped")
     func cluster() throws {
         let cluster = TestCluster(3, seed: 7)
         try #require(cluster.run(atMost: .seconds(10)) { $0.isJoined } != nil)

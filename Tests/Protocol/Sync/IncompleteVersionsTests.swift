@@ -8,7 +8,7 @@ struct IncompleteVersionsTests {
     private let peers = (1...4 as ClosedRange<UInt64>).map { ActorID(high: $0, low: 1) }
     private let actor = ActorID(high: 9, low: 9)
 
-    @Test("lacking peers: each is asked once before anybody is asked again, those that were heard lately first")
+    @Test("lacking peers: each is asked once before any is asked again, the recently heard ones first")
     func everybody() {
         var lacking = IncompleteVersions()
         #expect(lacking.next(among: [peers], now: .zero) == nil)

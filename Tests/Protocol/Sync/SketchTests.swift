@@ -37,7 +37,7 @@ import Testing
         #expect(width > 7 || !rest.isEmpty)
     }
 
-    @Test("sketches: the one that is kept follows every kind of change")
+    @Test("sketches: the maintained one tracks every kind of change")
     func kept() throws {
         let harness = SyncHarness(ledger: SyncPair.ledger(actors: Sketcher.keptAbove + 1))
         _ = harness.sync.sketcher.sketch(of: harness.context.ledger, width: 1)
@@ -81,7 +81,7 @@ import Testing
         #expect(throws: MalformedInput.self) { try SyncFrame.read(from: ByteReader(writer.bytes)) }
     }
 
-    @Test("sketches: a server asks twice, then tells all that may differ, and takes no third")
+    @Test("sketches: a server asks twice, then sends all that may differ, and accepts no third")
     func twice() throws {
         let harness = try asking(actors: 400)
         harness.receive(id, .sketch(Sketch(width: 2)))
@@ -93,7 +93,7 @@ import Testing
         #expect(harness.resets == [id])
     }
 
-    @Test("sketches: only who says that it can is asked for a wider one; a former build is told all (can widen)", arguments: [true, false])
+    @Test("sketches: only a peer that supports it is asked for a wider one; an older release is sent everything (can widen)", arguments: [true, false])
     func wider(canWiden: Bool) throws {
         let harness = try asking(actors: 8_000)
         harness.receive(id, .sketch(Sketch(width: Sketch.widthLimit), canWiden: canWiden))
@@ -137,7 +137,7 @@ import Testing
         }
     }
 
-    @Test("sketches: news are what has changed since the state, not since the greeting")
+    @Test("sketches: updates are what has changed since the state, not since the greeting")
     func news() throws {
         let harness = try asking(actors: 400)
         let actors = harness.context.ledger.actors

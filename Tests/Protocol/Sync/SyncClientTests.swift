@@ -13,7 +13,7 @@ import Testing
         .state(.init(fingerprint: theirs, isLast: isLast, state: PeerState(actors: actors)))
     }
 
-    /// A session in which the server has told that it has versions 1 to `head` of actor 9.
+    /// A session in which the server has reported versions 1 to `head` of actor 9.
     private func requesting(
         _ harness: SyncHarness, head: UInt64 = 10, peer: Int = 1, digest: Fingerprint? = nil
     ) throws -> SessionID {
@@ -70,7 +70,7 @@ import Testing
         #expect(id == nil)
     }
 
-    @Test("sync: without any news a session is opened in every long interval, to be safe")
+    @Test("sync: without any updates a session is opened in every long interval, to be safe")
     func safetyNet() throws {
         let harness = SyncHarness()
         _ = try #require(harness.openSession())
@@ -169,7 +169,7 @@ import Testing
         #expect(try harness.requested == [.versions(Sample.actor(8), 1...2), .versions(Sample.actor(9), 1...3)])
     }
 
-    @Test("sync: chunks go to the queue; the rest is asked for when the queue has room, then the session ends")
+    @Test("sync: chunks go to the queue; the rest is requested when the queue has capacity, then the session ends")
     func backPressure() throws {
         let harness = SyncHarness { $0.sync.resumeBelowChunks = 2 }
         let id = try requesting(harness)

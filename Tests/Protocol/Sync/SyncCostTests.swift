@@ -56,7 +56,7 @@ import Testing
         #expect(talk.told == pair.server.context.ledger.actors)
     }
 
-    @Test("sync cost: what is written between the frames is told too (more actors, sketches)", arguments: [(2, 1), (60, 2), (900, 1)])
+    @Test("sync cost: what is written between the frames is reported too (more actors, sketches)", arguments: [(2, 1), (60, 2), (900, 1)])
     func meanwhile(more: Int, sketches: Int) throws {
         let pair = SyncPair(SyncPair.ledger(actors: 2_000))
         var changes = pair.diverge(5)

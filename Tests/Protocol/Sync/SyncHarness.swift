@@ -25,7 +25,7 @@ final class SyncHarness {
         sync.checkInvariants()
     }
 
-    /// What the node tells by a call.
+    /// What the node passes in by a call.
     enum Call {
         case digestHeard(Fingerprint, from: ActorID)
         case memberUp(ActorID)

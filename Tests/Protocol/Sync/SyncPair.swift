@@ -9,7 +9,7 @@ final class SyncPair {
         var bytes = 0
         var roundTrips = 0
         var sketches = 0
-        /// The actors whose state the server told.
+        /// The actors whose state the server sent.
         var told: [ActorID] = []
     }
 
@@ -62,7 +62,7 @@ final class SyncPair {
         }
     }
 
-    /// Of these changes, the actors that the client has to be told of.
+    /// The actors of these changes that the client must learn about.
     func due(_ changes: [LedgerChange]) -> Set<ActorID> {
         var actors: Set<ActorID> = []
         for case .completed(let actor, _) in changes where server.context.ledger[actor] != nil { actors.insert(actor) }

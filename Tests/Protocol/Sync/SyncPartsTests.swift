@@ -1,4 +1,4 @@
-// Goal: needs are asked newest first, in turns and never twice; digests tell who is worth a session.
+// Goal: needs are requested newest first, in turns and never twice; digests show which peer is worth a session.
 
 import Testing
 
@@ -67,7 +67,7 @@ import Testing
         #expect(take(&other, limit: 1) == [.versions(Sample.actor(2), (.max - 63)...(.max))])
     }
 
-    @Test("needs: what is reserved is left to whoever reserved it")
+    @Test("needs: what is reserved is left to the session that reserved it")
     func reserved() {
         let reserved: [ReadRequest.Want] = [
             .versions(Sample.actor(1), 12...14), .sequences(Sample.actor(1), version: 18, IntervalSet(0...1)),

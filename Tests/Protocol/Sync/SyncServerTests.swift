@@ -29,7 +29,7 @@ import Testing
 
     private func request(_ wants: ReadRequest.Want...) -> SyncFrame { .request(ReadRequest(wants: wants, byteLimit: 1_000)) }
 
-    @Test("sync server: a client with the same digest is told so")
+    @Test("sync server: a client with the same digest is informed of that")
     func equal() throws {
         let harness = SyncHarness(ledger: ledger())
         harness.handle(.sessionOpened(id, from: Sample.address(3)))
@@ -40,7 +40,7 @@ import Testing
         #expect(harness.sync.served.isEmpty)
     }
 
-    @Test("sync server: only actors of buckets that differ are told (bits)", arguments: [0, 3, 8])
+    @Test("sync server: only actors of buckets that differ are sent (bits)", arguments: [0, 3, 8])
     func buckets(bits: Int) throws {
         let ours = ledger(200)
         var theirs = ours
@@ -55,7 +55,7 @@ import Testing
         #expect(part.isLast)
     }
 
-    @Test("sync server: a greeting tells that the client may have something for us")
+    @Test("sync server: a greeting shows that the client may have something for us")
     func hearsDigest() {
         var theirs = ledger()
         theirs.apply(.completed(Sample.actor(3), versions: 1...1))
@@ -140,7 +140,7 @@ import Testing
         #expect(harness.sync.served.count == 2)
     }
 
-    @Test("sync server: when the store cannot read, the client is told to come back")
+    @Test("sync server: when the store cannot read, the client is asked to retry")
     func storeFailed() throws {
         let harness = greeted()
         harness.receive(id, request(.versions(Sample.actor(0), 1...5)))

@@ -234,7 +234,7 @@ import Testing
         #expect(ledger.suitableBucketBits == 5)
     }
 
-    @Test("ledger: of a history with very many holes only the newest part is told")
+    @Test("ledger: only the newest part of a history with very many holes is reported")
     func manyHoles() throws {
         var ledger = VersionLedger()
         for version in stride(from: UInt64(2), through: 20_000, by: 2) { ledger.apply(.completed(actor, versions: version...version)) }

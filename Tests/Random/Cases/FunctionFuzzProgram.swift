@@ -48,7 +48,7 @@ public enum FunctionFuzzProgram {
     }
 
     private static func reportSignals() {
-        // A stack that has overflowed has no room for the handler.
+        // A stack that has overflowed has no space for the handler.
         let size = 1 << 16
         var stack = stack_t(ss_sp: .allocate(byteCount: size, alignment: 16), ss_flags: 0, ss_size: size)
         sigaltstack(&stack, nil)

@@ -185,13 +185,13 @@ public final class RandomCase {
         // This includes PRAGMA integrity_check.
         if let problem = try stores[number].verify().first { throw Problem(text: "verify after a schema change: \(problem)") }
         uncompared.insert(number)
-        // In the other cases the store goes on with its upkeep unfinished, and is compared later.
+        // In the other cases the store continues with its schema work unfinished, and is compared later.
         if random.chance(70) { try compareWithJoiner(number) }
         // Rows from before hold the defaults of new columns.
         for table in release.tables { note(try rows(table, of: number), table) }
     }
 
-    /// Finishes the upkeep of a store whose schema has changed, and compares it with a new store that gets all rows from it.
+    /// Finishes the schema work of a store whose schema has changed, and compares it with a new store that gets all rows from it.
     private func compareWithJoiner(_ number: Int) throws {
         guard uncompared.remove(number) != nil else { return }
         while stores[number].needsUpkeep { _ = try stores[number].upkeep() }

@@ -190,7 +190,7 @@ package final class RightsCase {
     @discardableResult
     private func compare(_ answers: [Result<String, StoreError>], of statements: [Statement], _ kind: String) throws -> Bool {
         let (texts, shown) = (statements.map(\.sql).joined(separator: "; "), answers.map { "\($0)" }.joined(separator: "\n  "))
-        // No door tells the SQL of an error. As it was run it may have the number of a table.
+        // No listener exposes the SQL of an error. The SQL as it was run may contain the number of a table.
         let told = answers.map { answer in
             answer.mapError { error -> StoreError in
                 guard case .sqlite(let code, let message, _) = error else { return error }

@@ -40,7 +40,7 @@ struct TableDefinition {
     /// The name of a table with the same definition. Statements copy rows between the two.
     var twin: String?
 
-    /// This table, and its twin if it has one.
+    /// This table, and its duplicate if it has one.
     var withTwin: [TableDefinition] {
         guard let twin else { return [self] }
         var other = self

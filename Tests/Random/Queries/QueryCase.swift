@@ -7,14 +7,14 @@ import Synchronization
     import Glibc
 #endif
 
-/// Random queries that are followed over a random history, and compared with a plain run after each transaction.
+/// Random queries that are subscribed to over a random history, and compared with a plain run after each transaction.
 ///
 /// The history has local transactions and those of a peer, a restart of the subscriptions, and a change of the schema.
 public struct QueryCase {
     public struct Outcome: Sendable {
-        /// Queries that were followed to the end.
+        /// Queries whose subscription lasted to the end.
         public var followed = 0
-        /// Queries that SQLite does not take, or that cannot be followed.
+        /// Queries that SQLite rejects, or that cannot be subscribed to.
         public var refused = 0
         public var comparisons = 0
         /// What went wrong first.
@@ -50,7 +50,7 @@ public struct QueryCase {
 
     private let seed: UInt64
     private let mutant: EvaluationMutant?
-    /// What is followed; nil: random queries.
+    /// The queries to subscribe to; nil for random ones.
     private let texts: [String]?
 
     public init(seed: UInt64, mutant: EvaluationMutant? = nil, queries: [String]? = nil) {
@@ -59,7 +59,7 @@ public struct QueryCase {
         texts = queries
     }
 
-    private struct Following {
+    private struct Subscribed {
         var text: String
         var client: ReplayingClient
         var number: Subscriptions.ClientNumber?
@@ -80,10 +80,10 @@ public struct QueryCase {
         for _ in 0..<4 { try Self.exchange(Self.write(&random, store), from: store, to: peer) }
         var subscriptions = try Self.open(store, feed, logPath, random, mutant)
         var maker = QueryMaker(random: random.fork("queries"))
-        var followings = (texts ?? (0..<Self.queries).map { _ in maker.query() }).map { Following(text: $0, client: ReplayingClient()) }
-        for index in followings.indices {
-            let request = SubscriptionRequest(.query(Statement(followings[index].text)))
-            followings[index].number = subscriptions.subscribe(request, followings[index].client)
+        var subscribed = (texts ?? (0..<Self.queries).map { _ in maker.query() }).map { Subscribed(text: $0, client: ReplayingClient()) }
+        for index in subscribed.indices {
+            let request = SubscriptionRequest(.query(Statement(subscribed[index].text)))
+            subscribed[index].number = subscriptions.subscribe(request, subscribed[index].client)
         }
         let reader = try store.makeReader()
         defer { reader.close() }
@@ -104,17 +104,17 @@ public struct QueryCase {
                     outcome.work += subscriptions.work
                     subscriptions.close()
                     subscriptions = try Self.open(store, feed, logPath, random, mutant)
-                    for index in followings.indices where followings[index].client.refusal == nil {
-                        let client = followings[index].client
+                    for index in subscribed.indices where subscribed[index].client.refusal == nil {
+                        let client = subscribed[index].client
                         guard let id = client.id, client.end == .interrupted else { continue }
                         client.reconnect()
                         let request = SubscriptionRequest(.id(id), from: client.result.lastChange)
-                        followings[index].number = subscriptions.subscribe(request, client)
+                        subscribed[index].number = subscriptions.subscribe(request, client)
                     }
                 }
                 subscriptions.turn()
             }
-            for following in followings where following.client.refusal == nil && following.client.end == nil {
+            for following in subscribed where following.client.refusal == nil && following.client.end == nil {
                 let expected = try ReplayedResult.bag(of: Statement(following.text), reader)
                 outcome.comparisons += 1
                 let client = following.client
@@ -128,7 +128,7 @@ public struct QueryCase {
         }
         outcome.work += subscriptions.work
         subscriptions.close()
-        for following in followings {
+        for following in subscribed {
             if following.client.refusal == nil { outcome.followed += 1 } else { outcome.refused += 1 }
         }
         return outcome

@@ -2,8 +2,8 @@ import Glibc
 import PatinaFeeds
 import RandomQueries
 
-/// Follows random queries on all processors: `random-queries [COUNT [FIRST-SEED [MUTANT]]]`. Prints how many were followed and the first
-/// failures; exits with 1 when there are any. With `rights` in place of a mutant the cases are those of `FollowedRightsCase`.
+/// Subscribes to random queries on all processors: `random-queries [COUNT [FIRST-SEED [MUTANT]]]`. Prints how many ran and the first
+/// failures; exits with 1 when there are any. With `rights` in place of a mutant the cases are those of `SubscriptionRightsCase`.
 @main
 enum Main {
     static func main() async throws {
@@ -21,7 +21,7 @@ enum Main {
                 group.addTask {
                     var outcomes: [QueryCase.Outcome] = []
                     for seed in stride(from: first + UInt64(worker), to: last, by: workers) {
-                        outcomes.append(try isOfRights ? FollowedRightsCase(seed: seed).run() : QueryCase(seed: seed, mutant: mutant).run())
+                        outcomes.append(try isOfRights ? SubscriptionRightsCase(seed: seed).run() : QueryCase(seed: seed, mutant: mutant).run())
                         if (seed - first) % 500 == 0, seed > first { note("\((seed - first) * UInt64(QueryCase.queries)) of \(count)\n") }
                     }
                     return outcomes

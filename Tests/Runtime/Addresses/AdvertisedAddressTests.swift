@@ -3,7 +3,7 @@ import Testing
 
 @testable import PatinaRuntime
 
-/// Which of its addresses a machine tells others whose configuration names none.
+/// Which of its addresses a machine advertises when its configuration names none.
 @Suite("Advertised address")
 struct AdvertisedAddressTests {
     /// A machine with interfaces, and for each network the address from which it is reached; the last fitting one counts.
@@ -69,7 +69,7 @@ struct AdvertisedAddressTests {
         #expect(found == expected.compactMap { Address(host($0, 4_001)) }, "\(name)")
     }
 
-    @Test("advertised address: members show the network, but for those that tell an address of this machine")
+    @Test("advertised address: members show the network, except those that advertise an address of this machine")
     func members() throws {
         let bound = try #require(Address("0.0.0.0:4001"))
         let members = ["172.17.0.1:4001", "10.9.0.1:4001"].compactMap { Address($0) }
@@ -93,7 +93,7 @@ struct AdvertisedAddressTests {
         #expect(candidates("127.0.0.1", peers) == ["10.1.2.3", "10.9.0.3"])
     }
 
-    @Test("advertised address: who went down at another one's is named, but not this node's former self")
+    @Test("advertised address: a member that went down at another's address is named, but not this node's previous identity")
     func shared() throws {
         let address = try #require(Address("10.0.0.1:4001"))
         func member(_ low: UInt64, _ state: Member.State) -> Member {
@@ -109,7 +109,7 @@ struct AdvertisedAddressTests {
         #expect(addresses.unreachable(members, own: holder.record.actor, isAlone: true).count == 1)
     }
 
-    @Test("advertised address: members that an IPv4 socket cannot reach are named until they tell another address")
+    @Test("advertised address: members that an IPv4 socket cannot reach are named until they advertise another address")
     func families() throws {
         var families = AddressFamilyMismatches()
         let bound = Address("10.0.0.1:4001")

@@ -4,8 +4,8 @@ import Testing
 
 @testable import PatinaRuntime
 
-/// Goal: a name is asked of the server that its entry names, and no answer does harm. Method: a server on loopback that says what the test
-/// tells it. Answers that need a stream are in `scripts/e2e/effects.py`.
+/// Goal: a name is asked of the server that its entry names, and no answer does harm. Method: a server on loopback with scripted responses.
+/// Answers that need a stream are in `scripts/e2e/effects.py`.
 @Suite struct NameServerTests {
     private struct Record {
         /// Nil: the name of the question, by a pointer.

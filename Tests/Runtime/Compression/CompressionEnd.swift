@@ -60,7 +60,7 @@ final class CompressionEnd: CompressionOutlet {
 
     static func introduce(_ ends: [CompressionEnd]) { for end in ends { for other in ends { end.meet(other.record) } } }
 
-    /// Carries what was sent, and what is answered, until nobody says anything.
+    /// Delivers messages and their responses until both ends are silent.
     static func exchange(_ ends: [CompressionEnd], now: Instant = .zero) {
         while let end = ends.first(where: { !$0.sent.isEmpty }) {
             let (message, address) = end.sent.removeFirst()

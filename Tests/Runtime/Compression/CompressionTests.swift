@@ -1,4 +1,4 @@
-// Goal: what a node sends arrives as it was, in far fewer bytes, and nobody is sent what he cannot read; bad bytes cost only themselves.
+// Goal: messages arrive unchanged, in far fewer bytes, and no peer is sent what it cannot read; bad bytes affect only their own message.
 // Method: the compression of several nodes with the real zstd, joined by arrays, on rows of the tables of services.
 
 import PatinaProtocol
@@ -70,7 +70,7 @@ import Testing
         #expect((server.compression.encode(words, in: session) != words) == compresses)
     }
 
-    @Test("compression: nothing is compressed for a former build, also where one has taken the place of a new one")
+    @Test("compression: nothing is compressed for an older release, even one that has replaced a newer one")
     func formerBuilds() {
         let (writer, peer) = (CompressionEnd(1, files: chosen), CompressionEnd(2))
         let long = broadcast(rows.prefix(10).flatMap(\.self))
@@ -89,7 +89,7 @@ import Testing
         #expect(isPlain())
         writer.meet(CompressionEnd(2, generation: 3).record)
         #expect(!isPlain())
-        // With a new database, before the former member is known to be down.
+        // With a new database, before the previous member is known to be down.
         let successor = MemberRecord(actor: ActorID(high: 2, low: 2), address: peer.record.address, generation: 1)
         writer.meet(successor, reads: false)
         #expect(isPlain())
@@ -99,7 +99,7 @@ import Testing
         #expect(isPlain())
     }
 
-    @Test("compression: digits are packed for those who unpack them and nobody else, also within one event", arguments: [false, true])
+    @Test("compression: digits are packed only for peers that can unpack them, also within one event", arguments: [false, true])
     func packing(hasDictionary: Bool) {
         let writer = CompressionEnd(1, files: hasDictionary ? chosen : DictionaryFiles())
         let readers = [CompressionEnd(2), CompressionEnd(3)]

@@ -1,4 +1,4 @@
-// Goal: a cluster comes to one dictionary, nobody writes with one that the reader lacks for long, and their number is bounded.
+// Goal: a cluster converges on one dictionary, no node keeps using one that the reader lacks, and their number is bounded.
 // Method: the compression of several nodes with the real zstd, joined by arrays; the tests run the trainings and say what time it is.
 
 import PatinaProtocol
@@ -60,7 +60,7 @@ import Testing
         let (writers, between) = ([CompressionEnd(1), CompressionEnd(2)], CompressionEnd(3, isEnabled: false))
         CompressionEnd.introduce(writers + [between])
         for (place, writer) in writers.enumerated() { writer.compression.trained(TestDictionaries.variant(UInt8(place)), now: .zero) }
-        // Which of them is the greater, and so whether the first is told at once, is up to their fingerprints.
+        // Their fingerprints decide which is the greater, and so whether the first is notified at once.
         var last: [[UInt8]?] = []
         for (count, row) in rows.prefix(4).enumerated() {
             last = writers.map { number(in: $0.send(row, to: between, now: .zero + .seconds(2 * count))) }
@@ -164,7 +164,7 @@ import Testing
         #expect(rest > 0 && rest < 16 << 10)
     }
 
-    @Test("dictionaries: files are read from the directory; what is wrong with the chosen one is told")
+    @Test("dictionaries: files are read from the directory; a problem with the chosen one is reported")
     func files() throws {
         let directory = try TemporaryDirectory()
         for (name, bytes) in [("a", TestDictionaries.variant(0)), ("b", TestDictionaries.variant(1)), ("notes", rows[0])] {

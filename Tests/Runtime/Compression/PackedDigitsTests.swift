@@ -1,4 +1,4 @@
-// Goal: packed digits come back as they were, and no bytes stand for more than there is room.
+// Goal: packed digits round-trip, and no input expands beyond the buffer.
 // Method: examples of the format, and texts that are drawn from what is almost an id.
 
 import PatinaProtocol
@@ -30,7 +30,7 @@ import Testing
     @Test("packed digits: numbers, short runs and mixed cases stay", arguments: ["", "1790000000000000", "0123456789a", "0123456789aB"])
     func left(text: String) { #expect(pack(Array(text.utf8)) == nil) }
 
-    @Test("packed digits: drawn texts come back whole, not in less room, and changed ones are read or refused")
+    @Test("packed digits: random texts round-trip, but not in a smaller buffer, and altered ones are read or refused")
     func drawn() {
         var random = Random(seed: 1)
         let alphabets = ["0123456789abcdef", "0123456789ABCDEF", "09", "aF", "-", "/:@G`g"].map { Array($0.utf8) } + [[0xF8, 0, 1]]

@@ -101,7 +101,7 @@ import Testing
         #expect(2 * talk.answer(rows).count > rows.count)
     }
 
-    @Test("sessions: a piece for a dictionary that was not mentioned resets the session, and a mention spoils a message")
+    @Test("sessions: a piece for a dictionary that was not mentioned resets the session, and a mention invalidates a message")
     func unasked() throws {
         let talk = Talk(client: Self.one, server: Self.one)
         let (format, dictionary) = (talk.server.compression.format, try #require(talk.server.compression.ownDictionary))

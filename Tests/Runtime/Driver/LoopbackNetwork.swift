@@ -31,9 +31,9 @@ final class LoopbackNetwork: Sendable {
         }
     }
 
-    /// To which somebody wants its connection kept.
+    /// The addresses to which a node wants its connection kept.
     var kept: Set<Address> { state.withLock { $0.kept } }
-    /// Towards which somebody has ended its pauses.
+    /// The addresses for which a node has reset its backoff.
     var unpaused: Set<Address> { state.withLock { $0.unpaused } }
 
     fileprivate func unpause(_ address: Address) { state.withLock { _ = $0.unpaused.insert(address) } }

@@ -31,7 +31,7 @@ import Testing
         }
     }
 
-    @Test("cluster over QUIC: a transaction larger than many chunks arrives whole, and nobody sees a part of it (5 MB)")
+    @Test("cluster over QUIC: a transaction of many chunks arrives whole, and no reader sees a part of it (5 MB)")
     func large() async throws {
         let directory = try TemporaryDirectory()
         try await withCluster(of: 2, in: directory, binding: nil) { nodes in
@@ -59,7 +59,7 @@ import Testing
         await first.shutdown()
     }
 
-    @Test("start over QUIC: a wildcard socket advertises an address of the machine, an external address is told as it is")
+    @Test("start over QUIC: a wildcard socket advertises an address of the machine, and an external address is advertised as it is")
     func advertised() async throws {
         let directory = try TemporaryDirectory()
         var configuration = RuntimeConfiguration.forTest(directory.file("0.db"))
@@ -75,7 +75,7 @@ import Testing
         await external.shutdown()
     }
 
-    @Test("cluster over QUIC: a node whose address changes tells the others, who reach it there, without a restart")
+    @Test("cluster over QUIC: a node whose address changes informs its peers, which reach it there without a restart")
     func moves() async throws {
         let directory = try TemporaryDirectory()
         var configuration = RuntimeConfiguration.forTest(directory.file("0.db"))

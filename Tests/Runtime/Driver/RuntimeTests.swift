@@ -73,7 +73,7 @@ import Testing
         }
     }
 
-    @Test("status: heads, needs, lag and counters tell what happened")
+    @Test("status: heads, needs, lag and counters show what happened")
     func status() async throws {
         let directory = try TemporaryDirectory()
         try await withCluster(of: 2, in: directory, binding: LoopbackNetwork().binding) { nodes in
@@ -82,7 +82,7 @@ import Testing
             try await eventually("the other one has caught up") { await nodes[1].hasCaughtUp() }
             try await nodes[0].write(0..<5)
             try await eventually("the other one has it") { try await nodes[1].count() == 5 }
-            // The rows are visible a moment before the node is told.
+            // The rows are visible a moment before the node is notified.
             try await eventually("both agree") { await nodes[0].status()?.digest == nodes[1].status()?.digest }
             let status = try #require(await nodes[1].status())
             #expect(status.actor == nodes[1].actor)

@@ -87,7 +87,7 @@ extension Statement {
         Statement("INSERT INTO items (id, body) VALUES (?1, ?2)", .positional([.integer(id), .text(body)]))
     }
 
-    /// A query that yields as many rows as somebody takes.
+    /// A query that yields as many rows as the client reads.
     static let endlessRows = Statement(
         "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) SELECT i, printf('%.1000c', 'x') FROM n")
     /// Keeps the writer busy until it is interrupted.

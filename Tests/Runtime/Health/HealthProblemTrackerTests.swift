@@ -1,5 +1,5 @@
-// Goal: a trouble begins once, ends once, and keeps its words while only figures change.
-// Method: a book, or a whole watch, is shown symptoms at given times; its troubles and its log are compared.
+// Goal: a health problem opens once, closes once, and keeps its text while only numbers change.
+// Method: a tracker, or a whole monitor, is given symptoms at set times; its health problems and its log are compared.
 
 import PatinaAccess
 import PatinaLogging
@@ -25,7 +25,7 @@ func instantAt(_ seconds: Int) -> Instant { .zero + .seconds(seconds) }
     }
     private var logged: [String] { lines.all.withLock { $0 } }
 
-    @Test("troubles: one that comes and goes begins once, and ends when it has stayed away")
+    @Test("health problems: one that comes and goes begins once, and ends when it has stayed away")
     func flapping() {
         var tracker = HealthProblemTracker(calm: .seconds(5))
         for second in 0..<20 {
@@ -37,7 +37,7 @@ func instantAt(_ seconds: Int) -> Instant { .zero + .seconds(seconds) }
         #expect(logged == ["disk health problem: full", "disk health problem resolved"])
     }
 
-    @Test("troubles: figures are renewed once a minute, and other words at once")
+    @Test("health problems: numbers are refreshed once a minute, and other text at once")
     func steadiness() {
         var tracker = HealthProblemTracker(calm: .seconds(5))
         let texts = [(0, "9 left"), (30, "10 left"), (60, "7 left"), (61, "6 left"), (62, "none left")].map { second, text in
@@ -48,7 +48,7 @@ func instantAt(_ seconds: Int) -> Instant { .zero + .seconds(seconds) }
         #expect(logged.count == 1)
     }
 
-    @Test("troubles: one that is only counted now is not said to be over")
+    @Test("health problems: one that is only counted now is not said to be over")
     func displaced() {
         var tracker = HealthProblemTracker(calm: .zero)
         let all = (0..<12).map { Symptom(.cutOff, "host-\($0)") }
@@ -58,7 +58,7 @@ func instantAt(_ seconds: Int) -> Instant { .zero + .seconds(seconds) }
         #expect(!logged.contains("cut_off trouble is over"))
     }
 
-    @Test("troubles: being alone is a problem at once, and a trouble only some time after a start or a standstill")
+    @Test("health problems: being alone is a symptom at once, and a health problem only some time after a start or a stall")
     func isolationProblem() {
         var watch = HealthMonitor(HealthSettings(), now: .zero, logger: logger)
         func isReported(at second: Int, isAlone: Bool = true) -> Bool {
@@ -72,7 +72,7 @@ func instantAt(_ seconds: Int) -> Instant { .zero + .seconds(seconds) }
         #expect([300, 305, 310].map { isReported(at: $0) } == [false, false, true])
     }
 
-    @Test("troubles: a look that was overtaken, or is of a node that has left, begins none")
+    @Test("health problems: a check that was overtaken, or is of a node that has left, opens none")
     func stale() {
         var watch = HealthMonitor(HealthSettings(), now: .zero, logger: logger)
         _ = watch.take(HealthMonitor.Sample(at: instantAt(2), wall: 0))
@@ -81,14 +81,14 @@ func instantAt(_ seconds: Int) -> Instant { .zero + .seconds(seconds) }
         #expect(watch.healthProblems == [] && logged == [])
     }
 
-    @Test("troubles: mended rows are named for a while after each mending")
+    @Test("health problems: repaired rows are reported for a while after each repair")
     func repaired() {
         var watch = HealthMonitor(HealthSettings(), now: .zero, logger: logger)
         let checks: [(Int, UInt64)] = [(0, 0), (5, 2), (604, 2), (605, 2), (610, 3)]
         #expect(checks.map { watch.take(HealthMonitor.Sample(at: instantAt($0), wall: 0, repaired: $1)).count } == [0, 1, 1, 0, 1])
     }
 
-    @Test("troubles: tables are read seldom, but at every turn while one is named")
+    @Test("health problems: tables are read seldom, but at every turn while one is named")
     func purge() {
         var watch = HealthMonitor(HealthSettings(), now: .zero, logger: logger)
         _ = watch.take(HealthMonitor.Sample(at: .zero, wall: 0))
@@ -103,7 +103,7 @@ func instantAt(_ seconds: Int) -> Instant { .zero + .seconds(seconds) }
         #expect(watch.wantsTables(now: instantAt(26 * 3_600)))
     }
 
-    @Test("troubles: a runtime logs one although nobody asks, and tells it with those of the doors")
+    @Test("health problems: a runtime logs one without being asked, and reports it with those of the listeners")
     func runtime() async throws {
         let directory = try TemporaryDirectory()
         var configuration = RuntimeConfiguration.forTest(directory.file("a.db"))

@@ -43,7 +43,7 @@ struct PresenceTests {
         #expect(catchUpFilter.counts(.seconds(2), of: alice, now: at(53)))
     }
 
-    @Test("presence: whoever heard nobody for a while was cut off, though nobody was suspected yet")
+    @Test("presence: a node that heard no peer for a while was cut off, although none was suspected yet")
     func silence() {
         var catchUpFilter = CatchUpFilter()
         catchUpFilter.caughtUp(at: at(0))
@@ -66,7 +66,7 @@ struct PresenceTests {
         #expect(catchUpFilter.counts(.seconds(8), of: alice, now: at(49)))
     }
 
-    @Test("write failures: they count until something is written, and a trial says so only when nobody else tries")
+    @Test("write failures: they count until something is written, and a probe reports that only when no other writer tries")
     func writeFailures() {
         var writes = WriteFailures()
         #expect(writes.problem == nil && !writes.needsProbe(now: at(100)))

@@ -1,4 +1,4 @@
-// Goal: any node tells an operator how all hosts are.
+// Goal: any node can report the health of all hosts.
 // Method: whole nodes with real files on a network within the process.
 
 import PatinaAccess
@@ -16,7 +16,7 @@ import Testing
         configuration.healthReportPeriod = .milliseconds(200)
     }
 
-    @Test("hosts: each node knows build, room and lags of all (3 nodes)")
+    @Test("hosts: each node knows the build, free space and lags of all (3 nodes)")
     func all() async throws {
         let directory = try TemporaryDirectory()
         try await withCluster(of: 3, in: directory, binding: LoopbackNetwork().binding, adjust: adjust) { nodes in
@@ -44,7 +44,7 @@ import Testing
         }
     }
 
-    @Test("hosts: a node whose store does not get to what arrives tells the others that it is behind, and then that it is not")
+    @Test("hosts: a node whose store cannot keep up reports that it is behind, and then that it is not")
     func behind() async throws {
         let directory = try TemporaryDirectory()
         try await withCluster(of: 2, in: directory, binding: LoopbackNetwork().binding, adjust: adjust) { nodes in

@@ -6,7 +6,7 @@ import Testing
 @Suite struct LagWindowTests {
     private let start = Instant(nanoseconds: 1_000_000_000_000)
 
-    @Test("lag window: nothing recorded, nothing told")
+    @Test("lag window: nothing recorded, nothing reported")
     func empty() { #expect(LagWindow().percentile99(now: start) == nil) }
 
     @Test("lag window: the answer is at most an eighth above the truth (lag)", arguments: [0, 5, 8, 999, 12_345, 2_000_000, 7_200_000_000])
@@ -39,7 +39,7 @@ import Testing
         #expect(window.percentile99(now: start + .seconds(20 * 7)).map { $0 >= .seconds(3) } == true)
     }
 
-    @Test("lag window: lags are told once for each version that became complete, not for others, nor for clocks far ahead")
+    @Test("lag window: lags are reported once for each completed version, not for others, nor for clocks far ahead")
     func lags() throws {
         let actor = ActorID(high: 1, low: 1)
         func chunk(_ version: UInt64, _ sequences: ClosedRange<UInt64>, last: UInt64, at second: Int64) throws -> Chunk {

@@ -1,4 +1,4 @@
-// Goal: operators are told which members are down, and since when.
+// Goal: operators learn which members are down, and since when.
 // Method: a history is asked about members under a clock that stands still; its problems are compared.
 
 import PatinaProtocol
@@ -25,7 +25,7 @@ import Testing
         #expect(history.problems(among: members) == ["host-3 has been down since 1970-01-02T00:00:00Z: it does not respond at 127.0.0.1:3"])
     }
 
-    @Test("history: who was replaced is no problem when its successor has left, but who fails after another's goodbye is")
+    @Test("history: a replaced member is no problem when its successor has left, but one that fails after another's leave is")
     func succession() {
         for (first, second, count) in [(Member.State.down, Member.State.left, 0), (.left, .down, 1)] {
             let seconds = Atomic<Int64>(1)

@@ -1,4 +1,4 @@
-// Goal: operators are told what a node says, without a node.
+// Goal: a node's notifications reach the operator. No real node is involved.
 // Method: a watch hears one thing after the other; its log and its problems are compared.
 
 import PatinaLogging
@@ -21,7 +21,7 @@ import Testing
             logger: Logger(label: "test") { [lines] record in lines.all.withLock { $0.append(record.message) } })
     }
 
-    @Test("watch: who finds nobody is ready after a while, and has caught up only once it has")
+    @Test("monitor: a node that finds no peer is ready after a while, and has caught up only once it has")
     func catchUp() {
         var watch = watch()
         let late = Instant.zero + NodeMonitor.peerDiscoveryTimeout
@@ -33,7 +33,7 @@ import Testing
         #expect(lines.all.withLock { $0 } == ["no other member was found; continuing with the local data", "caught up with the cluster"])
     }
 
-    @Test("watch: a copy is followed from its first byte until it is installed, and the log has a line now and then")
+    @Test("monitor: a snapshot is tracked from its first byte until it is installed, with a log line now and then")
     func copy() {
         var watch = watch()
         let giver = Address(ipv4: 0x7F00_0001, port: 2)
@@ -50,7 +50,7 @@ import Testing
     }
 
     @Test(
-        "watch: a copy that is resumed has what had come, and one that is given up or dropped is shown no more", arguments: [false, true])
+        "monitor: a resumed snapshot keeps its progress, and an abandoned or dropped one is no longer shown", arguments: [false, true])
     func copyEnds(isDropped: Bool) {
         var watch = watch()
         watch.observe(.snapshot(.begun(sender: Address(ipv4: 0x7F00_0001, port: 2), offset: 300, databaseBytes: 1_000)), now: .zero)
@@ -63,7 +63,7 @@ import Testing
         #expect(watch.snapshots.progress == nil)
     }
 
-    @Test("watch: other schema files are advised only where a table or column is known to be missing")
+    @Test("monitor: other schema files are advised only where a table or column is known to be missing")
     func advice() {
         #expect(NodeObservation(waitingVersions: 2).deferredVersionsProblem?.contains("patina reload") == false)
         #expect(
@@ -71,7 +71,7 @@ import Testing
         )
     }
 
-    @Test("watch: one thing that waits is not many")
+    @Test("monitor: one thing that waits is not many")
     func singular() {
         let (one, two) = (NodeObservation(waitingVersions: 1, heldValues: 1), NodeObservation(waitingVersions: 2, heldValues: 2))
         #expect(
@@ -81,7 +81,7 @@ import Testing
         )
     }
 
-    @Test("watch: a copy, and being alone, are problems")
+    @Test("monitor: a snapshot transfer, and being alone, are problems")
     func problems() {
         var watch = watch()
         #expect(watch.symptoms(NodeObservation()) == [])

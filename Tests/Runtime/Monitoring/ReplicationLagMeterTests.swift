@@ -61,7 +61,7 @@ import Testing
     @Test("behind: while sync fetches what is above all heads")
     func fetching() { #expect(behind(checks: 4) { $0.fetchingSince = $1 < 3 ? .zero : nil } == [0, 3, 6, 0]) }
 
-    @Test("behind: versions that are on their way are not told as lacking, unless the node is catching up")
+    @Test("behind: versions in flight are not reported as missing, unless the node is catching up")
     func lacking() {
         var (own, lack) = (OwnHealth(missingVersions: 5), MissingVersionSummary())
         lack.spans[writer] = 1...5

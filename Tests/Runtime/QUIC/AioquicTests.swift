@@ -76,7 +76,7 @@ struct AioquicTests {
         }
     }
 
-    @Test("foreign client: one of another authority, and one of another protocol, are refused")
+    @Test("foreign client: one of another CA, and one of another protocol, are refused")
     func foreignStrangers() async throws {
         let (ours, theirs) = (try CertificateAuthority(name: "ours"), try CertificateAuthority(name: "theirs"))
         let peer = try await TestPeer.start(ours.mutualTLS())

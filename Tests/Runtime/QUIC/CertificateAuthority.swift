@@ -4,7 +4,7 @@ import PatinaProtocol
 
 @testable import PatinaRuntime
 
-/// A certificate authority that lives for one test, made with GnuTLS, with its files in a directory that goes with it.
+/// A CA for one test, made with GnuTLS. Its files are in a directory that is removed with it.
 final class CertificateAuthority {
     let directory: URL
     private let key: gnutls_x509_privkey_t
@@ -14,7 +14,7 @@ final class CertificateAuthority {
     private let isIntermediate: Bool
 
     /// - Parameters:
-    ///   - parent: signs this authority's certificate; nil: itself.
+    ///   - parent: signs this CA's certificate; nil for a self-signed one.
     ///   - purposes: what it may sign for; none: everything.
     init(name: String = "Test CA", under parent: CertificateAuthority? = nil, purposes: [String] = []) throws {
         isIntermediate = parent != nil
@@ -76,7 +76,7 @@ final class CertificateAuthority {
         return pair
     }
 
-    /// Mutual TLS under this authority.
+    /// Mutual TLS under this CA.
     func mutualTLS(host: String = "127.0.0.1") throws -> QUICSecurity {
         let pair = try issue(host: host)
         return .mutualTLS(certificate: pair.certificate, key: pair.key, ca: caFile)

@@ -41,7 +41,7 @@ struct OwnCertificatesTests {
             certificates.update(with: identity, address: try #require(Address("10.0.0.4:4001"))).isEmpty && certificates.problems.isEmpty)
     }
 
-    @Test("own certificates: an authority between that is for servers alone is named before callers are refused for it")
+    @Test("own certificates: an intermediate CA for servers only is reported before clients are refused because of it")
     func limitedAuthority() throws {
         let between = try CertificateAuthority(name: "between", under: root, purposes: [GNUTLS_KP_TLS_WWW_SERVER])
         let pair = try between.issue(host: "10.0.0.3")
@@ -50,7 +50,7 @@ struct OwnCertificatesTests {
         #expect(try problems(.mutualTLS(certificate: pair.certificate, key: pair.key, ca: between.caFile)).isEmpty)
     }
 
-    @Test("own certificates: one of another authority is named")
+    @Test("own certificates: one of another CA is reported")
     func otherAuthority() throws {
         let other = try CertificateAuthority(name: "other")
         let pair = try other.issue(host: "10.0.0.3")

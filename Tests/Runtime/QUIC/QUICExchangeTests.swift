@@ -186,7 +186,7 @@ import Testing
         }
     }
 
-    @Test("sessions: a reset is told to the other side once, and the connection lives on")
+    @Test("sessions: the other side is notified of a reset once, and the connection stays open")
     func reset() async throws {
         let a = try await TestPeer.start()
         let b = try await TestPeer.start()
@@ -219,7 +219,7 @@ import Testing
         }
     }
 
-    @Test("simultaneous open: both ends connect at once, everything arrives, nobody is lost (20 times)")
+    @Test("simultaneous open: both ends connect at once, everything arrives, and no peer is lost (20 times)")
     func simultaneous() async throws {
         for round in 0..<20 {
             let a = try await TestPeer.start()

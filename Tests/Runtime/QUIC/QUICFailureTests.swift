@@ -5,7 +5,7 @@ import Testing
 
 @testable import PatinaRuntime
 
-/// Goal: a peer that is gone is noticed and told, what was meant for it is accounted for, and it is found again.
+/// Goal: a lost peer is detected and reported, what was meant for it is accounted for, and it is found again.
 /// Method: endpoints that vanish, return, shut down or never were.
 @Suite(.serialized, .timeLimit(.minutes(2))) struct QUICFailureTests {
     /// Connects `from` to `to`, so that both know the other.
@@ -71,7 +71,7 @@ import Testing
         }
     }
 
-    @Test("return: an attempt that was long unanswered begins anew within all bounds, and nothing is lost (2 a minute)", arguments: [1, 2])
+    @Test("return: a long unanswered attempt restarts within all limits, and nothing is lost (2 a minute)", arguments: [1, 2])
     func backInAttempt(connections: Int) async throws {
         let a = try await TestPeer.start { ($0.connectTimeout, $0.attemptsPerMinute, $0.connections) = (.seconds(60), 2, connections) }
         let target = try await vacantAddress()
@@ -117,7 +117,7 @@ import Testing
         try await gate.close()
     }
 
-    @Test("return: where there is no room for a connection the pause goes on, and nothing is dropped")
+    @Test("return: at the connection limit the backoff continues, and nothing is dropped")
     func backWithoutRoom() async throws {
         let a = try await TestPeer.start {
             ($0.connectTimeout, $0.backoffMinimum, $0.backoffMaximum, $0.connections) = (.seconds(5), .seconds(600), .seconds(600), 1)
@@ -139,7 +139,7 @@ import Testing
         }
     }
 
-    @Test("idle: a connection that nobody uses stays, thanks to keep-alives")
+    @Test("idle: an unused connection stays open, thanks to keep-alives")
     func keepAlive() async throws {
         let a = try await TestPeer.start { $0.idleTimeout = .milliseconds(600) }
         let b = try await TestPeer.start { $0.idleTimeout = .milliseconds(600) }
@@ -178,7 +178,8 @@ import Testing
         try await withPeers([a]) {
             try await connect(a, b)
             try await b.kill()
-            // Before anybody can say so: a late acknowledgement is answered with a reset, too, and the message would take a new connection.
+            // Before the loss can be reported: a late acknowledgement is answered with a reset too, and the message would take a new
+            // connection.
             try await a.on { $0.sendMessage(to: target, pattern(500)) }
             let again = try await TestPeer.start(security, at: target)
             try await withPeers([again]) {
@@ -211,7 +212,7 @@ import Testing
         }
     }
 
-    @Test("nobody there: what was queued is dropped and told, sessions are lost, attempts are bounded (3 a minute)")
+    @Test("no peer: queued data is dropped and reported, sessions are lost, attempts are bounded (3 a minute)")
     func nobody() async throws {
         let a = try await TestPeer.start {
             $0.connectTimeout = .milliseconds(50)
@@ -238,7 +239,7 @@ import Testing
         }
     }
 
-    @Test("addresses: what cannot be reached is lost at once, and the socket lives on")
+    @Test("addresses: an unreachable one is lost at once, and the socket stays usable")
     func unreachable() async throws {
         let a = try await TestPeer.start()
         let b = try await TestPeer.start()
@@ -375,7 +376,7 @@ import Testing
         try await withPeers([a, b]) {
             try await connect(a, b)
             try await expectSoon("the error is read") {
-                // Whoever uses the socket next is told, which may be a packet on its way out.
+                // The next call on the socket gets the error, and that may be an outgoing packet.
                 try await b.on { try provokeError(on: $0.socket.descriptor) }
                 return b.log.all.contains { $0.hasPrefix("debug") && $0.contains("reading the socket") }
             }
@@ -386,7 +387,7 @@ import Testing
         }
     }
 
-    @Test("shutdown: what is queued arrives first, peers are told at once, and the port is free again")
+    @Test("shutdown: queued data arrives first, peers are notified at once, and the port is free again")
     func shutdown() async throws {
         let a = try await TestPeer.start()
         let b = try await TestPeer.start()
@@ -410,12 +411,12 @@ import Testing
     }
 }
 
-/// Leaves "connection refused" for the next call on a UDP socket: that of a packet to a port where nobody is, which the system tells only
-/// while the socket is tied to that port.
+/// Leaves "connection refused" for the next call on a UDP socket. It comes from a packet to a closed port, which the system reports only
+/// while the socket is connected to that port.
 private func provokeError(on descriptor: CInt) throws {
     let nobody = try #require(SocketAddress(Address(ipv4: 0x7F00_0001, port: 1), family: AF_INET))
     try #require(connect(descriptor, nobody.pointer, nobody.count) == 0)
-    // An earlier error that nobody has read yet is told here.
+    // An earlier error that has not been read yet is reported here.
     try #require(send(descriptor, "?", 1, 0) == 1 || errno == ECONNREFUSED)
     var nothing = sockaddr()
     nothing.sa_family = sa_family_t(AF_UNSPEC)

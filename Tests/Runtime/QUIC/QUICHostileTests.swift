@@ -5,7 +5,7 @@ import Testing
 
 @testable import PatinaRuntime
 
-/// Goal: neither a bad network nor a stranger's packets stop an endpoint, and each is accounted for.
+/// Goal: neither a bad network nor packets from unknown senders stop an endpoint, and each is accounted for.
 /// Method: a relay that harms packets from a seed, and a raw UDP socket.
 @Suite(.serialized, .timeLimit(.minutes(2))) struct QUICHostileTests {
     /// Sends packets to `target` from a raw socket, calls `until` again and again, and returns the answers once it is satisfied and
@@ -75,7 +75,7 @@ import Testing
         }
     }
 
-    @Test("versions: a packet of a future version is told the one that is spoken, a short one is not answered")
+    @Test("versions: a packet of a future version gets the supported one in response, and a short one gets nothing")
     func versions() async throws {
         let server = try await TestPeer.start()
         try await withPeers([server]) {
@@ -110,7 +110,7 @@ import Testing
     }
 
     @Test(
-        "network: messages, datagrams and sessions pass a bad one, and what is damaged harms nobody",
+        "network: messages, datagrams and sessions cross a bad one, and damaged packets do no harm",
         arguments: [
             Relay.Faults(lost: 100), Relay.Faults(damaged: 100), Relay.Faults(doubled: 500, delayed: 500),
             Relay.Faults(lost: 50, damaged: 100, doubled: 100, delayed: 200),

@@ -1,4 +1,4 @@
-// Goal: an endpoint keeps a bounded number of connections that nobody uses, and the others go without a loss.
+// Goal: an endpoint keeps a bounded number of idle connections, and closes the others without loss.
 // Method: endpoints on loopback with a short idle timeout. That a connection was kept shows when a younger one has expired.
 
 import PatinaIO
@@ -69,7 +69,7 @@ import Testing
         }
     }
 
-    @Test("idle connections: one that was asked for long ago expires, and who asked is told")
+    @Test("idle connections: one that was requested long ago expires, and the requester is notified")
     func formerlyKept() async throws {
         let caller = try await TestPeer.start { ($0.idleConnections, $0.keepTime) = (0, .milliseconds(500)) }
         let peer = try await start(keepAlive: 0)
@@ -80,7 +80,7 @@ import Testing
         }
     }
 
-    @Test("idle connections: a message that is lost with one is told")
+    @Test("idle connections: a message that is lost with one is reported")
     func lost() async throws {
         let (caller, peer) = (try await start(keepAlive: 0), try await start(keepAlive: 0))
         try await withPeers([caller]) {

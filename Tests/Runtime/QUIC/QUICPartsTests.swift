@@ -8,7 +8,7 @@ import Testing
 
 /// Goal: the small parts keep their promises without any network.
 @Suite struct QUICPartsTests {
-    @Test("rate limit: a burst, then so many a second, and the ones left out are told")
+    @Test("rate limit: a burst, then a fixed number per second, and the omitted ones are reported")
     func rateLimit() {
         let start = Instant(nanoseconds: 1_000_000_000_000)
         var limit = RateLimit(burst: 3, perSecond: 2, now: start)

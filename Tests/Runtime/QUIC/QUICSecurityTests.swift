@@ -6,9 +6,9 @@ import Testing
 @testable import PatinaRuntime
 
 /// Goal: only those whose certificates the configuration trusts are heard, and the log says who was refused and why.
-/// Method: endpoints of two authorities on loopback.
+/// Method: endpoints of two CAs on loopback.
 @Suite(.serialized, .timeLimit(.minutes(2))) struct QUICSecurityTests {
-    /// Sends from `client` to `server`, and expects that the client is told of the loss and that nothing arrives.
+    /// Sends from `client` to `server`, and expects that the client is notified of the loss and that nothing arrives.
     private func expectRefused(_ client: TestPeer, by server: TestPeer) async throws {
         let target = server.address
         server.recorder.clear()
@@ -30,13 +30,13 @@ import Testing
         #expect(try await client.counters.messagesDropped == 1)
     }
 
-    @Test("mutual TLS: a peer of another authority is refused in either role, and the log says why")
+    @Test("mutual TLS: a peer of another CA is refused in either role, and the log says why")
     func otherAuthority() async throws {
         let (ours, theirs) = (try CertificateAuthority(name: "ours"), try CertificateAuthority(name: "theirs"))
         let a = try await TestPeer.start(ours.mutualTLS())
         let b = try await TestPeer.start(theirs.mutualTLS())
         try await withPeers([a, b]) {
-            // The client judges first: it refuses the server's certificate.
+            // The client verifies first: it refuses the server's certificate.
             try await expectRefused(a, by: b)
             #expect(a.log.warns(of: "refused the server at \(b.address)"))
             #expect(a.log.warns(of: "issuer is unknown"))
@@ -44,7 +44,7 @@ import Testing
         }
     }
 
-    @Test("mutual TLS: a client of another authority that trusts the server is refused by the server")
+    @Test("mutual TLS: a client of another CA that trusts the server is refused by the server")
     func otherClient() async throws {
         let (ours, theirs) = (try CertificateAuthority(name: "ours"), try CertificateAuthority(name: "theirs"))
         let stranger = try theirs.issue()
@@ -73,14 +73,14 @@ import Testing
         }
     }
 
-    /// What callers show who are no members, and have a certificate of the authority: for programs, or for servers that are no nodes.
+    /// Certificates of the CA that do not belong to members: those of API clients, or of servers that are not nodes.
     static let foreign: [(host: String?, name: String?, purposes: [String])] = [
         (nil, nil, [GNUTLS_KP_TLS_WWW_CLIENT]), (nil, "app.internal", []), ("127.0.0.1", nil, [GNUTLS_KP_TLS_WWW_CLIENT]),
         (nil, "www.internal", [GNUTLS_KP_TLS_WWW_SERVER]), ("127.0.0.1", nil, [GNUTLS_KP_TLS_WWW_SERVER]),
         (nil, "x.member.patina.internal", [GNUTLS_KP_TLS_WWW_CLIENT]), (nil, MemberCertificate.name, [GNUTLS_KP_TLS_WWW_SERVER]),
     ]
 
-    @Test("mutual TLS: who has a certificate of the authority for something else is refused (certificate)", arguments: foreign.indices)
+    @Test("mutual TLS: a certificate of the CA for another purpose is refused (certificate)", arguments: foreign.indices)
     func otherPurpose(index: Int) async throws {
         let (ours, own) = (try CertificateAuthority(name: "ours"), try CertificateAuthority(name: "own making"))
         let (host, name, purposes) = Self.foreign[index]
@@ -169,7 +169,7 @@ import Testing
     func clientCertificate() async throws {
         let (servers, clients) = (try CertificateAuthority(name: "servers"), try CertificateAuthority(name: "clients"))
         let (serverPair, clientPair) = (try servers.issue(), try clients.issue())
-        // Each side trusts both authorities.
+        // Each side trusts both CAs.
         let both = servers.directory.appending(path: "both.pem")
         let bundle =
             try String(contentsOfFile: servers.caFile, encoding: .utf8)
@@ -186,7 +186,7 @@ import Testing
         }
     }
 
-    @Test("mutual TLS: new connections have the changed certificates and authority, those that there are go on")
+    @Test("mutual TLS: new connections use the changed certificates and CA, and existing ones continue")
     func renewal() async throws {
         let (old, new) = (try CertificateAuthority(name: "old"), try CertificateAuthority(name: "new"))
         let securities = (try old.mutualTLS(), try old.mutualTLS())
@@ -210,7 +210,7 @@ import Testing
             try await a.on { $0.closeConnections() }
             try await a.on { $0.sendMessage(to: target, [3]) }
             try await expectSoon("the server is refused") { a.log.warns(of: "issuer is unknown") }
-            // The authority's file is that of both.
+            // The CA file contains both CAs.
             try change(securities.0)
             try Data("broken".utf8).write(to: URL(filePath: securities.1.files[0]))
             #expect(throws: QUICError.self) { try securities.1.renew() }
@@ -223,7 +223,7 @@ import Testing
         }
     }
 
-    @Test("server TLS: servers are verified, clients are not; without an authority nobody is", arguments: [true, false])
+    @Test("server TLS: servers are verified and clients are not; without a CA neither is", arguments: [true, false])
     func serverTLS(verifying: Bool) async throws {
         let (ours, theirs) = (try CertificateAuthority(), try CertificateAuthority())
         let (a, b) = (try ours.issue(), try theirs.issue())
@@ -232,7 +232,7 @@ import Testing
         let other = try await TestPeer.start(.serverTLS(certificate: b.certificate, key: b.key, ca: ours.caFile))
         #expect(trusting.log.warns(of: verifying ? "does not authenticate clients" : "does not authenticate peers"))
         try await withPeers([trusting, other]) {
-            // `other` trusts our authority, so it may connect to us, whatever its own certificate is.
+            // `other` trusts our CA, so it may connect to us, whatever its own certificate is.
             let (left, right) = (trusting.address, other.address)
             try await other.on { $0.sendMessage(to: left, [1]) }
             try await expectSoon("the message arrives") { trusting.recorder.state.messages == [[1]] }
@@ -325,7 +325,7 @@ extension TestPeer {
 }
 
 extension QUICSecurity {
-    /// Certificate, key and authority.
+    /// Certificate, key and CA.
     fileprivate var files: [String] {
         guard case .mutualTLS(let certificate, let key, let ca, _) = self else { return [] }
         return [certificate, key, ca]

@@ -4,7 +4,7 @@ import Testing
 
 @testable import PatinaRuntime
 
-/// Goal: calls come from the address that is configured, and nobody gets in there.
+/// Goal: outgoing connections use the configured address, and no incoming connection is accepted there.
 @Suite struct QUICSourceTests {
     private static let other = Address(ipv4: 0x7F00_0002, port: 0)
 

@@ -7,7 +7,7 @@ import Testing
 
 @testable import PatinaRuntime
 
-/// Keeps all that an endpoint tells; echoes the sessions that peers open, datagrams or messages when asked to.
+/// Records everything that an endpoint reports; echoes the sessions that peers open, and datagrams or messages on request.
 final class Recorder: Sendable {
     struct State {
         var datagrams: [[UInt8]] = []
@@ -78,7 +78,7 @@ final class LogLines: Sendable {
     }
 }
 
-/// An endpoint on a loopback port of its own, what it was told and what it logged.
+/// An endpoint on its own loopback port, with what it received and what it logged.
 struct TestPeer {
     let endpoint: QUICEndpoint
     let recorder: Recorder

@@ -1,4 +1,4 @@
-// Goal: a followed query that runs elsewhere ends when its time is over, and at once when nobody wants it any more.
+// Goal: a subscription query on another thread ends at its timeout, and at once when it has no client any more.
 // Method: queries that never end by themselves, on the threads and by the clock that agents have.
 
 import PatinaIO

@@ -28,7 +28,7 @@ import Testing
         await runtime.shutdown()
     }
 
-    @Test("queries: nothing to tell is an end without a batch")
+    @Test("queries: an empty result ends without a batch")
     func empty() async throws {
         let directory = try TemporaryDirectory()
         let runtime = try await start(directory)

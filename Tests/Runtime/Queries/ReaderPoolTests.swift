@@ -56,7 +56,7 @@ private final class LazySink: RowSink {
         await runtime.shutdown()
     }
 
-    @Test("reader pool: more queries that never end than processors leave room for others (12 of them)")
+    @Test("reader pool: more endless queries than processors leave capacity for others (12 of them)")
     func longQueries() async throws {
         let directory = try TemporaryDirectory()
         let runtime = try await start(directory)
@@ -105,7 +105,7 @@ private final class LazySink: RowSink {
         await runtime.shutdown()
     }
 
-    @Test("reader pool: a client that takes nothing for too long loses its query (patience 50 ms)")
+    @Test("reader pool: a client that reads nothing for too long loses its query (timeout 50 ms)")
     func patience() async throws {
         let directory = try TemporaryDirectory()
         let runtime = try await start(directory) { $0.readers.idleTimeout = .milliseconds(50) }

@@ -140,7 +140,7 @@ import Testing
         #expect(try Data(contentsOf: directory.appending(path: EventLog.fileName(41))) == Data("kept".utf8))
     }
 
-    @Test("recording: a disk that does not keep up ends the recording with a mark, and nobody waits for it", .timeLimit(.minutes(1)))
+    @Test("recording: a disk that does not keep up ends the recording with a mark, and blocks nothing", .timeLimit(.minutes(1)))
     func slowDisk() async throws {
         let directory = try Self.temporary()
         defer { try? FileManager.default.removeItem(at: directory) }
@@ -150,7 +150,7 @@ import Testing
         defer { close(end) }
         var configuration = RecordingConfiguration(directory: directory.path, build: "test")
         configuration.waitingBytes = 1 << 20
-        // A pipe takes 64 KiB, and then nothing as long as nobody reads.
+        // A pipe accepts 64 KiB, and then nothing until it is read.
         let recorder = EventRecorder(configuration, file: try EventLogFile(existing: pipe), logger: .silent)
         recorder.begin(Self.node, ledger: VersionLedger(), members: [], wall: 5, now: .zero)
         let message = Event.messageReceived(from: Address(ipv4: 7, port: 1), bytes: Array(repeating: 1, count: 10_000))

@@ -6,7 +6,7 @@ import Testing
 @testable import PatinaRuntime
 @testable import PatinaStore
 
-/// Goal: what is told of tables is what SQLite finds, and is not looked for again without need. Method: stores on files, no node.
+/// Goal: table statistics match what SQLite finds, and are not recomputed needlessly. Method: stores on files, no node.
 @Suite struct CensusTests {
     private static let schema = """
         CREATE TABLE a (id INTEGER PRIMARY KEY NOT NULL, x TEXT NOT NULL DEFAULT '', y TEXT NOT NULL DEFAULT '');
@@ -180,7 +180,7 @@ import Testing
         #expect(try ["a", "b"].map { try entry($0, store).sums.growth } == [5, 0])
     }
 
-    @Test("census: who comes after a long time is told the present rate at the second look")
+    @Test("census: a caller that returns after a long time gets the current rate on its second call")
     func ratesAfterPause() {
         var rates = ChangeRates(start: .zero)
         let checks: [(second: Int, sum: UInt64)] = [(3_600, 3_600), (3_602, 5_600)]

@@ -12,16 +12,16 @@ import Testing
         return stat(path, &status) == 0 ? Int(status.st_size) : 0
     }
 
-    @Test("maintenance: the log begins anew under a steady writer, and ends with the node")
+    @Test("maintenance: the WAL restarts under a steady writer, and ends with the node")
     func log() async throws {
         let directory = try TemporaryDirectory()
         let path = directory.file("a.db")
         var configuration = RuntimeConfiguration.forTest(path)
-        // From here on a writer that outpaces the disk is slowed down, so that the log begins anew on any disk.
+        // From here on a writer that outpaces the disk is throttled, so that the WAL restarts on any disk.
         configuration.maintenance.logWarningBytes = 8 << 20
         let runtime = try await NodeRuntime.start(configuration, logger: .silent, binding: LoopbackNetwork().binding)
         let body = String(repeating: "x", count: 40_000)
-        // A log that nobody moves is as long as what was written, however much that is.
+        // A WAL that is never checkpointed is as long as everything that was written.
         var (count, written) = (Int64(0), 0)
         func write() async throws {
             _ = try await runtime.transact([.insert(count, body)], timeout: nil)

@@ -54,7 +54,7 @@ import Testing
         await runtime.shutdown()
     }
 
-    @Test("transactions: the store says before each statement and before the commit that time starts anew; no time at all is refused")
+    @Test("transactions: the store restarts the timeout before each statement and before the commit; a zero timeout is refused")
     func timeoutPerStatement() async throws {
         let directory = try TemporaryDirectory()
         let runtime = try await NodeRuntime.start(.forTest(directory.file("a.db")), logger: .silent, binding: LoopbackNetwork().binding)
@@ -93,7 +93,7 @@ import Testing
         await runtime.shutdown()
     }
 
-    @Test("transactions: after its turn one goes on while nobody waits, and is interrupted when somebody does", arguments: [true, false])
+    @Test("transactions: after its turn one continues while no other waits, and is interrupted when one does", arguments: [true, false])
     func overtimeCheckInterval(isWanted: Bool) throws {
         let directory = try TemporaryDirectory()
         let store = try Store(.file(directory.file("a.db")), options: StoreOptions())
@@ -120,7 +120,7 @@ import Testing
         if isWanted { #expect(throws: StoreError.interrupted) { try result.get() } } else { try result.get() }
     }
 
-    @Test("transactions: a statement that does not end when it is told to is named")
+    @Test("transactions: a statement that does not end when it is interrupted is reported")
     func overdue() throws {
         let directory = try TemporaryDirectory()
         let store = try Store(.file(directory.file("a.db")), options: StoreOptions())
@@ -262,7 +262,7 @@ import Testing
     }
 }
 
-/// The versions of the local transactions that a node was told of, in order, as its log has them.
+/// The versions of the local transactions that a node was notified of, in the order of its log.
 private func recordedVersions(in directory: TemporaryDirectory) throws -> [UInt64] {
     var replay = try NodeReplay(file: directory.file(EventLog.fileName(1)))
     var versions: [UInt64] = []

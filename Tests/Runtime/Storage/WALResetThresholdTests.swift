@@ -6,7 +6,7 @@ import Testing
 @testable import PatinaRuntime
 
 @Suite struct ReliefBoundTests {
-    @Test("relief: a log that grows is relieved at its limit, and again when it has grown by a quarter")
+    @Test("forced WAL reset: a log that grows is relieved at its limit, and again when it has grown by a quarter")
     func growing() {
         var bound = WALResetThreshold(limitPages: 100)
         let first = (1...999).first { bound.isReached(by: 1, pages: $0) }
@@ -15,7 +15,7 @@ import Testing
         #expect(first == 100 && second == 150)
     }
 
-    @Test("relief: large transactions end no query as long as the log begins anew behind them")
+    @Test("forced WAL reset: large transactions end no query as long as the WAL restarts after them")
     func largeTransactions() {
         var bound = WALResetThreshold(limitPages: 100)
         let found: [(log: UInt64, pages: Int)] = [(1, 1_000), (1, 1_010), (2, 2_000), (2, 2_025)]

@@ -123,7 +123,7 @@ import Testing
         for node in 0..<3 { #expect(try world.name(key: 1, at: node) == "second") }
     }
 
-    @Test("sync: what broadcast never told is repaired")
+    @Test("sync: what broadcast never delivered is repaired")
     func repaired() throws {
         let world = try World(nodes: 3, seed: 12, mutant: .broadcastToNobody)
         try world.write(key: 1, "by sync alone", at: 0)

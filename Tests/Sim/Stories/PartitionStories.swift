@@ -12,7 +12,7 @@ import Testing
         try world.write(key: 1, "left", at: 0)
         try world.write(key: 2, "right", at: 3)
         world.run(for: .seconds(2))
-        // The cut holds: nobody has heard of the other side.
+        // The partition holds: no node has heard of the other side.
         #expect(try world.name(key: 2, at: 1) == nil)
         #expect(try world.name(key: 1, at: 2) == nil)
         #expect(try world.name(key: 1, at: 1) == "left")
@@ -150,7 +150,7 @@ import Testing
         try world.expectSound()
     }
 
-    @Test("partition: two cuts at the same time leave everybody alone, and heal one after the other")
+    @Test("partition: two simultaneous cuts isolate every node, and heal one after the other")
     func overlapping() throws {
         let world = try World(nodes: 3, seed: 12)
         let first = world.partition([0], from: [1, 2])

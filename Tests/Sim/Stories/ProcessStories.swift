@@ -34,7 +34,7 @@ import Testing
         for key in 0..<60 { try world.write(key: key, "missed", at: key % 3) }
         world.run(for: .seconds(1))
         crash.heal()
-        // Nobody stops writing for it.
+        // No node stops writing because of it.
         for step in 0..<600 where !world.hasCaughtUp(3) {
             try world.write(key: 1_000 + step, "later", at: step % 3)
             world.run(for: .milliseconds(50))
@@ -98,7 +98,7 @@ import Testing
         try world.expectMembersAgree(within: .seconds(60))
         crash.heal()
         try world.expectMembersAgree(within: .seconds(60))
-        // Nobody came back with the generation that was declared down.
+        // No node came back with the generation that was declared down.
         try world.expectSound()
     }
 
@@ -148,7 +148,7 @@ import Testing
         for node in 0..<4 { #expect(world.members(seenBy: node) == [0, 1, 2, 3]) }
     }
 
-    @Test("pause: all nodes stand still together, and nobody is declared down for it")
+    @Test("pause: all nodes stall together, and none is declared down for it")
     func allPause() throws {
         let world = try World(nodes: 3, seed: 14)
         let pause = world.pause(0, 1, 2)

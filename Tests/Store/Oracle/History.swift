@@ -9,7 +9,7 @@ struct History: CustomStringConvertible {
         case deliver(node: Int, [Piece])
         case restart(node: Int)
         case compare(node: Int)
-        /// Some steps of the store's own upkeep: clocks of local versions are folded, and the like.
+        /// Some steps of the store's background work, such as flushing the clocks of local versions.
         case upkeep(node: Int, steps: Int)
 
         var description: String {

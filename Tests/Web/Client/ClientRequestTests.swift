@@ -1,4 +1,4 @@
-// Goal: what a client writes is one request or none, whatever its parts are made of; and connections end when nobody needs them.
+// Goal: a client writes one request or none, whatever its parts contain; and connections close when they are no longer needed.
 
 import Glibc
 import PatinaIO
@@ -89,7 +89,7 @@ import Testing
         #expect(try ServerTrust(name: "a.example") != ServerTrust(name: "b.example"))
     }
 
-    @Test("clients: a Unix socket whose server stands still costs the time-out, and is reached once there is room")
+    @Test("clients: a Unix socket whose server stalls costs the timeout, and is reached once its backlog has space")
     func fullQueue() async throws {
         let folder = try Files.makeTemporaryDirectory(prefix: "patina-web-")
         defer { try? Files.remove(folder) }

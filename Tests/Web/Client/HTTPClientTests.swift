@@ -48,7 +48,7 @@ import Testing
         }
     }
 
-    @Test("clients: nobody listening is told at once, silence after a while")
+    @Test("clients: a closed port is reported at once, silence after a while")
     func unreachable() async throws {
         let address = try await withSilentPort { address in
             try await onThread {
@@ -91,7 +91,7 @@ import Testing
         }
     }
 
-    @Test("async client: lines as they come, and an end to the request when nobody wants them")
+    @Test("async client: lines arrive as they are sent, and the request ends when the caller stops reading")
     func streaming() async throws {
         let exchanges = Box<[Exchange]>([])
         try await withServer(Self.handler(exchanges)) { address in

@@ -10,7 +10,7 @@ import Testing
 @Suite("probes") struct ProbeClientTests {
     private let client = ProbeClient()
 
-    /// Runs `body` with the same port at two other addresses of this host, where everybody is refused.
+    /// Runs `body` with the same port at two other addresses of this host, which refuse every connection.
     private func withRefusals(_ address: Address, _ body: ([WebEndpoint]) async throws -> Void) async throws {
         let others = [3, 4].map { Address(ipv4: 0x7F00_0000 + $0, port: address.port) }
         var held: [CInt] = []
@@ -42,7 +42,7 @@ import Testing
             let other = Address(ipv4: 0x7F00_0003, port: address.port)
             let listener = try Sockets.listen(on: other)
             defer { close(listener) }
-            // Once its queue is full the system answers nobody.
+            // Once its queue is full the system answers no connection attempt.
             #expect(listen(listener, 0) == 0)
             var waiting: [CInt] = []
             defer { for descriptor in waiting { close(descriptor) } }
@@ -70,7 +70,7 @@ import Testing
         }
     }
 
-    @Test("probes: who does not speak HTTP/2 is told from who does")
+    @Test("probes: servers that do not speak HTTP/2 are distinguished from those that do")
     func otherProtocol() async throws {
         let listener = try Sockets.listen(on: Address(ipv4: 0x7F00_0001, port: 0))
         defer { close(listener) }
@@ -88,7 +88,7 @@ import Testing
         }
     }
 
-    @Test("probes: any certificate will do for who says so, and for nobody else")
+    @Test("probes: any certificate is accepted only when verification is turned off")
     func unverified() async throws {
         let certificates = try await TestCertificates()
         try await withServer(identity: try certificates.identity()) { address in
@@ -101,7 +101,7 @@ import Testing
         }
     }
 
-    @Test("probes: a server with ciphers of former years is reached, and by no other client of ours")
+    @Test("probes: a server with outdated ciphers is reached, and by no other client of ours")
     func oldServer() async throws {
         let certificates = try await TestCertificates()
         let listener = try Sockets.listen(on: Address(ipv4: 0x7F00_0001, port: 0))
@@ -115,7 +115,7 @@ import Testing
         startThread(named: "web-test") {
             for _ in 0..<2 {
                 let connection = acceptOne(listener)
-                if let stream = try? SecureStream(current.credentials, on: connection, as: .server(.anybody)) {
+                if let stream = try? SecureStream(current.credentials, on: connection, as: .server(.unverified)) {
                     _ = prefer(stream.session, "NORMAL:-VERS-ALL:+VERS-TLS1.2:-CIPHER-ALL:+AES-128-CBC", nil)
                     while case .wantsRead = stream.handshake() {}
                 }

@@ -65,7 +65,7 @@ import Testing
         return budget.bytes == 0 ? nil : "\(budget.bytes) bytes count that nobody has"
     }
 
-    @Test("bodies: the bound holds, everybody is served, and nothing is left")
+    @Test("bodies: the limit holds, every client is served, and nothing is left")
     func holds() {
         for seed in 1...200 { #expect(fault(seed: UInt64(seed), nil) == nil, "seed \(seed)") }
     }

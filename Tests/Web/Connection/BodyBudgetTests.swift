@@ -7,7 +7,7 @@ import Testing
 @Suite("request bodies") struct BodyBudgetTests {
     private static func post(_ length: Int) -> String { "POST / HTTP/1.1\r\nhost: x\r\ncontent-length: \(length)\r\n\r\n" }
 
-    @Test("bodies: who is over the bound waits unread, and goes on when there is room")
+    @Test("bodies: a request beyond the limit waits unread, and continues when there is capacity")
     func waiting() throws {
         let exchanges = Box<[Exchange]>([])
         var handler = HTTP1SessionTests.holding(exchanges)

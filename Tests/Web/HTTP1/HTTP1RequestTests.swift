@@ -1,4 +1,4 @@
-// Goal: requests that everybody reads alike are served; all others are refused (RFC 9112, and http smuggling in general).
+// Goal: requests that all parsers read alike are served; all others are refused (RFC 9112, and HTTP smuggling in general).
 
 import Testing
 

@@ -165,7 +165,7 @@ import Testing
         #expect(client.takeText() == Self.ok)
     }
 
-    @Test("head: a stream ends with its head, and its handler is told")
+    @Test("head: a stream ends with its head, and its handler is notified")
     func headOfStream() throws {
         let exchanges = Box<[Exchange]>([])
         let count = Box(0)

@@ -146,7 +146,7 @@ enum Frame {
         return numbers + [24, 16, 8, 0].map { UInt8(truncatingIfNeeded: stream >> UInt32($0)) } + payload
     }
 
-    /// GET / of http, without an authority but with a host: from the static table, and a literal.
+    /// GET / over http, without `:authority` but with a host: from the static table, and a literal.
     static let get: [UInt8] = [0x82, 0x84, 0x86, 0x41, 0x01, 0x78]
 
     /// The types of the frames in `bytes`, each with its payload.

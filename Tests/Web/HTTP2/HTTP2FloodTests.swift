@@ -100,7 +100,7 @@ import Testing
         #expect(count < 3_000)
     }
 
-    @Test("http/2: bodies that nobody takes are bounded by the windows")
+    @Test("http/2: bodies that no handler reads are bounded by the windows")
     func bodies() {
         let budget = BodyBudget(limit: 100_000)
         var handler = ScriptedHandler()

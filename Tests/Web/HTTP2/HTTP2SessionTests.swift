@@ -157,7 +157,7 @@ import Testing
         exchanges.value[1].respond(status: 200)
         client.memory.leave()
         #expect(gone.value == 2)
-        // Who asks later is told at once, but not of one that was answered.
+        // A handler that asks later is notified at once, but not for a stream that was answered.
         for exchange in exchanges.value { exchange.onGone { gone.change { $0 += 1 } } }
         #expect(gone.value == 4)
         for exchange in exchanges.value { #expect(exchange.isGone) }
@@ -193,7 +193,7 @@ import Testing
         #expect(pings.map(\.payload) == [payload])
     }
 
-    @Test("http/2: a client that holds its body back is told to send it, unless nobody wants it")
+    @Test("http/2: a client that holds its body back is asked to send it, unless the handler does not want it")
     func expectation() {
         let client = HTTP2Client()
         let expects = [("expect", "100-Continue")]

@@ -1,4 +1,4 @@
-// Goal: a page of a stranger reaches no server on loopback by a name of its own, and whoever means the server does, however it is called.
+// Goal: a foreign page cannot reach a loopback server under its own name, and a legitimate client can under any of the server's names.
 
 import PatinaIO
 import PatinaProtocol
@@ -34,7 +34,7 @@ import Testing
         #expect(HTTP2Client(MemoryClient(Self.handler)).answer("GET", "/", authority: host)?.status == "200")
     }
 
-    @Test("names of servers: those of strangers, wherever a request has them", arguments: wrong)
+    @Test("names of servers: foreign ones, wherever a request has them", arguments: wrong)
     func refused(host: String) {
         #expect(Self.status("GET / HTTP/1.1\r\nhost: \(host)\r\n\r\n") == "421")
         #expect(Self.status("POST /v1 HTTP/1.0\r\nhost: \(host)\r\ncontent-length: 0\r\n\r\n") == "421")

@@ -1,5 +1,5 @@
 // Goal: a thread that keeps answering one client reads its socket, and the client notices nothing of who reads.
-// Method: a worker as the runtime has them, which the test tells when to do what; requests say on which thread they were read.
+// Method: a worker like those of the runtime, driven by the test; requests report on which thread they were read.
 
 import Glibc
 import PatinaIO
@@ -59,7 +59,7 @@ private struct Talk {
 }
 
 @Suite("lent sockets") struct LentSocketsTests {
-    /// Gives what `body` gives, on a thread with an attendant.
+    /// Returns the result of `body`, run on a thread with a socket handoff.
     private func talk<Result: Sendable>(_ body: @escaping @Sendable (Talk) -> Result) async throws -> Result {
         let (handler, result) = (Keeping(), OneShot<Result>())
         try await withServer(handler) { address in

@@ -1,4 +1,4 @@
-// Goal: clients that send too much, stay too long or do not read cost the server little, and it ends when it is told to.
+// Goal: clients that send too much, stay too long or do not read cost the server little, and it stops on request.
 
 import Foundation
 import Glibc

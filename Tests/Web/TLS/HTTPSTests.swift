@@ -43,7 +43,7 @@ import Testing
         }
     }
 
-    @Test("https: who speaks plain HTTP is told so, and noise ends its connection only")
+    @Test("https: a plain HTTP client gets an explanation, and noise ends only its own connection")
     func plain() async throws {
         let certificates = try await TestCertificates()
         try await withServer(identity: try certificates.identity()) { address in
@@ -82,7 +82,7 @@ import Testing
         let identity = try certificates.identity()
         var handler = ScriptedHandler()
         handler.answer = { _, exchange in
-            // First: whoever has read a line looks for its exchange at once.
+            // This comes first, because the test looks for the exchange as soon as it has read a line.
             exchanges.change { $0.append(exchange) }
             exchange.begin(status: 200)
             _ = exchange.write(Array("one\n".utf8)) { _ in }
@@ -91,7 +91,7 @@ import Testing
             let endpoint = WebEndpoint.secure(address, try certificates.trust())
             let before = try await AsyncHTTPClient().send(ClientRequest("GET", "/"), to: endpoint)
             #expect(try await before.nextLine() == Array("one".utf8))
-            // Another authority: who trusts the former one only is not served by what has changed.
+            // Another CA: a client that trusts only the previous one is not served after the change.
             let others = try await TestCertificates()
             for file in ["server.pem", "server.key"] { try Files.replace(certificates.path(file), with: try Files.read(others.path(file))) }
             #expect(try identity.reload())

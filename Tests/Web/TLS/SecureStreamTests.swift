@@ -139,7 +139,7 @@ import Testing
             let ends = try Ends(try certificates.identity(ca: true, demandsClients: demanded), trust)
             let result = ends.handshake()
             #expect((result.server == .done) == (purpose == "clientAuth"), "a client with \(purpose): \(result)")
-            // Whoever has the server's own key may come in.
+            // A client that has the server's own key is admitted.
             try await certificates.issue("server", purpose: purpose)
             let own = try ServerTrust(name: "localhost", ca: certificates.path("ca.pem"), client: certificates.files("server"))
             let answer = try Ends(try certificates.identity(ca: true, demandsClients: demanded), own).handshake()
@@ -153,7 +153,7 @@ import Testing
         }
     }
 
-    @Test("streams: a client does not speak to a server of another name or authority")
+    @Test("streams: a client does not talk to a server of another name or CA")
     func servers() async throws {
         let certificates = try await TestCertificates()
         let stranger = try await TestCertificates()

@@ -3,7 +3,7 @@ import Testing
 
 @testable import PatinaWeb
 
-/// Certificates in a directory of their own, made by OpenSSL: an authority, and what it has signed for a server and for a client.
+/// Certificates in their own directory, made by OpenSSL: a CA, and what it has signed for a server and for a client.
 final class TestCertificates: Sendable {
     let directory: String
 

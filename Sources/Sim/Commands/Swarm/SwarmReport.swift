@@ -118,7 +118,8 @@ public struct SwarmReport: Hashable, Sendable {
             add(Strikes(point: fired.check, on: 1, seeds: fired.count > 0 ? 1 : 0, count: fired.count))
         }
         // Two checks may have one name.
-        for (place, each) in result.unevaluated.enumerated() where !result.unevaluated[..<place].contains(where: { $0.check == each.check }) {
+        for (place, each) in result.unevaluated.enumerated() where !result.unevaluated[..<place].contains(where: { $0.check == each.check })
+        {
             add(UnevaluatedCheck(check: each.check, seeds: 1, seed: request.seed, detail: each.detail))
         }
         if result.evaluatedNothing { unevaluatedRuns += 1 }

@@ -66,7 +66,9 @@ struct FirstSymptom {
             }
             let isViolated = simulation.referee.checks.firstViolation == simulation.now || !simulation.exceededCounts.isEmpty
             if failedCheck == nil, !hosts.isEmpty, isViolated {
-                failedCheck = simulation.settledChecks.first { !$0.valid }.map { FirstSymptom(step: step, words: "\($0.name): \($0.detail)") }
+                failedCheck = simulation.settledChecks.first { !$0.valid }.map {
+                    FirstSymptom(step: step, words: "\($0.name): \($0.detail)")
+                }
             }
         }
         for host in simulation.hosts where ofRows[host.index] != nil && simulation.problemInRows(at: host) == nil {

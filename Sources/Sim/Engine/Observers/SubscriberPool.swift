@@ -105,7 +105,9 @@ final class SubscriberPool {
         do throws(StoreError) {
             let expected = try ReplayedResult.bag(of: client.subscriber.query, queries.reader)
             let received = client.result.bag
-            if received != expected { violated("a client's \(received.count) rows differ from the \(expected.count) rows of the query result") }
+            if received != expected {
+                violated("a client's \(received.count) rows differ from the \(expected.count) rows of the query result")
+            }
         } catch {
             violated("the query failed: \(error)")
         }

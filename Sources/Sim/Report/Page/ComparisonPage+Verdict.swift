@@ -70,6 +70,7 @@ extension ComparisonPage {
         }
         let checked = [("typical writes", median)] + (tail.map { [("the slowest writes", $0)] } ?? [])
         let findings = checked.filter(\.1.isDifferent).map { what, row in "\(row.delta > 0 ? "slower" : "faster") for \(what)" }
-        return findings.isEmpty ? "\(statistics), which is not a significant difference" : "\(statistics), so b is \(Wording.list(findings))"
+        return findings.isEmpty
+            ? "\(statistics), which is not a significant difference" : "\(statistics), so b is \(Wording.list(findings))"
     }
 }

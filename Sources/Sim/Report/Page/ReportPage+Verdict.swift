@@ -155,7 +155,10 @@ extension ReportPage {
             }
             steps += [
                 ("Find the event that made the failure likely\(condition):", "patina sim why \(same)\(mutantOption) --out why"),
-                ("Shrink it to the fewest nodes and faults that fail\(condition):", "patina sim shrink \(same)\(mutantOption) --out small.toml"),
+                (
+                    "Shrink it to the fewest nodes and faults that fail\(condition):",
+                    "patina sim shrink \(same)\(mutantOption) --out small.toml"
+                ),
             ]
         }
         let list = steps.map { step -> Fragment in "\(Fragment.paragraph(step.purpose))\(Fragment.block(step.command))" }

@@ -12,8 +12,9 @@ package struct ReportPage {
     /// Why a live run is unusable. Empty for usable and simulated runs.
     package var unusableReasons: [String] = []
 
-    package init(report: SimulationReport, scenario: Scenario, metrics: MetricsDocument, recorder: RunRecorder, unusableReasons: [String] = [])
-    {
+    package init(
+        report: SimulationReport, scenario: Scenario, metrics: MetricsDocument, recorder: RunRecorder, unusableReasons: [String] = []
+    ) {
         self.report = report
         self.scenario = scenario
         self.metrics = metrics

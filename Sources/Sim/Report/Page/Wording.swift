@@ -59,7 +59,9 @@ enum Wording {
             let span =
                 distribution.meaning.contains(" … ") ? "\(from) \(what)" : "as propagation, but \(what.drop { $0 != "," }.dropFirst(2))"
             if metric == distribution.name { return "the time \(span)" }
-            guard let statistic = distribution.statistics.first(where: { metric == "\(distribution.name).\($0.rawValue)" }) else { continue }
+            guard let statistic = distribution.statistics.first(where: { metric == "\(distribution.name).\($0.rawValue)" }) else {
+                continue
+            }
             return switch statistic {
             case .count: "the number of samples of the time \(span)"
             case .p10: "the 10th percentile of \(distribution.name), in ms"

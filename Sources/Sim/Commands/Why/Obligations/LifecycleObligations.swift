@@ -25,7 +25,8 @@ struct LifecycleObligations {
     /// Called after a step. A violation may only become visible at the next start, and is then attributed to the step that ended the
     /// process.
     mutating func violation(after pending: SimulatorEvent, at step: Int, in simulation: Simulation) -> LivenessViolation? {
-        if case .resolvesClone(let node, let processRun, let resolution) = pending, resolution.step == .giveUpIdentity, seen[node]?.processRun.number == processRun
+        if case .resolvesClone(let node, let processRun, let resolution) = pending, resolution.step == .giveUpIdentity,
+            seen[node]?.processRun.number == processRun
         {
             let host = simulation.hosts[node]
             if host.identity != seen[node]?.identity {
@@ -50,7 +51,8 @@ struct LifecycleObligations {
         guard let ledger = host.ledger, let generation = host.process?.node.configuration.generation else { return nil }
         let last = seen[host.index]
         if last?.processRun != ProcessRun(host) {
-            seen[host.index] = Seen(processRun: ProcessRun(host), identity: host.identity, generation: min(generation, host.generation ?? .max))
+            seen[host.index] = Seen(
+                processRun: ProcessRun(host), identity: host.identity, generation: min(generation, host.generation ?? .max))
         }
         seen[host.index]?.head = ledger.head(of: host.identity)
         guard let last, let end = last.end else { return nil }

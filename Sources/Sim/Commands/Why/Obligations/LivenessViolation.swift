@@ -21,7 +21,9 @@ struct LivenessViolation: Equatable {
         let simulation = run.begin()
         let ioLog = NodeIOLog()
         simulation.ioLog = ioLog
-        var (peers, answers, chores, lifecycle) = (PeerObligations(), ResponseObligations(), MaintenanceObligations(), LifecycleObligations())
+        var (peers, answers, chores, lifecycle) = (
+            PeerObligations(), ResponseObligations(), MaintenanceObligations(), LifecycleObligations()
+        )
         for step in 1..<(journal.last + 1) {
             guard let pending = simulation.nextEvent() else { throw Divergence(step: step) }
             (ioLog.events, ioLog.effects) = ([], [])

@@ -5,7 +5,7 @@ import Testing
 @testable import PatinaStore
 
 /// What an operator sees of changes that no table shows, beside a store that goes on writing.
-@Suite struct DatabaseLookTests {
+@Suite struct DatabaseInspectionTests {
     @Test("database look: what waits and what breaks a CHECK is listed while the file is in use, and when it is not")
     func lists() throws {
         let folder = FileManager.default.temporaryDirectory.appending(path: "patina-look-\(UUID().uuidString)")

@@ -7,9 +7,9 @@ import Testing
 @testable import PatinaSchema
 @testable import PatinaStore
 
-@Suite("Schema mending")
-struct SchemaMendingTests {
-    @Test("schema mending: every table that SQLite accepts is accepted, or rewritten so that it is", arguments: 0..<4)
+@Suite("Schema repair")
+struct SchemaRepairTests {
+    @Test("schema repair: every table that SQLite accepts is accepted, or rewritten so that it is", arguments: 0..<4)
     func random(seed: UInt64) throws {
         var random = Draws(state: seed)
         var (tables, refused) = (0, 0)

@@ -1,23 +1,23 @@
-// Goal: the map of the house in ARCHITECTURE.md is the one that the compiler goes by.
+// Goal: the table of modules in ARCHITECTURE.md matches what the compiler uses.
 // Method: the rows of its table are compared with the modules that Package.swift declares, and with what they may use.
 
 import Testing
 
 /// The table of ARCHITECTURE.md, section 1: folder, module, what is in it, what it may use.
-enum RoomTable {
+enum ModuleTable {
     /// What the table calls the module maps of the system's libraries.
     static let libraries = [
         "CSQLite": "libsqlite3", "CNgtcp2": "ngtcp2", "CGnuTLS": "GnuTLS", "CNghttp2": "nghttp2", "CZstd": "zstd", "CLinux": "Linux",
     ]
 
-    /// By room, what its modules may use outside of it, as the table names it.
+    /// By top-level folder, what its modules may use outside of it, as the table names it.
     static func uses(_ modules: [PackageModule]) -> [String: Set<String>] {
-        var rooms = libraries
-        for module in modules { rooms[module.name] = module.room }
+        var folders = libraries
+        for module in modules { folders[module.name] = module.topFolder }
         var uses: [String: Set<String>] = [:]
         for module in modules {
-            let names = module.dependencies.map { rooms[$0] ?? $0 }.filter { $0 != module.room }
-            uses[module.room, default: []].formUnion(names)
+            let names = module.dependencies.map { folders[$0] ?? $0 }.filter { $0 != module.topFolder }
+            uses[module.topFolder, default: []].formUnion(names)
         }
         return uses
     }
@@ -27,9 +27,9 @@ enum RoomTable {
         var violations: [Violation] = []
         for (index, line) in file.lines.enumerated() where line.hasPrefix("| `Sources/") {
             let cells = line.split(separator: "|").map { cell in String(cell.filter { !$0.isWhitespace && $0 != "`" }) }
-            let room = String(cells[0].dropFirst("Sources/".count))
-            guard cells.count == 4, let expected = missing.removeValue(forKey: room),
-                modules.contains(where: { $0.room == room && $0.name == cells[1] })
+            let topFolder = String(cells[0].dropFirst("Sources/".count))
+            guard cells.count == 4, let expected = missing.removeValue(forKey: topFolder),
+                modules.contains(where: { $0.topFolder == topFolder && $0.name == cells[1] })
             else {
                 let message = "Package.swift has no such module there, or the table has it twice, or the row has not four cells"
                 violations.append(Violation(path: file.path, line: index + 1, message: message))
@@ -38,23 +38,23 @@ enum RoomTable {
             let found: Set<String> = cells[3] == "nothing" ? [] : Set(cells[3].split(separator: ",").map(String.init))
             if found != expected {
                 let names = expected.isEmpty ? "nothing" : expected.sorted().joined(separator: ", ")
-                let message = "\(room) may use, as Package.swift has it: \(names)"
+                let message = "\(topFolder) may use, as Package.swift has it: \(names)"
                 violations.append(Violation(path: file.path, line: index + 1, message: message))
             }
         }
-        for room in missing.keys.sorted() {
-            violations.append(Violation(path: file.path, line: 1, message: "the table of modules has no row for Sources/\(room)"))
+        for topFolder in missing.keys.sorted() {
+            violations.append(Violation(path: file.path, line: 1, message: "the table of modules has no row for Sources/\(topFolder)"))
         }
         return violations
     }
 }
 
-@Suite struct RoomTableTests {
+@Suite struct ModuleTableTests {
     @Test("repository: the table of modules in ARCHITECTURE.md is that of Package.swift")
     func table() throws {
         let architecture = try #require(Tree.file("ARCHITECTURE.md"))
         #expect(PackageModule.all.count > 20, "Package.swift was not understood")
-        #expect(RoomTable.check(architecture, PackageModule.all) == [])
+        #expect(ModuleTable.check(architecture, PackageModule.all) == [])
     }
 
     private static let package = """
@@ -95,7 +95,7 @@ enum RoomTable {
         ] as [(String, [Int])])
     func rows(row: String, lines: [Int]) {
         let text = "| `Sources/House` | House | walls | nothing |\n\(row)\n| `Sources/house` | house | the door | Sim |\n"
-        let found = RoomTable.check(RepositoryFile(path: "ARCHITECTURE.md", text: text), PackageModule.parse(Self.package))
+        let found = ModuleTable.check(RepositoryFile(path: "ARCHITECTURE.md", text: text), PackageModule.parse(Self.package))
         #expect(found.map(\.line) == lines)
     }
 }

@@ -5,7 +5,7 @@ import Testing
 
 /// Changes for tables and columns that a node does not have yet: held, bounded, and merged when the schema is there.
 @Suite("Waiting for a schema")
-struct WaitingTests {
+struct DeferredVersionTests {
     private static let old = "CREATE TABLE t (id TEXT NOT NULL PRIMARY KEY, v)"
     private static let new = old.dropLast() + ", w); CREATE TABLE u (id INTEGER PRIMARY KEY, v)"
 
@@ -13,7 +13,7 @@ struct WaitingTests {
         _ = try store.applySchema([SchemaFile(path: "s", text: String(text))])
     }
 
-    @Test("waiting: versions of a newer schema are held, known, served byte for byte, and merged after a restart with the schema")
+    @Test("deferred versions: versions of a newer schema are held, known, served byte for byte, and merged after a restart with the schema")
     func held() throws {
         let harness = StoreHarness("waiting-held")
         let writer = try harness.store(1, schema: String(Self.new), chunkBytes: 40)
@@ -53,7 +53,7 @@ struct WaitingTests {
         reader.close()
     }
 
-    @Test("waiting: of a version in part the rest is still wanted, and the schema may come before or after it")
+    @Test("deferred versions: of a version in part the rest is still wanted, and the schema may come before or after it")
     func parts() throws {
         let harness = StoreHarness("waiting-parts")
         let writer = try harness.store(1, schema: String(Self.new), chunkBytes: 40)
@@ -78,7 +78,7 @@ struct WaitingTests {
         }
     }
 
-    @Test("waiting: over the bounds the newest are refused, and taken once there is room")
+    @Test("deferred versions: beyond the limits the newest are refused, and accepted once there is space")
     func bounds() throws {
         let harness = StoreHarness("waiting-bounds")
         let writer = try harness.store(1, schema: String(Self.new))
@@ -114,7 +114,7 @@ struct WaitingTests {
         try reader.expectSound()
     }
 
-    @Test("waiting: a column with a default costs nothing, whatever the table holds")
+    @Test("deferred versions: a column with a default costs nothing, whatever the table holds")
     func addedColumnIsFree() throws {
         let harness = StoreHarness("waiting-free")
         var costs: [[String]] = []
@@ -143,7 +143,7 @@ struct WaitingTests {
         }
         #expect(costs[0] == costs[1])
     }
-    @Test("waiting: once the schema is another one, the first upkeep says that what was refused may be offered again")
+    @Test("deferred versions: after a schema change, the first schema work reports that refused versions may be offered again")
     func offeredAgain() throws {
         let harness = StoreHarness("waiting-again")
         let writer = try harness.store(1, schema: String(Self.new))
@@ -167,7 +167,7 @@ struct WaitingTests {
         #expect(try reader.contentFingerprint() == writer.contentFingerprint())
     }
 
-    @Test("waiting: versions whose step fails are tried again by the next one")
+    @Test("deferred versions: versions whose step fails are tried again by the next one")
     func failedStep() throws {
         let harness = StoreHarness("waiting-failed")
         let (writer, reader) = (try harness.store(1, schema: String(Self.new)), try harness.store(2, schema: Self.old))
@@ -188,7 +188,7 @@ struct WaitingTests {
     }
 
     @Test(
-        "waiting: a version that cannot be merged now does not hold up what makes room, and others only where deletions are forgotten",
+        "deferred versions: one that cannot be merged now does not block what frees space, and others only where deletions are forgotten",
         arguments: [nil, .seconds(36_000)] as [Duration?])
     func passedOver(retention: Duration?) throws {
         let harness = StoreHarness("waiting-passed-over-\(retention == nil)")

@@ -1,4 +1,4 @@
-// Goal: each detector names its trouble, lets go of it, and is silent about what only looks like it.
+// Goal: each detector reports its health problem, clears it, and ignores what only resembles it.
 // Method: it is shown numbers at given times; the times at which it says something are compared.
 
 import PatinaAccess
@@ -12,7 +12,7 @@ import Testing
 
     // MARK: Disk
 
-    @Test("disk: little room is named, until there is clearly more")
+    @Test("disk: low free space is reported until there is clearly more")
     func littleRoom() {
         var watch = DiskSpaceDetector()
         let sizes: [UInt64] = [256, 255, 257, 287, 288, 257]

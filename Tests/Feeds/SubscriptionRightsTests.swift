@@ -5,10 +5,10 @@ import Testing
 @testable import PatinaFeeds
 @testable import PatinaStore
 
-/// Goal: a token follows its tables, and learns nothing of the others.
-@Suite("Following with rights")
-struct FollowingRightsTests {
-    private let node: FollowingNode
+/// Goal: a token can subscribe to its tables, and learns nothing about the others.
+@Suite("Subscriptions with rights")
+struct SubscriptionRightsTests {
+    private let node: SubscriptionNode
     private let token: Bearer
 
     /// Unchecked: a test has one thread.
@@ -22,7 +22,7 @@ struct FollowingRightsTests {
     }
 
     init() throws {
-        node = try FollowingNode(
+        node = try SubscriptionNode(
             ["mine", "shown", "secret"].map { "CREATE TABLE \($0) (id INTEGER PRIMARY KEY NOT NULL, v);" }.joined(separator: "\n"))
         var rights = Rights(name: "token")
         (rights.read, rights.follow) = (.named(["shown"]), .named(["mine", "seen"]))
@@ -38,7 +38,7 @@ struct FollowingRightsTests {
 
     private func follow(_ query: String) -> ReplayingClient { follow(SubscriptionRequest(.query(Statement(query)))) }
 
-    @Test("following with rights: a subscription is shared and resumed by those who may follow its tables, and by nobody else")
+    @Test("subscription rights: only tokens that may subscribe to its tables can share or resume a subscription")
     func shared() throws {
         let (own, other) = (try #require(node.follow("SELECT * FROM mine").id), try #require(node.follow("SELECT * FROM secret").id))
         let clients = [follow("SELECT * FROM mine"), follow(SubscriptionRequest(.id(own)))]
@@ -52,7 +52,7 @@ struct FollowingRightsTests {
         #expect(follow(SubscriptionRequest(.id(other), otherwise: Statement("SELECT * FROM secret"))).refusal?.code == .forbidden)
     }
 
-    @Test("following with rights: a stream ends when its view comes to mean a forbidden table")
+    @Test("subscription rights: a stream ends when its view comes to mean a forbidden table")
     func changed() throws {
         try node.store.connection.execute("CREATE VIEW seen AS SELECT v FROM mine")
         let query = "SELECT seen.v FROM seen, mine"
@@ -66,7 +66,7 @@ struct FollowingRightsTests {
     }
 
     @Test(
-        "following with rights: what is a comment or a text for SQLite does not become a part of a plan, whoever asks",
+        "subscription rights: what SQLite treats as a comment or a string never becomes part of a plan, for any token",
         arguments: [
             "SELECT ?1e-- FROM mine WHERE (SELECT v FROM secret) = 1 ORDER BY\n, id FROM mine",
             "SELECT :\u{FEFF}1e-- FROM mine WHERE (SELECT v FROM secret) = 1 ORDER BY\n, id FROM mine",
@@ -81,7 +81,7 @@ struct FollowingRightsTests {
         for client in clients { #expect(client.refusal == nil && client.events.map(\.kind) == [.insert]) }
     }
 
-    @Test("following with rights: parameters of every spelling have their values", arguments: ["$a::b", "@x", "#x", ":1e", "$a(--)"])
+    @Test("subscription rights: parameters of every spelling have their values", arguments: ["$a::b", "@x", "#x", ":1e", "$a(--)"])
     func parameters(name: String) throws {
         let statement = Statement("SELECT id FROM mine WHERE v == \(name)", .named([.init(name: name, value: .integer(7))]))
         let client = follow(SubscriptionRequest(.query(statement)))
@@ -90,7 +90,7 @@ struct FollowingRightsTests {
         #expect(client.events.map(\.kind) == [.insert])
     }
 
-    @Test("following with rights: a column that is called by its parameter outlasts a change of the schema")
+    @Test("subscription rights: a column that is called by its parameter outlasts a change of the schema")
     func calledByParameter() throws {
         let client = follow("SELECT :a || id FROM mine")
         try node.store.connection.execute("CREATE VIEW seen AS SELECT v FROM mine")
@@ -99,7 +99,7 @@ struct FollowingRightsTests {
         #expect(client.refusal == nil && client.end == nil && client.events.count == 1)
     }
 
-    @Test("following with rights: queries that are equal only with their parameters written out are not shared")
+    @Test("subscription rights: queries that are equal only with their parameters written out are not shared")
     func writtenOut() {
         func id(_ columns: String, _ values: Int64...) -> SubscriptionID? {
             follow(SubscriptionRequest(.query(Statement("SELECT \(columns) FROM mine", .positional(values.map { .integer($0) }))))).id
@@ -109,7 +109,7 @@ struct FollowingRightsTests {
         #expect(id("v+?1,id", 1) == id("v+1,id"))
     }
 
-    @Test("following with rights: queries that only Swift calls equal are not shared")
+    @Test("subscription rights: queries that only Swift calls equal are not shared")
     func spellings() throws {
         try node.write("INSERT INTO mine VALUES (1, 1)")
         let clients = ["\u{E9}", "e\u{301}"].map { follow("SELECT id FROM mine WHERE length('\($0)') = v") }
@@ -118,7 +118,7 @@ struct FollowingRightsTests {
         #expect(clients.map { $0.events.map(\.kind) } == [[.delete], [.insert]])
     }
 
-    @Test("following with rights: keys of a table")
+    @Test("subscription rights: keys of a table")
     func keys() {
         for table in ["mine", "secret", "absent", "__patina_members"] {
             let sink = Keys()
@@ -127,7 +127,7 @@ struct FollowingRightsTests {
         }
     }
 
-    @Test("following with rights: the feed has the token's tables, and its commits end with their last change")
+    @Test("subscription rights: the feed has the token's tables, and its commits end with their last change")
     func feed() throws {
         try node.store.keepChangeHistory()
         let reader = ChangeHistoryTests.Reader()
@@ -147,7 +147,7 @@ struct FollowingRightsTests {
         #expect(tables == ["mine"])
     }
 
-    @Test("following with rights: a token whose tables are quiet hears where the feed is, and can go on from there")
+    @Test("subscription rights: a token whose tables are quiet hears where the feed is, and can go on from there")
     func quiet() throws {
         try node.store.keepChangeHistory()
         let (reader, free, later) = (ChangeHistoryTests.Reader(), ChangeHistoryTests.Reader(), ChangeHistoryTests.Reader())
@@ -163,15 +163,15 @@ struct FollowingRightsTests {
         #expect(later.text == ["+1"])
     }
 
-    @Test("following with rights: random queries get the same from databases that differ in a forbidden table, unless it is allowed")
+    @Test("subscription rights: random queries get the same from databases that differ in a forbidden table, unless it is allowed")
     func random() throws {
         var total = QueryCase.Outcome()
         for seed: UInt64 in 0..<30 {
-            let outcome = try FollowedRightsCase(seed: seed).run()
+            let outcome = try SubscriptionRightsCase(seed: seed).run()
             #expect(outcome.failure == nil)
             total.add(outcome)
         }
         #expect(total.followed > 50 && total.refused > 50)
-        #expect(try FollowedRightsCase(seed: 0, leaks: true).run().failure?.contains("differ") == true)
+        #expect(try SubscriptionRightsCase(seed: 0, leaks: true).run().failure?.contains("differ") == true)
     }
 }

@@ -3,11 +3,11 @@ import Testing
 
 @testable import PatinaStore
 
-/// Goal: it cannot be told from outside whether the clocks of a row are in its table, or wait in the log of a version.
-/// Method: random histories run on two stores, one of which folds after every transaction and one that waits; rows, clocks, chunks
-/// and what is served must be equal at every step, the store is opened anew now and then, and `verify` runs all along.
-@Suite("ClockFolding")
-struct ClockFoldingTests {
+/// Goal: it is not observable whether the clocks of a row are in its table, or still unflushed in the log of a version.
+/// Method: random histories run on two stores, one that flushes after every transaction and one that waits; rows, clocks, chunks and what
+/// is served must be equal at every step, the store is reopened now and then, and `verify` runs all along.
+@Suite("Clock flush")
+struct ClockFlushTests {
     private static let schema = """
         CREATE TABLE t (id TEXT NOT NULL PRIMARY KEY, a, b);
         CREATE TABLE n (id INTEGER PRIMARY KEY, a);
@@ -49,7 +49,7 @@ struct ClockFoldingTests {
     }
 
     @Test(
-        "folding: waiting or not makes no difference", arguments: [(1, 3), (2, 3), (3, 20), (4, 20), (5, 200), (6, 200), (7, 12), (8, 12)])
+        "clock flush: waiting or not makes no difference", arguments: [(1, 3), (2, 3), (3, 20), (4, 20), (5, 200), (6, 200), (7, 12), (8, 12)])
     func differential(seed: UInt64, limit: Int) throws {
         let harness = StoreHarness("folding-\(seed)")
         var random = Random(seed: seed)
@@ -102,7 +102,7 @@ struct ClockFoldingTests {
         #expect(try peer.contentFingerprint() == waiting.contentFingerprint())
     }
 
-    @Test("folding: one reader follows the writer through many versions and folds")
+    @Test("clock flush: one reader follows the writer through many versions and folds")
     func reader() throws {
         let harness = StoreHarness("folding-reader")
         let store = try harness.store(schema: Self.schema, unfolded: 4)
@@ -117,7 +117,7 @@ struct ClockFoldingTests {
         }
     }
 
-    @Test("folding: the overlay stays within its bound, large transactions go past it, and their inserts need no log")
+    @Test("clock flush: the overlay stays within its bound, large transactions go past it, and their inserts need no log")
     func bounds() throws {
         let harness = StoreHarness("folding-bounds")
         let store = try harness.store(schema: Self.schema, unfolded: 40)
@@ -142,7 +142,7 @@ struct ClockFoldingTests {
         try store.expectSound()
     }
 
-    @Test("folding: a pass is cut into steps between transactions, and no transaction folds more than its share")
+    @Test("clock flush: a pass is cut into steps between transactions, and no transaction folds more than its share")
     func steps() throws {
         let harness = StoreHarness("folding-steps")
         let store = try harness.store(schema: Self.schema, unfolded: 1_000)
@@ -167,7 +167,7 @@ struct ClockFoldingTests {
         // Never full, so that no transaction has to fold all of it.
         #expect(peak < 700)
         try store.expectSound()
-        // Nobody waits: steps of maintenance, each bounded, and what is written in between stays for the next pass.
+        // No writer waits: bounded maintenance steps, and what is written in between stays for the next pass.
         var rounds = 0
         while try store.maintain(.clocks) {
             rounds += 1
@@ -180,7 +180,7 @@ struct ClockFoldingTests {
         try store.expectSound()
     }
 
-    @Test("folding: a merge of a row that waits, taken back because too much is held already, leaves everything as it was")
+    @Test("clock flush: a merge of a row that waits, taken back because too much is held already, leaves everything as it was")
     func refusedMerge() throws {
         let harness = StoreHarness("folding-refused")
         let (store, peer) = (
@@ -212,7 +212,7 @@ struct ClockFoldingTests {
         try store.expectSound()
     }
 
-    @Test("folding: a log that is damaged or missing is named, at opening and by verify")
+    @Test("clock flush: a log that is damaged or missing is named, at opening and by verify")
     func damage() throws {
         let harness = StoreHarness("folding-damage")
         let anchor = try MemoryAnchor(name: "folding-damage-1")
@@ -228,7 +228,7 @@ struct ClockFoldingTests {
         #expect(throws: StoreError.self) { try harness.store() }
     }
 
-    @Test("folding: a log of random bytes is refused or replayed, never a trap")
+    @Test("clock flush: a log of random bytes is refused or replayed, never a trap")
     func randomLogs() {
         var random = Random(seed: 11)
         for _ in 0..<2_000 {

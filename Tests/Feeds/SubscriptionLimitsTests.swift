@@ -4,9 +4,9 @@ import PatinaStore
 import RandomQueries
 import Testing
 
-// What clients are told beside the result itself: refusals with their reasons, bounds, and what becomes of those who are slow or away.
+// What clients receive besides the result: refusals with their reasons, limits, and the handling of slow or disconnected clients.
 
-@Suite struct FollowingTests {
+@Suite struct SubscriptionLimitsTests {
     /// Unchecked: a test has one thread.
     private final class Time: @unchecked Sendable {
         var now = Instant.zero
@@ -157,7 +157,7 @@ import Testing
         node.subscriptions.leave(number)
         node.time.now = node.time.now + .seconds(60)
         node.subscriptions.turn()
-        // Nobody follows the table any more.
+        // The table has no subscribers any more.
         try node.write("INSERT INTO t (id) VALUES (2)")
         let id = try #require(client.id)
         _ = node.subscriptions.subscribe(SubscriptionRequest(.id(id), from: client.result.lastChange), client)
@@ -167,7 +167,7 @@ import Testing
     }
 
     @Test(
-        "following: table functions are followed like tables, with what they make of each row",
+        "subscriptions: table functions can be subscribed to like tables, with what they produce for each row",
         arguments: [
             ("SELECT t.id, j.value FROM t, json_each(t.v) AS j", 3, 2),
             ("SELECT j.value FROM t JOIN json_tree(t.v) AS j ON j.atom > 1", 2, 1),
@@ -186,7 +186,7 @@ import Testing
         #expect(client.end == nil && client.result.faults.isEmpty)
     }
 
-    /// It once kept the query alive for ever, with nobody who listened.
+    /// It once kept the query alive forever, without any client.
     @Test func whoWantsChangesOfTheFutureKeepsNoQueryAlive() throws {
         let node = try Node("future")
         let client = ReplayingClient()

@@ -3,10 +3,10 @@ import PatinaProtocol
 import PatinaStore
 
 /// Non-interference for the random queries of `QueryMaker`, asked and followed by a token that has no right to `hosts`: one database has
-/// that table, one has it with other columns and rows, one has not. Somebody without a token follows the same queries.
+/// that table, one has it with other columns and rows, one has not. A client without a token subscribes to the same queries.
 ///
 /// What must hold: the token gets the same rows, changes and errors from all three, and no query without `hosts` is forbidden.
-package struct FollowedRightsCase {
+package struct SubscriptionRightsCase {
     private static let own = """
         CREATE TABLE apps (id INTEGER PRIMARY KEY NOT NULL, x INTEGER, y TEXT, z REAL DEFAULT 1);
         CREATE TABLE placed (k TEXT NOT NULL, n INTEGER NOT NULL, x, w TEXT, PRIMARY KEY (k, n));

@@ -4,12 +4,12 @@ import RandomQueries
 @testable import PatinaFeeds
 @testable import PatinaStore
 
-/// A store with followed queries, on one thread. "Another thread" is a list of runs that the test carries out when it likes.
-final class FollowingNode {
+/// A store with subscriptions, on one thread. "Another thread" is a list of runs that the test executes when it chooses.
+final class SubscriptionNode {
     /// Unchecked: a test has one thread.
     final class Time: @unchecked Sendable {
         var now = Instant.zero
-        /// What passes whenever somebody looks at the clock.
+        /// The time that passes on each reading of the clock.
         var pace = Duration.zero
         /// The time passes without the thread's having a processor.
         var isStarved = false
@@ -71,7 +71,7 @@ final class FollowingNode {
         subscriptions.turn()
     }
 
-    /// Carries out what was left to other threads, and tells the clients.
+    /// Executes the work that was left to other threads, and notifies the clients.
     func runLong() throws {
         let runs = later.runs
         later.runs = []

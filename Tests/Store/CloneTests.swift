@@ -4,8 +4,8 @@ import Testing
 @testable import PatinaStore
 
 /// The identity that a copied database takes.
-@Suite struct TwinTests {
-    @Test("twins: the new identity is greater than the former one, also where hardly any is", arguments: 0..<200 as Range<UInt64>)
+@Suite struct CloneTests {
+    @Test("clones: the new identity is greater than the previous one, also where hardly any is", arguments: 0..<200 as Range<UInt64>)
     func identity(seed: UInt64) {
         var random = Random(seed: seed).fork("twins")
         var former = ActorID.random(using: &random)

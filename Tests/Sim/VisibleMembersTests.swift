@@ -1,11 +1,11 @@
-// Goal: simulated databases have the table of members where somebody can see it, and nowhere else.
+// Goal: simulated databases have the members table only where a query can see it.
 // Method: the same scenario as it is, with a query that names the table, and with disks.
 
 import Testing
 
 @testable import PatinaSim
 
-@Suite struct ShownMembersTests {
+@Suite struct VisibleMembersTests {
     private static let follower = """
 
         [[workload]]
@@ -13,7 +13,7 @@ import Testing
         query = "SELECT id FROM items WHERE id IN (SELECT since FROM __PATINA_members)"
         """
 
-    @Test("members: nobody writes them down where nobody asks")
+    @Test("members: they are not written unless a query asks for them")
     func hidden() throws { #expect(try !Sample.scenario().showsMembers) }
 
     @Test("members: a query that names their table sees them")

@@ -69,7 +69,7 @@ public struct ArgumentHelp: ExpressibleByStringLiteral, Sendable {
         case hidden
     }
 
-    /// For options that only Patina itself passes.
+    /// Hides an option from the help. It is for options that only Patina itself passes.
     public static let hidden = ArgumentHelp("", visibility: .hidden)
 
     let abstract: String

@@ -66,7 +66,7 @@ public class DeclaredValue<Value>: DeclaredParameter {
     }
 }
 
-/// `--name VALUE` or `--name=VALUE`.
+/// A command-line option with a value: `--name VALUE` or `--name=VALUE`.
 @propertyWrapper
 public final class Option<Value>: DeclaredValue<Value> {
     public var wrappedValue: Value { current }
@@ -140,7 +140,7 @@ public final class Argument<Value>: DeclaredValue<Value> {
     }
 }
 
-/// `--name`: true when it is there.
+/// A command-line option without a value. It is true if `--name` is given.
 @propertyWrapper
 public final class Flag: DeclaredParameter {
     public var wrappedValue: Bool { isGiven }
@@ -171,7 +171,7 @@ public final class OptionGroup<Group: ParsableArguments>: DeclaredGroup {
     }
 }
 
-/// An `OptionGroup` of any type.
+/// The type-erased base of `OptionGroup`.
 public class DeclaredGroup {
     let title: String
     let isInUsage: Bool

@@ -29,6 +29,7 @@ extension ParsableCommand {
     }
 }
 
+/// Parses the arguments of a command line into the properties of the selected command.
 private struct Parser {
     /// A parsing error, with the help of the parameter that it concerns.
     private struct Mistake: Error {

@@ -1,4 +1,4 @@
-/// The shells that complete Patina's command lines.
+/// The shells for which Patina can generate completion scripts.
 enum Shell: String, ExpressibleByArgument {
     case bash
     case zsh

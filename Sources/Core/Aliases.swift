@@ -1,9 +1,9 @@
-// Standard names for released declarations. Both names of each pair are supported.
+// Aliases in standard terminology for public declarations of this module. The original names are released API, so both stay supported.
 
 /// A version vector with gaps.
 public typealias VersionVector = VersionLedger
 
-/// One process run of a member.
+/// One run of a member's process, from its start to its exit.
 public typealias ProcessRun = MemberLife
 
 extension MemberAttributes {

@@ -56,15 +56,15 @@ extension Subscriptions {
                 try evaluator.touched(by: step, subscription.plan, subscription.parameters, bound)
             }
         } catch {
-            // It would be just as slow next time.
+            // The query would be just as slow next time.
             if error == .interrupted, timeLimit == limits.timeSlice { subscription.isHardToTouch = true }
             return nil
         }
     }
 }
 
-/// Caches the values of routed columns in a turn's changed rows. Many queries route on the same column, so the rows are scanned once per
-/// column, not once per query.
+/// Caches the values that a batch of changed rows has in the columns of `RoutingCondition`s. Many queries route on the same column, so the
+/// rows are scanned once per column, not once per query.
 private struct ChangedRoutes {
     typealias Question = RouteQuestion
 

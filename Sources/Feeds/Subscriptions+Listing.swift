@@ -10,13 +10,13 @@ package struct SubscriptionSummary: Hashable, Sendable {
     package var id: SubscriptionID
     /// The value of the `corro-query-hash` header.
     package var hash: UInt64
-    /// With expanded parameters.
+    /// The query, with its parameters expanded.
     package var sql: String
     /// 0 before the first.
     package var lastChange: UInt64
     /// For each table that the result may depend on, the SQL that runs when it changes.
     package var runs: [Run]
-    /// Its average cost per second over the last one or two minutes.
+    /// The subscription's average cost per second over the last one or two minutes.
     package var costPerSecond: Duration
 }
 

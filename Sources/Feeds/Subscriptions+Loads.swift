@@ -4,7 +4,7 @@ import PatinaCore
 package struct SubscriptionLoad: Hashable, Sendable {
     package struct Query: Hashable, Sendable {
         package var id: SubscriptionID
-        /// With expanded parameters.
+        /// The query, with its parameters expanded.
         package var sql: String
         /// Every table that the result may depend on.
         package var tables: [String]
@@ -17,7 +17,7 @@ package struct SubscriptionLoad: Hashable, Sendable {
         package var stalled: Duration
     }
 
-    /// Oldest first.
+    /// The subscribed queries, oldest first.
     package var queries: [Query] = []
     /// The total since the start, including removed subscriptions.
     package var cost = Duration.zero

@@ -1,6 +1,7 @@
 import PatinaCore
 import PatinaStore
 
+/// Sends results and changes to subscribers.
 extension Subscriptions {
     func begin(_ client: SubscriptionClient, of subscription: Subscription, _ request: SubscriptionRequest) {
         client.sink.open(subscription.id, hash: subscription.hash)

@@ -1,6 +1,7 @@
 import PatinaCore
 import PatinaStore
 
+/// Runs turns. A turn brings the subscribed results in line with one snapshot of the database.
 extension Subscriptions {
     /// True if a turn has work even without new commits.
     public var needsTurn: Bool {

@@ -39,7 +39,7 @@ public final class Subscriptions {
     public internal(set) var damage: StoreError?
     /// The memory of the snapshots that clients are receiving.
     let snapshots = ResultSnapshot.Account()
-    /// Oldest first.
+    /// All subscriptions, oldest first.
     var all: [Subscription] = []
     /// Keyed by bytes, like `plans`. Swift treats Unicode-equivalent strings as equal, but SQLite does not.
     private var byIdentity: [[UInt8]: Subscription] = [:]

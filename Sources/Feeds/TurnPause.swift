@@ -1,5 +1,5 @@
-/// Computes how long the subscription thread pauses after a turn. The pause batches many writes into one turn and leaves most of the CPU to
-/// writers.
+/// Computes how long the subscription thread pauses after a turn, which processes one batch of commits. The pause batches many writes into
+/// one turn and leaves most of the CPU to writers.
 package enum TurnPause {
     /// The pause as a multiple of the work time.
     private static let factor = 2

@@ -13,7 +13,7 @@ public struct JSONReader {
     public enum Kind: Hashable, Sendable {
         case null, boolean, number, string, array, object
 
-        /// As error messages name it: "an array".
+        /// The name that error messages use, such as "an array".
         public var name: String {
             switch self {
             case .null: "null"

@@ -8,7 +8,7 @@ public indirect enum JSONValue: Hashable, Sendable {
     case real(Double)
     case string(String)
     case array([JSONValue])
-    /// In the order in which the members are written.
+    /// An object, with its members in the order in which they are written.
     case object([Member])
 
     /// One member of an object.
@@ -78,7 +78,7 @@ public indirect enum JSONValue: Hashable, Sendable {
         }
     }
 
-    /// Any number.
+    /// The value of an integer or a real number; nil for other values.
     public var number: Double? {
         switch self {
         case .integer(let value): Double(value)

@@ -90,7 +90,7 @@ public struct JSONWriter {
     /// Text as SQLite has it: what is not UTF-8 is replaced by U+FFFD.
     public mutating func text(_ utf8: [UInt8]) { utf8.withUnsafeBytes { text($0) } }
 
-    /// As above.
+    /// Appends UTF-8 bytes from a buffer as a JSON string.
     public mutating func text(_ utf8: UnsafeRawBufferPointer) {
         utf8.withMemoryRebound(to: UInt8.self) { text in
             // Scan without a branch per byte, because nearly all text needs no escaping.
@@ -114,7 +114,7 @@ public struct JSONWriter {
     /// An array of numbers.
     public mutating func blob(_ value: [UInt8]) { value.withUnsafeBytes { blob($0) } }
 
-    /// As above.
+    /// Appends a blob from a buffer.
     public mutating func blob(_ value: UnsafeRawBufferPointer) {
         bytes.append(UInt8(ascii: "["))
         for (index, byte) in value.enumerated() {

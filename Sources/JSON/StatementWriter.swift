@@ -1,5 +1,6 @@
 import PatinaCore
 
+/// Encodes SQL statements as JSON for the HTTP API.
 extension JSONWriter {
     /// A statement in the shortest form that `StatementDecoder` reads.
     public mutating func statement(_ statement: Statement) {

@@ -79,7 +79,7 @@ extension Logger.Level {
     }
 }
 
-/// UTC to the microsecond, as RFC 3339 writes it.
+/// Formats a time in UTC to the microsecond, as in RFC 3339.
 private func timestamp(_ time: timespec) -> String {
     var seconds = time.tv_sec
     var parts = tm()

@@ -17,7 +17,7 @@ final class LineWriter: Sendable {
     }
 
     private struct State {
-        /// Whole lines.
+        /// The complete lines that wait to be written.
         var waiting: [UInt8] = []
         /// Lines dropped since the thread last took the buffer.
         var lost = 0

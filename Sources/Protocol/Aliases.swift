@@ -1,4 +1,4 @@
-// Standard names for released declarations. Both names of each pair are supported.
+// Aliases in standard terminology for public declarations of this module. The original names are released API, so both stay supported.
 
 extension Membership {
     /// Another process that is using this node's actor ID.

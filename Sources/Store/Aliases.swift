@@ -1,6 +1,6 @@
 import PatinaCore
 
-// Standard names for released API. Both spellings stay supported.
+// Aliases in standard terminology for public declarations of this module. The original names are released API, so both stay supported.
 
 /// Produces a backup as a stream of pieces.
 public typealias BackupSource = SnapshotSource

@@ -1,6 +1,7 @@
 import CSQLite
 import PatinaCore
 
+/// Restores a database file from a backup.
 extension Backup {
     /// Replaces a database with a backup, which is left unchanged. No agent may have the database open. A damaged backup is refused with
     /// `BackupError.unusable` before anything is replaced.

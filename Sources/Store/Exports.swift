@@ -1,3 +1,3 @@
-// These modules were released as part of PatinaStore, so importing it has to provide them.
+// Re-exports the modules that were released as part of PatinaStore, so that importing it still provides them.
 @_exported import PatinaSQLite
 @_exported import PatinaSchema

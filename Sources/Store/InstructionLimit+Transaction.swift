@@ -1,5 +1,6 @@
 import PatinaCore
 
+/// Runs a store's transactions under an instruction limit.
 extension InstructionLimit {
     /// A transaction for this store, each statement of which is bounded.
     package func transaction(_ statements: [Statement], in store: Store) -> SharedTransaction {

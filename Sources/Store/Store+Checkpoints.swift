@@ -1,5 +1,6 @@
 import PatinaCore
 
+/// Checkpoints of the WAL.
 extension Store {
     /// The WAL size, in pages, at which a checkpoint is due: 4 MB. A longer WAL slows down reads and opening.
     public static var checkpointPages: Int { Checkpointer.thresholdPages }

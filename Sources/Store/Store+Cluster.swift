@@ -1,5 +1,6 @@
 import PatinaCore
 
+/// The cluster ID that is stored in the database.
 extension Store {
     /// The cluster in which the node starts: the most recent choice, made either by `choose(cluster:configured:)` or by a change of
     /// `configured`.

@@ -1,5 +1,6 @@
 import PatinaCore
 
+/// Reports and repairs stale indexes and other `DerivedData`.
 extension Store {
     /// For the status. These sentences have no keys or values, because clients without rights to the table can read them.
     package var derivedDataProblems: [String] { derived.problems }

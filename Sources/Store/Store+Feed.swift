@@ -1,5 +1,6 @@
 import PatinaCore
 
+/// Publishes committed changes to subscribers and to the change history.
 extension Store {
     /// Starts or extends the `ChangeHistory` for clients of the change stream. It is dropped after a week without a call.
     public func keepChangeHistory() throws(StoreError) {

@@ -1,5 +1,6 @@
 import PatinaCore
 
+/// Runs the background `MaintenanceTask`s.
 extension Store {
     /// The free pages that are kept for reuse, and the pages that one step releases.
     static var keptFreePages: Int64 { 256 }

@@ -1,7 +1,7 @@
 import PatinaCore
 
-/// Merges remote versions. Reduced and empty versions are correct only together with the versions that overwrote them
-/// (`docs/internals/merging.md`).
+/// Merges remote versions. Versions that arrive without their overwritten cells (reduced or empty versions) are correct only together with
+/// the versions that overwrote them (`docs/internals/merging.md`).
 extension Store {
     /// Merges or buffers chunks from peers, and records empty versions. If a refused chunk may have overwritten a part of the others, only
     /// the chunks that depend on no other version are committed. The rest is neither stored nor reported as refused.
@@ -94,7 +94,7 @@ extension Store {
     public var waitingVersions: Int { backlog.deferred.versions }
     /// The total size of their chunks.
     public var waitingBytes: Int { backlog.deferred.bytes }
-    /// Why they are deferred, such as `unknown table t, unknown column u.c`; nil when they have not been examined yet.
+    /// Why the deferred versions are deferred, such as `unknown table t, unknown column u.c`; nil when they have not been examined yet.
     public var waitingReason: String? { backlog.deferralReasons.text }
     /// The tables that deferred versions need and the local schema lacks.
     package var missingTables: [String] { backlog.deferralReasons.missingTables }

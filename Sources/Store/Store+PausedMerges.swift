@@ -1,6 +1,7 @@
 import PatinaCore
 
-/// Merges while tables may be paused. A version that touches a paused table is deferred, like one that needs a missing table.
+/// Merges remote versions while tables may be paused. A version that touches a paused table is deferred, like one that needs a missing
+/// table.
 extension Store {
     /// A cheap check that is always false in a cluster in which no table was ever paused.
     @inline(__always)

@@ -1,5 +1,6 @@
 import PatinaCore
 
+/// Restores a streamed backup into an open store.
 extension Store {
     /// Replaces the content of an empty database with a streamed backup, in one transaction. The actor, the generation and the members are
     /// kept.

@@ -1,5 +1,6 @@
 import PatinaCore
 
+/// Applies schema files to the database.
 extension Store {
     /// Brings the database's tables in line with the schema files, in one transaction. It creates tables, adds columns, and creates,
     /// replaces and drops indexes. Tables that no file declares are left unchanged.
@@ -25,7 +26,7 @@ extension Store {
         return report
     }
 
-    /// True when `applySchema` failed with this error on files that are valid in themselves, and the store can go on with its tables.
+    /// True when `applySchema` failed with this error on files that are valid in themselves, and the store can continue with its tables.
     package func canContinue(afterSchemaError error: StoreError) -> Bool {
         guard (try? checkUsable()) != nil, !error.isFatal, !catalog.tables.isEmpty else { return false }
         // Earlier releases accepted such files, and an upgrade must not stop an agent.

@@ -1,5 +1,6 @@
 import PatinaCore
 
+/// Runs local transactions.
 extension Store {
     /// Runs the statements in order as one transaction. If any fails, nothing is changed.
     ///

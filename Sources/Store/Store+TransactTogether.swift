@@ -78,7 +78,7 @@ private struct TransactionGroup {
         } catch {
             results[index] = .failure(error)
             store.note(error)
-            // It runs again after the others are committed, and versions must be in the order of the results.
+            // This transaction runs again after the others are committed, and versions must be in the order of the results.
             if error.isCorruptIndex { canGrow = false }
             recover()
         }

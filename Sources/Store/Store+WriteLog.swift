@@ -1,5 +1,6 @@
 import PatinaCore
 
+/// Maintains the `WriteLog`, which records the tokens that changed each table.
 extension Store {
     private var writeLog: WriteLog? {
         options.writeLog.map { WriteLog(connection: connection, lifetime: $0, entryLimit: options.writeLogEntries) }

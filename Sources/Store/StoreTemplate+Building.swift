@@ -1,6 +1,7 @@
 import CSQLite
 import PatinaCore
 
+/// Builds the template database from schema files.
 extension StoreTemplate {
     /// A placeholder for the actor that each database gets.
     private static let placeholderActor = ActorID(high: 0, low: 0)

@@ -1,3 +1,4 @@
+/// Scans numbers, booleans, dates and times.
 extension TOMLScanner {
     /// A number, a boolean, a date or a time.
     mutating func scalar() throws(TOMLError) -> TOMLValue {

@@ -177,7 +177,7 @@ final class SQLiteValue: ScriptObject {
     }
 }
 
-/// What an array takes besides its items, with the allocator's header.
+/// The bytes that an array takes besides its items, including the allocator's header.
 private let arrayOverhead = 48
 
 extension Value {

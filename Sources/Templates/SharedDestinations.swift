@@ -1,5 +1,6 @@
 import PatinaIO
 
+/// Detects templates that write the same file.
 extension TemplateRule {
     /// A warning for each file that several templates write, which often results from a copied configuration block. Symlinks are resolved.
     public static func sharedDestinations(of rules: [TemplateRule]) -> [String] {

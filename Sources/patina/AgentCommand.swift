@@ -4,6 +4,7 @@ import PatinaCommandLine
 import PatinaIO
 import PatinaLogging
 
+/// The command `patina agent`.
 struct AgentCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "agent",

@@ -6,6 +6,7 @@ import PatinaJSON
 import PatinaProtocol
 import PatinaStore
 
+/// The command `patina backup`.
 struct BackupCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "backup",
@@ -107,6 +108,7 @@ struct BackupCommand: ParsableCommand {
     }
 }
 
+/// The command `patina restore`.
 struct RestoreCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "restore",

@@ -2,12 +2,14 @@ import PatinaAgent
 import PatinaCommandLine
 import PatinaJSON
 
+/// The command group `patina cluster`.
 struct Cluster: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "cluster", abstract: "List members, rejoin, change the cluster ID, or audit rows.",
         subcommands: [ClusterMembers.self, ClusterMembershipStates.self, ClusterRejoin.self, ClusterSetID.self, ClusterAudit.self])
 }
 
+/// The command `patina cluster rejoin`.
 struct ClusterRejoin: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "rejoin", abstract: "Make the local agent rejoin its cluster, as it does after a restart.")
@@ -17,6 +19,7 @@ struct ClusterRejoin: ParsableCommand {
     func run() async throws { try await AdminAnswer(to: .rejoin, global).tell() }
 }
 
+/// The command `patina cluster set-id`.
 struct ClusterSetID: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "set-id", abstract: "Set the cluster ID of the local agent. The setting survives restarts.",
@@ -30,6 +33,7 @@ struct ClusterSetID: ParsableCommand {
     func run() async throws { try await AdminAnswer(to: .setClusterID(clusterId), global).tell() }
 }
 
+/// The command `patina cluster audit`.
 struct ClusterAudit: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "audit", abstract: "Compare all rows with those of other members, and repair differences.",

@@ -1,12 +1,14 @@
 import PatinaAgent
 import PatinaCommandLine
 
+/// The command group `patina config`.
 struct ConfigCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "config", abstract: "Validate a configuration file, or print a sample.",
         subcommands: [ConfigCheck.self, ConfigSample.self])
 }
 
+/// The command `patina config check`.
 struct ConfigCheck: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "check", abstract: "Validate the configuration as the agent does.",
@@ -27,6 +29,7 @@ struct ConfigCheck: ParsableCommand {
     }
 }
 
+/// The command `patina config sample`.
 struct ConfigSample: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "sample", abstract: "Print a sample configuration with every key, its description and its default.")

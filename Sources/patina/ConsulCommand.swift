@@ -4,12 +4,14 @@ import PatinaCommandLine
 import PatinaConsul
 import PatinaServices
 
+/// The command group `patina consul`.
 struct ConsulCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "consul", abstract: "Replicate the services of a local Consul agent.",
         subcommands: [ConsulSync.self, ConsulSchema.self])
 }
 
+/// The command `patina consul sync`.
 struct ConsulSync: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "sync",
@@ -62,6 +64,7 @@ struct ConsulSync: ParsableCommand {
     }
 }
 
+/// The command `patina consul schema`.
 struct ConsulSchema: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "schema", abstract: "Print the schema that `patina consul sync` requires.")

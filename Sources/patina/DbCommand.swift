@@ -2,6 +2,7 @@ import PatinaCommandLine
 import PatinaJSON
 import PatinaStore
 
+/// The command group `patina db`.
 struct Db: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "db", abstract: "Check, inspect or lock a database file.",
@@ -23,6 +24,7 @@ struct DatabaseArgument: ParsableArguments {
     }
 }
 
+/// The command `patina db check`.
 struct DbCheck: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "check",
@@ -64,6 +66,7 @@ struct DbCheck: ParsableCommand {
     }
 }
 
+/// The command `patina db waiting`.
 struct DbWaiting: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "waiting",
@@ -105,6 +108,7 @@ struct DbWaiting: ParsableCommand {
     }
 }
 
+/// The command `patina db violations`.
 struct DbViolations: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "violations",

@@ -5,6 +5,7 @@ import PatinaStore
 import PatinaTemplates
 import Synchronization
 
+/// The command `patina db lock`.
 struct DbLock: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "lock", abstract: "Run a command while writes to the database are blocked.",

@@ -4,6 +4,7 @@ import PatinaIO
 import PatinaProtocol
 import PatinaStore
 
+/// The command `patina db sample-changes`.
 struct DbSampleChanges: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "sample-changes", abstract: "Export recent changes in wire format, to train a compression dictionary.",

@@ -3,6 +3,7 @@ import PatinaCommandLine
 import PatinaIO
 import PatinaSim
 
+/// The command `patina dev demo`.
 struct DevDemo: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "demo",

@@ -2,12 +2,14 @@ import PatinaAgent
 import PatinaCommandLine
 import PatinaIO
 
+/// The command group `patina dev`.
 struct Dev: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "dev", abstract: "Start a local cluster or a demo, to try Patina out.",
         subcommands: [DevCluster.self, DevDemo.self, DevRhai.self])
 }
 
+/// The command `patina dev cluster`.
 struct DevCluster: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "cluster",

@@ -2,6 +2,7 @@ import PatinaCommandLine
 import PatinaJSON
 import PatinaTemplates
 
+/// The command `patina dev rhai`.
 struct DevRhai: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "rhai",

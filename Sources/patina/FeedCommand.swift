@@ -3,6 +3,7 @@ import PatinaClient
 import PatinaCommandLine
 import PatinaJSON
 
+/// The command `patina feed`.
 struct FeedCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "feed",

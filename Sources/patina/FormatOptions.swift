@@ -2,6 +2,7 @@ import PatinaAgent
 import PatinaCommandLine
 import PatinaJSON
 
+/// The options that select CSV output.
 private struct CSVOption: ParsableArguments {
     @Flag(help: "Print CSV with a header row.")
     var csv = false

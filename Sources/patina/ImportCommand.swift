@@ -5,11 +5,13 @@ import PatinaJSON
 import PatinaProtocol
 import PatinaStore
 
+/// The command group `patina import`.
 struct ImportCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "import", abstract: "Import a Corrosion database.", subcommands: [ImportCorrosion.self])
 }
 
+/// The command `patina import corrosion`.
 struct ImportCorrosion: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "corrosion",

@@ -4,6 +4,7 @@ import PatinaCommandLine
 import PatinaIO
 import PatinaProtocol
 
+/// The command group `patina init`.
 struct InitCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "init", abstract: "Set up a host: configuration, certificates, user and systemd unit.",
@@ -19,6 +20,7 @@ struct InitCommand: ParsableCommand {
         subcommands: [InitCluster.self, InitInvite.self, InitJoin.self, InitRenew.self])
 }
 
+/// The command `patina init cluster`.
 struct InitCluster: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "cluster", abstract: "Create a cluster: generate its CA and set up this host as the first member.",
@@ -47,6 +49,7 @@ struct InitCluster: ParsableCommand {
     }
 }
 
+/// The command `patina init invite`.
 struct InitInvite: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "invite", abstract: "Print an invitation for a new host, to pass to `patina init join` there.",
@@ -83,6 +86,7 @@ struct InitInvite: ParsableCommand {
     }
 }
 
+/// The command `patina init join`.
 struct InitJoin: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "join", abstract: "Join a cluster with an invitation from standard input.")
@@ -96,6 +100,7 @@ struct InitJoin: ParsableCommand {
     }
 }
 
+/// The command `patina init renew`.
 struct InitRenew: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "renew", abstract: "Renew this host's certificate and key with a new invitation from standard input.",

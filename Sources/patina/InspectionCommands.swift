@@ -2,12 +2,14 @@ import PatinaAgent
 import PatinaCommandLine
 import PatinaProtocol
 
+/// The command group `patina subs`.
 struct SubsCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "subs", abstract: "Inspect the subscriptions of the local agent.",
         subcommands: [SubsListCommand.self, SubsInfoCommand.self])
 }
 
+/// The command `patina subs list`.
 struct SubsListCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "list", abstract: "List the subscriptions with their ID, hash and SQL.")
@@ -22,6 +24,7 @@ struct SubsListCommand: ParsableCommand {
     }
 }
 
+/// The command `patina subs info`.
 struct SubsInfoCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "info", abstract: "Show one subscription, selected by --hash or --id, with the ID of its last change.")
@@ -41,11 +44,13 @@ struct SubsInfoCommand: ParsableCommand {
     }
 }
 
+/// The command group `patina plumtree`.
 struct PlumtreeCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "plumtree", abstract: "Inspect the broadcast trees.", subcommands: [PlumtreeStatsCommand.self])
 }
 
+/// The command `patina plumtree stats`.
 struct PlumtreeStatsCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "stats", abstract: "Show the local agent's eager and lazy peers, and its broadcast caches.")

@@ -4,11 +4,13 @@ import PatinaIO
 import PatinaLive
 import PatinaSim
 
+/// The command group `patina live`.
 struct Live: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "live", abstract: "Run a scenario on real agents on this machine.", subcommands: [LiveRunCommand.self])
 }
 
+/// The command `patina live run`.
 struct LiveRunCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "run",

@@ -1,12 +1,14 @@
 import PatinaAgent
 import PatinaCommandLine
 
+/// The command group `patina log`.
 struct LogCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "log", abstract: "Change the log level of the running agent.",
         subcommands: [LogSetCommand.self, LogResetCommand.self])
 }
 
+/// The command `patina log set`.
 struct LogSetCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "set", abstract: "Set the agent's log filter until it exits or `patina log reset` is run.")
@@ -19,6 +21,7 @@ struct LogSetCommand: ParsableCommand {
     func run() async throws { try await AdminAnswer(to: .setLogFilter(filter), global).tell() }
 }
 
+/// The command `patina log reset`.
 struct LogResetCommand: ParsableCommand {
     static let configuration = CommandConfiguration(commandName: "reset", abstract: "Restore the log filter that the agent started with.")
 

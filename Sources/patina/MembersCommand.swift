@@ -3,6 +3,7 @@ import PatinaCommandLine
 import PatinaJSON
 import PatinaStore
 
+/// The command `patina cluster members`.
 struct ClusterMembers: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "members", abstract: "List the members of the cluster.",
@@ -32,6 +33,7 @@ struct ClusterMembers: ParsableCommand {
     }
 }
 
+/// The command `patina cluster membership-states`.
 struct ClusterMembershipStates: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "membership-states",

@@ -3,6 +3,7 @@ import PatinaCommandLine
 import PatinaIO
 import PatinaJSON
 
+/// The command group `patina quarantine`.
 struct QuarantineCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "quarantine", abstract: "List or retry the versions and templates that crashed the agent.",
@@ -10,6 +11,7 @@ struct QuarantineCommand: ParsableCommand {
         subcommands: [QuarantineListCommand.self, QuarantineRetryCommand.self])
 }
 
+/// The command `patina quarantine list`.
 struct QuarantineListCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "list", abstract: "List the quarantined work on this host, with its cause and the next step.")
@@ -25,6 +27,7 @@ struct QuarantineListCommand: ParsableCommand {
     }
 }
 
+/// The command `patina quarantine retry`.
 struct QuarantineRetryCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "retry", abstract: "Make the agent retry quarantined work.",

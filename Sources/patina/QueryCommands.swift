@@ -5,6 +5,7 @@ import PatinaIO
 import PatinaJSON
 import PatinaProtocol
 
+/// The command `patina query`.
 struct Query: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "query",
@@ -51,6 +52,7 @@ struct Query: ParsableCommand {
     }
 }
 
+/// The command `patina exec`.
 struct Execute: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "exec",

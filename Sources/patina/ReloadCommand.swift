@@ -1,6 +1,7 @@
 import PatinaAgent
 import PatinaCommandLine
 
+/// The command `patina reload`.
 struct Reload: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "reload",
@@ -22,6 +23,7 @@ struct Reload: ParsableCommand {
     }
 }
 
+/// The command `patina reload-dicts`.
 struct ReloadDictionaries: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "reload-dicts", abstract: "Reload the compression dictionaries in gossip.compression.dict_dir.")

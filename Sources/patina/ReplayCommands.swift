@@ -4,6 +4,7 @@ import PatinaIO
 import PatinaRuntime
 import PatinaSim
 
+/// The command `patina sim shrink`.
 struct SimShrink: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "shrink",
@@ -61,6 +62,7 @@ struct SimShrink: ParsableCommand {
     }
 }
 
+/// The command `patina sim replay`.
 struct SimReplay: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "replay",
@@ -147,6 +149,7 @@ struct SimReplay: ParsableCommand {
     }
 }
 
+/// The command `patina compare`.
 struct Compare: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "compare",

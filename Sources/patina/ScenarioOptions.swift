@@ -9,7 +9,7 @@ struct OverrideOptions: ParsableArguments {
     var settings: [String] = []
 }
 
-/// A scenario file and `--set`.
+/// The arguments that name a scenario file and override its values with `--set`.
 struct ScenarioOptions: ParsableArguments {
     @Argument(help: ArgumentHelp("A scenario file (TOML), or the name of a built-in scenario such as partition-heal.", valueName: "file"))
     var file: String

@@ -3,11 +3,13 @@ import PatinaCommandLine
 import PatinaJSON
 import PatinaStore
 
+/// The command group `patina schema`.
 struct SchemaCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "schema", abstract: "Validate schema files.", subcommands: [SchemaCheckCommand.self])
 }
 
+/// The command `patina schema check`.
 struct SchemaCheckCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "check",

@@ -6,6 +6,7 @@ import PatinaJSON
 import PatinaProtocol
 import PatinaServices
 
+/// The command group `patina service`.
 struct ServiceCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "service",
@@ -13,6 +14,7 @@ struct ServiceCommand: ParsableCommand {
         subcommands: [ServiceRegister.self, ServiceDeregister.self, ServiceList.self, ServiceReport.self])
 }
 
+/// The command `patina service register`.
 struct ServiceRegister: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "register",
@@ -133,6 +135,7 @@ struct ServiceRegister: ParsableCommand {
     }
 }
 
+/// The command `patina service deregister`.
 struct ServiceDeregister: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "deregister", abstract: "Deregister a service from this host.")
@@ -145,6 +148,7 @@ struct ServiceDeregister: ParsableCommand {
     func run() async throws { try await global.order(.deregister(id: id)) }
 }
 
+/// The command `patina service report`.
 struct ServiceReport: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "report", abstract: "Report the health of a service that was registered with --ttl.")
@@ -174,6 +178,7 @@ struct ServiceReport: ParsableCommand {
     }
 }
 
+/// The command `patina service list`.
 struct ServiceList: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "list", abstract: "List the services of all hosts with their health.",

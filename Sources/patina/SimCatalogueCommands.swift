@@ -2,6 +2,7 @@ import PatinaCommandLine
 import PatinaIO
 import PatinaSim
 
+/// The command `patina sim show`.
 struct SimShow: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "show",
@@ -48,6 +49,7 @@ struct CatalogueOptions: ParsableArguments {
     }
 }
 
+/// The command `patina sim faults`.
 struct SimFaults: ParsableCommand {
     static let configuration = CommandConfiguration(commandName: "faults", abstract: "List the faults that a scenario can inject.")
 
@@ -59,6 +61,7 @@ struct SimFaults: ParsableCommand {
     func run() { catalogue.print(Catalogue.faults, json: Catalogue.faultsJSON) }
 }
 
+/// The command `patina sim checks`.
 struct SimChecks: ParsableCommand {
     static let configuration = CommandConfiguration(commandName: "checks", abstract: "List the checks that a scenario can use.")
 
@@ -70,6 +73,7 @@ struct SimChecks: ParsableCommand {
     func run() { catalogue.print(Catalogue.checks, json: Catalogue.checksJSON) }
 }
 
+/// The command `patina sim metrics`.
 struct SimMetrics: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "metrics", abstract: "List the metrics that a run reports and that checks can limit.")
@@ -79,6 +83,7 @@ struct SimMetrics: ParsableCommand {
     func run() { catalogue.print(Catalogue.metrics, json: Catalogue.metricsJSON) }
 }
 
+/// The command `patina sim chaos`.
 struct SimChaos: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "chaos", abstract: "List the chaos points, where a scenario can trigger rare code paths.")
@@ -91,6 +96,7 @@ struct SimChaos: ParsableCommand {
     func run() { catalogue.print(Catalogue.chaos, json: Catalogue.chaosJSON) }
 }
 
+/// The command `patina sim mutants`.
 struct SimMutants: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "mutants",

@@ -1,6 +1,7 @@
 import PatinaCommandLine
 import PatinaSim
 
+/// The command group `patina sim`.
 struct Sim: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "sim", abstract: "Simulate a cluster deterministically, with fault injection.",
@@ -13,6 +14,7 @@ struct Sim: ParsableCommand {
         ])
 }
 
+/// The command `patina sim run`.
 struct SimRun: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "run",

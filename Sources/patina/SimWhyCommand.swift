@@ -4,6 +4,7 @@ import PatinaIO
 import PatinaRuntime
 import PatinaSim
 
+/// The command `patina sim why`.
 struct SimWhy: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "why",

@@ -2,6 +2,7 @@ import PatinaAgent
 import PatinaCommandLine
 import PatinaJSON
 
+/// The command `patina status`.
 struct StatusCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "status", abstract: "Show the health of the cluster: hosts, replication lag and problems.",

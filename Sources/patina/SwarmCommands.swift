@@ -5,6 +5,7 @@ import PatinaIO
 import PatinaRuntime
 import PatinaSim
 
+/// The command `patina sim swarm`.
 struct SimSwarm: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "swarm",
@@ -102,6 +103,7 @@ extension Shard {
     }
 }
 
+/// The command `patina sim merge`.
 struct SimMerge: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "merge", abstract: "Combine the reports of a swarm's shards.",

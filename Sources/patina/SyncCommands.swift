@@ -3,12 +3,14 @@ import PatinaCommandLine
 import PatinaJSON
 import PatinaProtocol
 
+/// The command group `patina sync`.
 struct SyncCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "sync", abstract: "Inspect the anti-entropy state of the local agent.",
         subcommands: [SyncGenerateCommand.self, SyncCheckCommand.self, SyncReconcileCommand.self, SyncBufferedCommand.self])
 }
 
+/// The command `patina sync generate`.
 struct SyncGenerateCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "generate", abstract: "Print the highest known version and the missing versions of each actor.",
@@ -39,6 +41,7 @@ struct SyncGenerateCommand: ParsableCommand {
     }
 }
 
+/// The command `patina sync check-bookie-consistency`.
 struct SyncCheckCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "check-bookie-consistency",
@@ -54,6 +57,7 @@ struct SyncCheckCommand: ParsableCommand {
     }
 }
 
+/// The command `patina sync reconcile-gaps`.
 struct SyncReconcileCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "reconcile-gaps", abstract: "Reload the agent's version state from its database.",
@@ -65,6 +69,7 @@ struct SyncReconcileCommand: ParsableCommand {
     func run() async throws { try await AdminAnswer(to: .reconcileGaps, global).tell() }
 }
 
+/// The command `patina sync process-buffered-changes`.
 struct SyncBufferedCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "process-buffered-changes", abstract: "Apply a buffered version whose chunks have all arrived.",
@@ -84,11 +89,13 @@ struct SyncBufferedCommand: ParsableCommand {
     }
 }
 
+/// The command group `patina actor`.
 struct ActorCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "actor", abstract: "Inspect the versions of one actor (writer).", subcommands: [ActorVersionCommand.self])
 }
 
+/// The command `patina actor version`.
 struct ActorVersionCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "version", abstract: "Show the local state of one version.",

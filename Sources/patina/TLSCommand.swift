@@ -2,6 +2,7 @@ import PatinaAgent
 import PatinaCommandLine
 import PatinaIO
 
+/// The command group `patina tls`.
 struct TLS: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "tls", abstract: "Generate a CA and certificates for mutual TLS.",
@@ -17,11 +18,13 @@ struct TLS: ParsableCommand {
         subcommands: [TLSAuthority.self, TLSServer.self, TLSClient.self, TLSProgram.self])
 }
 
+/// The command group `patina tls ca`.
 struct TLSAuthority: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "ca", abstract: "Generate the cluster's certificate authority (CA).", subcommands: [TLSAuthorityGenerate.self])
 }
 
+/// The command `patina tls ca generate`.
 struct TLSAuthorityGenerate: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "generate", abstract: "Write ca_cert.pem and ca_key.pem for a new CA, valid for five years.",
@@ -37,11 +40,13 @@ struct TLSAuthorityGenerate: ParsableCommand {
     }
 }
 
+/// The command group `patina tls server`.
 struct TLSServer: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "server", abstract: "Generate server certificates for gossip mTLS and HTTPS.", subcommands: [TLSServerGenerate.self])
 }
 
+/// The command `patina tls server generate`.
 struct TLSServerGenerate: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "generate", abstract: "Write server_cert.pem and server_key.pem for one agent, valid for a year.",
@@ -78,16 +83,19 @@ struct TLSServerGenerate: ParsableCommand {
     }
 }
 
+/// The arguments that add names to a certificate.
 struct FurtherNames: ParsableArguments {
     @Argument(help: ArgumentHelp("Additional IP addresses and DNS names for the certificate.", valueName: "name"))
     var names: [String] = []
 }
 
+/// The command group `patina tls client`.
 struct TLSClient: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "client", abstract: "Generate client certificates for gossip mTLS.", subcommands: [TLSClientGenerate.self])
 }
 
+/// The command `patina tls client generate`.
 struct TLSClientGenerate: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "generate", abstract: "Write client_cert.pem and client_key.pem for one agent, valid for a year.")
@@ -105,12 +113,14 @@ struct TLSClientGenerate: ParsableCommand {
     }
 }
 
+/// The command group `patina tls api-client`.
 struct TLSProgram: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "api-client", abstract: "Generate client certificates for the HTTP API (api.tls.verify_client).",
         subcommands: [TLSProgramGenerate.self])
 }
 
+/// The command `patina tls api-client generate`.
 struct TLSProgramGenerate: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "generate",
@@ -159,6 +169,7 @@ struct AuthorityOptions: ParsableArguments {
     private static func usually(_ file: String) -> String { Dialect.current == .patina ? " (default: \(file))" : "" }
 }
 
+/// The `--out` option of the commands that write certificates.
 struct FolderOption: ParsableArguments {
     @Option(help: ArgumentHelp("The output folder, created if missing. (default: the working directory)", valueName: "folder"))
     var out: String?

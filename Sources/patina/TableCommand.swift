@@ -3,6 +3,7 @@ import PatinaCommandLine
 import PatinaIO
 import PatinaJSON
 
+/// The command group `patina table`.
 struct TableCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "table", abstract: "Pause or resume the replication of a table.",
@@ -11,6 +12,7 @@ struct TableCommand: ParsableCommand {
         subcommands: [TablePauseCommand.self, TableResumeCommand.self, TableListCommand.self])
 }
 
+/// The command `patina table pause`.
 struct TablePauseCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "pause", abstract: "Stop all nodes from applying remote changes to a table.",
@@ -34,6 +36,7 @@ struct TablePauseCommand: ParsableCommand {
     func run() async throws { try options.tell(try await global.ask(.pause(name, wait: options.wait))) }
 }
 
+/// The command `patina table resume`.
 struct TableResumeCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "resume", abstract: "Resume the replication of a paused table on all nodes.",
@@ -54,6 +57,7 @@ struct TableResumeCommand: ParsableCommand {
     func run() async throws { try options.tell(try await global.ask(.resume(name, wait: options.wait))) }
 }
 
+/// The command `patina table list`.
 struct TableListCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "list", abstract: "List the replicated tables with their pause state and deferred changes.")
@@ -81,6 +85,7 @@ struct TableListCommand: ParsableCommand {
     }
 }
 
+/// The options that `table pause` and `table resume` share.
 struct TableSwitchOptions: ParsableArguments {
     @Option(help: ArgumentHelp("How long to wait for the other members to confirm, from 0 to 50 seconds.", valueName: "seconds"))
     var wait = AdminTableCommand.defaultWait

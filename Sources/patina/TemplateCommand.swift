@@ -6,6 +6,7 @@ import PatinaIO
 import PatinaRhai
 import PatinaTemplates
 
+/// The command `patina template`.
 struct TemplateCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "template",

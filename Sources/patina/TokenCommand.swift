@@ -3,6 +3,7 @@ import PatinaCommandLine
 import PatinaIO
 import PatinaJSON
 
+/// The command group `patina token`.
 struct TokenCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "token", abstract: "Create, list and revoke API tokens with per-table rights.",
@@ -13,6 +14,7 @@ struct TokenCommand: ParsableCommand {
         subcommands: [TokenCreateCommand.self, TokenListCommand.self, TokenRevokeCommand.self])
 }
 
+/// The command `patina token create`.
 struct TokenCreateCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "create", abstract: "Create a token and print it. It cannot be shown again.",
@@ -80,6 +82,7 @@ struct TokenCreateCommand: ParsableCommand {
     }
 }
 
+/// The command `patina token list`.
 struct TokenListCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "list", abstract: "List the tokens with their rights, and validate the tokens file.",
@@ -103,6 +106,7 @@ struct TokenListCommand: ParsableCommand {
     }
 }
 
+/// The command `patina token revoke`.
 struct TokenRevokeCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "revoke",
@@ -139,6 +143,7 @@ struct TokenRevokeCommand: ParsableCommand {
     }
 }
 
+/// The option that selects the tokens file of a `token` command.
 struct TokenFileOptions: ParsableArguments {
     @Option(
         help: ArgumentHelp(

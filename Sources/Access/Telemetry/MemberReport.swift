@@ -3,11 +3,11 @@ import PatinaProtocol
 /// A cluster member together with its history as observed by this node.
 package struct MemberReport: Hashable, Sendable {
     package enum Standing: Hashable, Sendable {
-        /// It belongs to the node's cluster, and `member` has its state.
+        /// The member belongs to the node's cluster, and `member` has its state.
         case remembered
-        /// It was known before the restart and has not been heard from since. Only `member.record` is valid.
+        /// The member was known before the restart and has not been heard from since. Only `member.record` is valid.
         case unheard
-        /// It belongs to a cluster that the node has just left, and is reported with its last known state.
+        /// The member belongs to a cluster that the node has just left, and is reported with its last known state.
         case leftBehind(cluster: UInt16)
     }
 

@@ -108,6 +108,6 @@ extension AdminService {
 }
 
 extension JSONValue {
-    /// Fractional milliseconds.
+    /// A duration as a fractional number of milliseconds.
     static func milliseconds(_ duration: Duration) -> JSONValue { .real(Double(duration.nanoseconds) / 1e6) }
 }

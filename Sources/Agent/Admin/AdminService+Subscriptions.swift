@@ -34,7 +34,7 @@ extension AdminService {
 }
 
 extension SubscriptionSummary {
-    /// As in the header `corro-query-hash`.
+    /// The query's hash, as the header `corro-query-hash` shows it.
     fileprivate var hashText: String {
         let digits = String(hash, radix: 16)
         return String(repeating: "0", count: 16 - digits.count) + digits

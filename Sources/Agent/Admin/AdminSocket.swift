@@ -224,7 +224,7 @@ public final class AdminSocket: Sendable {
     }
 }
 
-/// Year, day of the year, hour, minute, second, nanosecond, and the offset from UTC in hours, minutes and seconds.
+/// The current time as year, day of the year, hour, minute, second, nanosecond, and the offset from UTC in hours, minutes and seconds.
 private func timestampNow() -> [Int64] {
     var time = timespec()
     clock_gettime(CLOCK_REALTIME, &time)

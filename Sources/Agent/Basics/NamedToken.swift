@@ -11,7 +11,7 @@ struct NamedToken: Hashable, Sendable {
     enum Limits {
         /// The same limit as for PostgreSQL's user names.
         static let nameBytes = 63
-        /// Per right.
+        /// The maximum number of tables that one right may list.
         static let tables = 1_000
         static let tableBytes = 255
     }

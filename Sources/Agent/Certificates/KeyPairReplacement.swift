@@ -156,7 +156,7 @@ struct KeyPairReplacement {
     }
 }
 
-/// Equal for all paths that lead to the same file, through symbolic or hard links.
+/// The identity of a file. It is equal for all paths that lead to the same file, through symbolic or hard links.
 enum FileIdentity: Hashable {
     case existing(device: dev_t, inode: ino_t)
     case missing(path: String)

@@ -1,5 +1,6 @@
 import PatinaIO
 
+/// Loads a CA's certificate and key for signing, and checks that a key belongs to its certificate.
 extension Certificates {
     /// The reason in `CertificateError.malformed` when a file has no key.
     package static let noKeyReason = "it is not a private key in PEM form"

@@ -119,7 +119,7 @@ final class X509Certificate {
 
     var expiration: time_t { gnutls_x509_crt_get_expiration_time(handle) }
 
-    /// Whether it is a CA certificate.
+    /// Whether this is a CA certificate.
     var isAuthority: Bool {
         var critical: UInt32 = 0
         var authority: UInt32 = 0
@@ -127,12 +127,12 @@ final class X509Certificate {
         return gnutls_x509_crt_get_basic_constraints(handle, &critical, &authority, &pathLength) >= 0 && authority != 0
     }
 
-    /// Whether it names itself as its issuer, as a root CA does.
+    /// Whether the certificate names itself as its issuer, as a root CA does.
     var isSelfIssued: Bool { gnutls_x509_crt_check_issuer(handle, handle) != 0 }
 
     func isSame(as other: X509Certificate) -> Bool { withExtendedLifetime(other) { gnutls_x509_crt_equals(handle, other.handle) != 0 } }
 
-    /// Whether it is for an IP address or a DNS name.
+    /// Whether the certificate is valid for this IP address or DNS name.
     func names(_ host: String) -> Bool { gnutls_x509_crt_check_hostname(handle, host) != 0 }
 
     /// Whether one of the CAs has signed it, ignoring validity periods.

@@ -143,7 +143,7 @@ public struct AgentConfiguration: Sendable {
         public var maximumMTU: Int?
         public var disableSegmentationOffload = false
         package var compression = CompressionSettings()
-        /// As `SyncConfiguration.copyBytes`.
+        /// The threshold for snapshot transfers (`SyncConfiguration.copyBytes`).
         package var copyBytes = SyncConfiguration().copyBytes
 
         public init(bind: Address, security: Security) {
@@ -212,7 +212,7 @@ public struct AgentConfiguration: Sendable {
         public var isConsulAnonymous = false
         /// The address of the DNS server; nil if it is disabled.
         public var dns: Address?
-        /// Its datacenter also applies to the Consul API.
+        /// The settings of the DNS server. Their datacenter also applies to the Consul API.
         public var dnsSettings = DNSSettings()
 
         /// Whether any listener needs the service catalog.

@@ -6,6 +6,7 @@ import PatinaStore
 import PatinaTOML
 import PatinaTemplates
 
+/// Loads the configuration from its file and the environment.
 extension AgentConfiguration {
     /// Corrosion's default configuration file. `HostSetup.defaultConfiguration` chooses between it and Patina's.
     public static let defaultFile = "/etc/corrosion/config.toml"

@@ -1,3 +1,4 @@
+/// Reads time periods from the configuration.
 extension ConfigurationReader {
     private static let units: [Character: Int64] = ["s": 1, "m": 60, "h": 3_600, "d": 86_400]
     private static let longestPeriod: Int64 = 36_500 * 86_400

@@ -1,5 +1,6 @@
 import PatinaRuntime
 
+/// The configuration keys of peer compression.
 extension Settings {
     static let compression: [Setting] = [
         Setting(

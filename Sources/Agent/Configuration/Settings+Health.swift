@@ -1,5 +1,6 @@
 import PatinaRuntime
 
+/// The configuration keys for the thresholds of health problems.
 extension Settings {
     static let health: [Setting] = [
         Setting(

@@ -30,7 +30,7 @@ extension Settings {
     ]
 }
 
-/// Parses the `[reaper.tables.NAME]` tables into tombstone retention rules.
+/// Parses the `[reaper.tables.NAME]` sections of the configuration into tombstone retention rules.
 struct ReaperTables {
     private static let units: [Character: Int64] = ["s": 1, "m": 60, "h": 3_600, "d": 86_400, "w": 604_800, "y": 31_536_000]
     /// In seconds. Anything longer than a century is treated as a century.

@@ -1,3 +1,4 @@
+/// The configuration keys of sync, the anti-entropy protocol.
 extension Settings {
     /// The sync keys of `[perf]`.
     static let syncPauses: [Setting] = [

@@ -1,5 +1,6 @@
 import PatinaTemplates
 
+/// The configuration of the templates that an agent renders.
 extension AgentConfiguration {
     /// Reads the `[[template]]` tables, or a single `[template]`.
     ///

@@ -6,6 +6,7 @@ import PatinaProtocol
 import PatinaTOML
 import PatinaWeb
 
+/// Starts the sync of services from a local Consul agent, if it is configured.
 extension AgentConfiguration {
     /// False only if neither the file nor the environment sets `[consul]`. An unreadable file might set it.
     package static func mentionsConsul(file: String, environment: [String: String] = Environment.variables) -> Bool {

@@ -3,6 +3,7 @@ import PatinaLogging
 import PatinaRuntime
 import PatinaStore
 
+/// Reports the progress of a Corrosion import at startup to the log and to systemd.
 extension ImportSettings {
     /// The startup extension requested from systemd. Sorting a large table reports no progress for a long time.
     private static let timeoutMicroseconds = 600_000_000

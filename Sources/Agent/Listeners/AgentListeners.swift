@@ -22,7 +22,7 @@ struct AgentListeners: Sendable {
         static let answers = Duration.milliseconds(3_000)
         /// For slow clients, once their requests have finished.
         static let readers = Duration.milliseconds(300)
-        /// For admin commands.
+        /// The grace period for admin commands.
         static let commands = Duration.milliseconds(300)
     }
 

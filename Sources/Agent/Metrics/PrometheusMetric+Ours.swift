@@ -1,6 +1,7 @@
 import PatinaAccess
 import PatinaProtocol
 
+/// Patina's own Prometheus metrics, as opposed to those that Corrosion also exports.
 extension PrometheusMetric {
     static let ours = ofHost + ofStatus + ofData + ofResources
 

@@ -19,7 +19,7 @@ struct Attention: Sendable {
     let kind: String
     let title: String
     var health = OverviewHost.Health.warning
-    /// For items without a message of their own.
+    /// The advice for items that have no message of their own.
     var advice: String?
     /// The worst first.
     let items: [Item]

@@ -4,9 +4,9 @@ import PatinaProtocol
 
 /// A member with its health verdict, which the cluster page and the commands share.
 struct OverviewHost: Sendable {
-    /// In ascending order of urgency.
+    /// A host's health, in ascending order of urgency.
     enum Health: String, CaseIterable, Comparable {
-        /// It left gracefully, or another member has taken over its address.
+        /// The member left gracefully, or another member has taken over its address.
         case gone
         case ok, warning, critical
 
@@ -16,13 +16,14 @@ struct OverviewHost: Sendable {
     }
 
     let report: HostReport
-    /// Its reported problems, except that other members are down. Every host reports that, so it is shown once, at the member that is down.
+    /// The problems that the host has reported, without "a member is down". Every host reports that one, so it is shown once, at the member
+    /// that is down.
     let healthProblems: [HealthProblem]
     let isGone: Bool
 
     var member: Member { report.member.member }
     var isDown: Bool { member.state == .down && !isGone && !isUnheard }
-    /// It was known before the restart and has not been heard of since. It may have left meanwhile, or be about to respond.
+    /// The member was known before the restart and has not been heard of since. It may have left meanwhile, or be about to respond.
     var isUnheard: Bool { report.member.standing == .unheard && !isGone }
     var region: String { member.attributes.region ?? "" }
 
@@ -98,13 +99,13 @@ struct OverviewHost: Sendable {
     }
 }
 
-/// Constructors that map nil to null.
+/// Constructors of JSON values that map nil to null.
 extension JSONValue {
     static func maybe(_ text: String?) -> JSONValue { text.map(JSONValue.string) ?? .null }
     static func maybe(_ number: Int64?) -> JSONValue { number.map(JSONValue.integer) ?? .null }
     static func maybe(_ number: UInt64?) -> JSONValue { number.map(JSONValue.unsigned) ?? .null }
 
-    /// To the microsecond.
+    /// A duration in seconds, to the microsecond.
     static func inSeconds(_ duration: Duration?) -> JSONValue { duration.map { .real(Double($0.nanoseconds / 1_000) / 1e6) } ?? .null }
 
     static func healthProblem(_ healthProblem: HealthProblem) -> JSONValue {

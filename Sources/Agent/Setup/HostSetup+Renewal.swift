@@ -3,6 +3,7 @@ import PatinaProtocol
 import PatinaRuntime
 import PatinaWeb
 
+/// Implements `patina init renew`, which replaces a member's certificates.
 extension HostSetup {
     /// Replaces the certificate and key of a member with those of an invitation, and returns the paths of the pairs that were written.
     package static func renew(_ configuration: AgentConfiguration, by invitation: Invitation) throws -> [AgentConfiguration.KeyPair] {

@@ -3,7 +3,7 @@ import PatinaIO
 
 /// Creates new files and directories with exact owners and modes, regardless of the umask, and can remove them all again.
 struct NewFiles {
-    /// In order of creation.
+    /// The created paths, in order of creation.
     private(set) var paths: [String] = []
 
     /// Creates a directory and any missing parents, which are world-searchable. An existing directory is left unchanged.

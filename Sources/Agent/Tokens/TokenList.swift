@@ -25,7 +25,7 @@ struct TokenList: Sendable {
 
     let text: String
     let tokens: [NamedToken]
-    /// For messages.
+    /// The path of the file, for messages.
     private let file: String
 
     init(_ text: String, file: String) throws(TokenError) {

@@ -8,7 +8,7 @@ final class AgentPool: Sendable {
     /// The number of keys with an unknown outcome that are remembered. The oldest are dropped first.
     static let mostDoubts = 10_000
 
-    /// At least one.
+    /// The agents' URLs. There is at least one.
     let urls: [AgentURL]
     /// Separate limits, so that transactions that wait for other nodes do not block queries.
     let reads = RequestLimiter(requestsAtOnce)

@@ -6,7 +6,7 @@ import PatinaWeb
 package final class HostAddresses: Sendable {
     /// How long a result is cached.
     static let lifetime = Duration.seconds(10)
-    /// For `current`.
+    /// The thread pool that `current` uses for lookups.
     private static let lookups = NameLookups { (name) throws(HTTPClientError) in try HostAddresses(of: name, port: 0).lookUp() }
 
     private struct Question: Sendable {

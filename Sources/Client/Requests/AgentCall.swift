@@ -9,10 +9,10 @@ package struct AgentRequest: Hashable, Sendable {
     var path: String
     /// Percent-encoded query parameters, such as `timeout=1`.
     var parameters: [String] = []
-    /// JSON.
+    /// The request body, in JSON.
     var body: [UInt8]?
-    /// These replace `body` for statements with large blobs: the base64 form that newer agents accept, and the statements for the fallback
-    /// form.
+    /// `typedBody` and `untypedBody` replace `body` for statements with large blobs: the base64 form that newer agents accept, and the
+    /// statements for the fallback form.
     var typedBody: [UInt8]?
     var untypedBody: StatementBody?
     /// Makes retries safe.

@@ -4,7 +4,7 @@ extension Statement: ExpressibleByStringLiteral {
     public init(stringLiteral sql: String) { self.init(sql) }
 }
 
-/// `[1, "x", nil]`, for `?` and `?1`.
+/// Lets an array literal such as `[1, "x", nil]` supply the positional parameters `?` and `?1`.
 extension Statement.Parameters: ExpressibleByArrayLiteral {
     public init(arrayLiteral values: (any ColumnValue)?...) { self.init(values) }
 
@@ -12,7 +12,7 @@ extension Statement.Parameters: ExpressibleByArrayLiteral {
     public init(_ values: some Sequence<(any ColumnValue)?>) { self = .positional(values.map { $0?.columnValue ?? .null }) }
 }
 
-/// `[":id": 1]`, the names as in the SQL.
+/// Lets a dictionary literal such as `[":id": 1]` supply named parameters. The keys are written as in the SQL.
 extension Statement.Parameters: ExpressibleByDictionaryLiteral {
     public init(dictionaryLiteral values: (String, (any ColumnValue)?)...) {
         self = .named(values.map { .init(name: $0.0, value: $0.1?.columnValue ?? .null) })

@@ -39,6 +39,7 @@ private struct RowDecoder: Decoder {
     }
 }
 
+/// The keyed container of `RowDecoder`: it decodes a row's values by column name.
 private struct RowContainer<Key: CodingKey>: KeyedDecodingContainerProtocol {
     let row: ResultRow
     let codingPath: [any CodingKey] = []

@@ -28,6 +28,7 @@ extension StreamCursor {
     var staysWithFirstAgent: Bool { false }
 }
 
+/// The request that opens or resumes a stream.
 struct StreamCall: Hashable, Sendable {
     var request: AgentRequest
     /// The status that means that the stream cannot resume. Nil for a new stream.

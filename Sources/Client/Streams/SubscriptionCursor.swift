@@ -9,7 +9,7 @@ public enum SubscriptionEvent: Hashable, Sendable {
     case ready
     case insert(id: UInt64, ResultRow)
     case update(id: UInt64, ResultRow)
-    /// With the row's last values.
+    /// A row was removed from the result. The event has the row's last values.
     case delete(id: UInt64, ResultRow)
 }
 

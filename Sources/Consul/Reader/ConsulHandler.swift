@@ -223,7 +223,7 @@ struct ConsulHandler: WebHandler {
         HeaderField("x-consul-query-backend", "blocking-query"),
     ]
 
-    /// In the order that Consul's own client library requires.
+    /// The headers of a catalog response, in the order that Consul's own client library requires.
     private static func catalogueFields(_ request: ConsulRequest, index: UInt64) -> [HeaderField] {
         defaultFields + stateFields(index: index, [HeaderField("x-consul-effective-consistency", request.consistency)])
     }

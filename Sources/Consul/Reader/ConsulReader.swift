@@ -13,7 +13,7 @@ struct ConsulReader: Sendable {
     /// The local registrations.
     let given: RegisteredDefinitions
 
-    /// For the `/v1/agent` routes.
+    /// The documents for the `/v1/agent` routes.
     var ownDocuments: ConsulDocuments { ConsulDocuments(datacenter: datacenter, index: 0, given: given) }
 
     /// The topic that a blocking query on this route waits for; nil if the route never blocks.

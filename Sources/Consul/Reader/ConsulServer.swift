@@ -29,7 +29,7 @@ public final class ConsulServer: Sendable {
             logger: logger)
     }
 
-    /// Listens, and serves until `shutdown`. To be called once.
+    /// Listens, and serves until `shutdown`. Call this once.
     ///
     /// - Parameter address: port 0 lets the system choose.
     /// - Returns: the address with its port.

@@ -1,5 +1,6 @@
 /// The parts of Consul's API that Patina does not implement. They return an explicit error, because clients would take an empty response to
-/// mean that the feature exists but has no data. The exception is reading a key, where that is the intent.
+/// mean that the feature exists but has no data. The exception is reading a KV key: it returns 404, so that applications fall back to their
+/// defaults.
 enum UnsupportedConsulRoutes {
     /// Paths below `/v1/` with their messages. A path that ends in a slash is a prefix.
     private static let parts: [(path: String, reason: String)] = [

@@ -1,4 +1,4 @@
-/// Decides whether each `ChaosPoint` of one state machine fires.
+/// Decides whether each `ChaosPoint` of one state machine fires, that is, takes a rare but legal code path for the simulator.
 ///
 /// A disabled point costs one bit test, and in an agent all points are disabled. Each point has its own random stream, so enabling one
 /// point does not change when another fires.

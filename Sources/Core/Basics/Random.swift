@@ -69,7 +69,7 @@ public struct Random: RandomNumberGenerator, Sendable {
         collection.isEmpty ? nil : collection[collection.index(collection.startIndex, offsetBy: below(collection.count))]
     }
 
-    /// Fisher-Yates.
+    /// Shuffles an array with the Fisher-Yates algorithm.
     @inlinable
     public mutating func shuffle<T>(_ array: inout [T]) {
         guard array.count > 1 else { return }

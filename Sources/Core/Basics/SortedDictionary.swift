@@ -4,7 +4,7 @@
 public struct SortedDictionary<Key: Comparable, Value> {
     /// In ascending order, without duplicates.
     @inlinable public var keys: [Key] { storedKeys }
-    /// In the order of `keys`.
+    /// The values, in the order of `keys`.
     @inlinable public var values: [Value] { storedValues }
 
     @usableFromInline var storedKeys: [Key] = []

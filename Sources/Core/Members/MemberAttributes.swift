@@ -30,7 +30,7 @@ public struct MemberAttributes: Hashable, Sendable {
     /// For each field, in ascending order of their numbers: a varint number, a varint length, the content.
     public private(set) var bytes: [UInt8] = []
 
-    /// No fields.
+    /// Creates attributes without any fields.
     public init() {}
 
     /// Truncates each text to `textLimit` bytes at a character boundary. Nil and empty texts are omitted.

@@ -1,4 +1,4 @@
-/// Describes one process run of a member: when it started, and which version numbers it may use. Two processes that share an actor ID,
+/// Describes one run of a member's process: when it started, and which version numbers it may use. Two processes that share an actor ID,
 /// because a database was cloned, compare these to find where their histories diverged.
 public struct MemberLife: Hashable, Sendable {
     /// The number of locations kept. Older ones are dropped.

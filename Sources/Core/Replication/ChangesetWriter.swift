@@ -5,7 +5,7 @@ public struct ChangesetWriter: Sendable {
         let name: [UInt8]
         var columns: [UInt8]
         var columnCount: Int
-        /// As `encodedKey` returns it.
+        /// The key in the encoding that `encodedKey` returns.
         let key: [UInt8]
     }
 
@@ -73,7 +73,7 @@ public struct ChangesetWriter: Sendable {
         return tables.count - 1
     }
 
-    /// As `addColumn(named:table:)`.
+    /// Like `addColumn(named:table:)`, for a name that is already encoded.
     public mutating func addColumn(encodedName name: [UInt8], table: Int) -> Int {
         tables[table].columns.append(contentsOf: name)
         tables[table].columnCount += 1
@@ -201,7 +201,7 @@ public struct ChangesetWriter: Sendable {
     }
 }
 
-/// The low three bits of an encoded row's head, which say which optional fields follow.
+/// The low three bits of the first field of an encoded row, which say which optional fields follow.
 enum RowFlags {
     /// A causal length other than 1.
     static let causalLength: UInt64 = 1

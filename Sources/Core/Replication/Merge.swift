@@ -7,7 +7,7 @@ public struct RowClock: Hashable, Sendable {
     public var causalLength: UInt64
     /// The write that last inserted, deleted or re-inserted the row, if that was recorded.
     public var sentinel: SentinelClock?
-    /// In ascending order of column. Empty for a deleted row.
+    /// The clocks of the cells, in ascending order of column. Empty for a deleted row.
     public var cells: [CellClock]
 
     public init(causalLength: UInt64 = 0, sentinel: SentinelClock? = nil, cells: [CellClock] = []) {

@@ -8,9 +8,9 @@ package enum AuditTask: Hashable, Sendable {
     case repair(table: String, present: UInt64, row: AuditedRow)
 }
 
-/// The position that an audit pass has reached: a table and a key in it.
+/// The position that an audit (a row-by-row comparison of replicas) has reached in its pass over the tables: a table and a key in it.
 package struct AuditPlace: Hashable, Sendable {
-    /// In lower case. The empty name sorts before all tables.
+    /// The table's name in lower case. The empty name sorts before all tables.
     package var table = ""
     /// The last key that was compared; nil if the whole table was.
     package var key: [UInt8]?

@@ -4,6 +4,7 @@ private enum SnapshotTaskTag: UInt8 {
     case write, install, dropTaken, estimate, make, read, dropMade
 }
 
+/// Tags of the snapshot results in event logs.
 private enum SnapshotResultTag: UInt8 {
     case done = 1
     case facts, made, piece, installed, refused

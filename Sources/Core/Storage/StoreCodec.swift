@@ -5,6 +5,7 @@ private enum OperationTag: UInt8 {
     case saveMembers = 3
 }
 
+/// Tags of the store results in event logs.
 private enum ResultTag: UInt8 {
     case applied = 1
     case read = 2
@@ -12,6 +13,7 @@ private enum ResultTag: UInt8 {
     case failed = 4
 }
 
+/// Tags of the `LedgerChange`s in event logs.
 private enum LedgerChangeTag: UInt8 {
     case completed = 1
     case buffered = 2

@@ -1,8 +1,8 @@
 // Conversions between the store's package types and its public enums.
 //
-// The public enums are frozen, because programs with their own engine switch over them exhaustively. Such a program passes operations
-// and results between node and store without inspecting them, so newer cases travel inside existing ones, as values that would otherwise
-// be meaningless. Event logs store the same encoding. No other file knows it.
+// The public enums are frozen, because programs with their own engine switch over them exhaustively. Such a program passes operations and
+// results between node and store without inspecting them, so newer cases travel inside existing ones, as values that would otherwise be
+// meaningless. Event logs store the same encoding. No other file depends on that encoding.
 
 extension StoreTask {
     package init(_ operation: StoreOperation) {
@@ -29,7 +29,7 @@ extension StoreOperation {
     }
 }
 
-/// A task inside a `ReadRequest`. Boxed, so that it adds one word to each `Effect`.
+/// A `StoreTask` that is carried inside the public `ReadRequest`. It is boxed, so that it adds only one word to each `Effect`.
 indirect enum EnclosedTask: Hashable, Sendable {
     case task(StoreTask)
 

@@ -1,4 +1,4 @@
-/// Storage work that a node requests. The engine reports the result as `Event.stored` with the same token.
+/// Storage work that a node requests. The engine (the simulator or the runtime) reports the result as `Event.stored` with the same token.
 public enum StoreOperation: Hashable, Sendable {
     /// Merges or buffers chunks from peers and records empty versions, in one transaction.
     case apply(chunks: [Chunk], empties: [EmptyVersions])
@@ -65,7 +65,7 @@ public struct RefusedChunk: Hashable, Sendable {
     }
 
     public var id: ChunkID
-    /// For display only. No code depends on its wording.
+    /// The reason as a message, for display only. No code depends on its wording.
     public var reason: String
     package var cause: Cause
 

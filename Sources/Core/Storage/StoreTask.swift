@@ -1,6 +1,6 @@
 /// Storage work that a node asks for. The store answers each task with one `StoreReply`.
 ///
-/// The simulator, the runtime and the store work with this type, which can gain cases. `StoreOperation` is its frozen public form.
+/// The simulator, the runtime and the store work with this type, which can gain cases. `StoreOperation` is its public form, which cannot.
 package enum StoreTask: Hashable, Sendable {
     /// Merges or buffers chunks from peers and records empty versions, in one transaction.
     case apply(chunks: [Chunk], empties: [EmptyVersions])
@@ -8,8 +8,8 @@ package enum StoreTask: Hashable, Sendable {
     case read(ReadRequest)
     /// Replaces the persisted member list.
     case saveMembers([MemberRecord])
-    // These two are boxed because they are large and rare, and every entry of the simulator's event queue has room for a task.
-    /// One step of a row-by-row comparison with a peer, whichever of the two nodes started it.
+    // The next two cases are boxed because they are large and rare, and every entry of the simulator's event queue has room for a task. One
+    // step of a row-by-row comparison with a peer, whichever of the two nodes started it.
     indirect case audit(AuditTask)
     /// One step of sending or receiving a snapshot.
     indirect case snapshot(SnapshotTask)
@@ -37,7 +37,7 @@ package enum StoreTask: Hashable, Sendable {
     }
 }
 
-/// The outcome of a `StoreTask`. `StoreResult` is its frozen public form.
+/// The outcome of a `StoreTask`. `StoreResult` is its public form, which cannot gain cases.
 package enum StoreReply: Hashable, Sendable {
     /// The transaction committed. The node applies `changes` to its ledger; the `refused` chunks may be offered again.
     case applied(changes: [LedgerChange], refused: [RefusedChunk])

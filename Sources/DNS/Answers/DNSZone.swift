@@ -20,7 +20,7 @@ struct DNSZone {
         var answer: PreparedAnswer
         /// The latest catalog version for which it is known to be valid.
         var version: UInt64
-        /// Until then it is served even if the catalog has changed.
+        /// Until this time, the cached answer is served even if the catalog has changed.
         var isKeptUntil: Instant
     }
 

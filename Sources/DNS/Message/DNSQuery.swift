@@ -4,7 +4,7 @@ struct DNSQuery: Sendable {
     struct Extension: Hashable, Sendable {
         /// The largest UDP payload that it accepts.
         var size: UInt16
-        /// Only version 0 is defined.
+        /// The EDNS version. Only version 0 is defined.
         var version: UInt8 = 0
         /// The client subnet option (RFC 7871) as received, without its code and length.
         var subnet: [UInt8]?
@@ -19,7 +19,7 @@ struct DNSQuery: Sendable {
 
     private(set) var id: UInt16
     private(set) var flags: UInt16
-    /// In the client's original letter case.
+    /// The queried name, in the client's original letter case.
     private(set) var name: DNSName
     private(set) var type: DNSType
     private(set) var recordClass: UInt16

@@ -20,7 +20,7 @@ final class PackedRecords {
         var group: UInt32
         /// The record's index in `source`.
         var place: UInt32
-        /// Its target still needs to be resolved.
+        /// The record's target still needs to be resolved.
         var isOpen: Bool
     }
 

@@ -20,7 +20,7 @@ public final class DNSServer: @unchecked Sendable {
     private var acceptor: Acceptor?
     private var streams: [DNSStream] = []
     private var allowance: DNSRateLimiter
-    /// Where it listens, over UDP and TCP.
+    /// The address on which the server listens, over UDP and TCP.
     public let address: Address
 
     /// Listens until `stop` is called.

@@ -35,7 +35,7 @@ final class DNSStream {
         wait()
     }
 
-    /// Idempotent.
+    /// Closes the connection. Further calls do nothing.
     func close() {
         guard let watch else { return }
         self.watch = nil

@@ -1,7 +1,7 @@
 import PatinaCore
 import PatinaStore
 
-/// The rows that a batch of commits changed. It can load them into temporary tables, where a plan's SQL reads them.
+/// The rows that a batch of commits changed. It can load them into temporary tables, where the SQL of a `QueryPlan` reads them.
 struct ChangedRows {
     /// A row's old and new values.
     typealias Row = CommittedChanges.Row
@@ -17,7 +17,7 @@ struct ChangedRows {
     /// The tables whose rows may be incomplete here.
     private(set) var incomplete: Set<String> = []
     private(set) var changesSchema = false
-    /// Those of the incomplete tables for which the store did not record the rows.
+    /// The incomplete tables for which the store did not record the rows.
     private var unnoted: Set<String> = []
 
     /// Above this many changed rows in a table, a full run of its queries is cheaper than finding the affected partitions.

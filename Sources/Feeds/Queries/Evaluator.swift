@@ -1,7 +1,8 @@
 import PatinaCore
 import PatinaStore
 
-/// Runs the SQL of query plans, on a connection with temporary tables for changed rows and affected keys.
+/// Evaluates subscribed queries by running the SQL of their `QueryPlan`s, on a connection with temporary tables for changed rows and
+/// affected keys.
 ///
 /// SQLite evaluates everything, so Patina never has its own interpretation of a query.
 final class Evaluator {

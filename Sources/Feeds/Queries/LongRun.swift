@@ -3,8 +3,8 @@ import PatinaStore
 
 /// A full run of a subscribed query on its own thread and connection, because it is too slow for the shared thread.
 ///
-/// It sees a slightly newer snapshot than the turn that requested it. That is harmless: the intervening commits mark the query again, and a
-/// run that finds no difference sends nothing.
+/// It sees a slightly newer snapshot than the one in which it was requested. That is harmless: the intervening commits schedule the query
+/// again, and a run that finds no difference sends nothing.
 public struct LongRun: Sendable {
     /// Identifies the run in `Subscriptions.finish`.
     public let number: UInt64
@@ -15,7 +15,7 @@ public struct LongRun: Sendable {
     let layout: RowLayout
     /// The schema version for which `sql` was written.
     let schema: Int64
-    /// Its reservation in the memory budget of all results.
+    /// The run's reservation in the memory budget of all results.
     let share: ResultBudget.Share
 
     /// Runs the query, blocking the calling thread.
@@ -64,7 +64,7 @@ public protocol LongRuns: AnyObject, Sendable {
     func cancel(_ number: UInt64)
 }
 
-/// Says which columns of a rewritten query are visible, and which are the appended keys.
+/// Says which columns of a rewritten subscription query the client sees, and which are the primary keys that the rewrite appended.
 struct RowLayout {
     /// The number of visible columns.
     var visible: Int

@@ -1,4 +1,4 @@
-/// What a plan step needs to know about a table's changed rows.
+/// What a step of a `QueryPlan` needs to know about a table's changed rows to find the affected subscriptions.
 struct RouteQuestion: Hashable {
     var table: String
     /// Only rows in which one of these columns changed matter. Nil means all.
@@ -9,8 +9,8 @@ struct RouteQuestion: Hashable {
     init(_ step: QueryPlan.Step) { (table, columns, routed) = (step.table, step.columns, step.route?.column) }
 }
 
-/// Indexes the active plans by table and by the literals that they compare columns with. Clients that inline values get one plan each, and
-/// a turn must not have to visit all of them.
+/// Indexes the active `QueryPlan`s by table and by the literals that they compare columns with. Clients that inline values get one plan
+/// each, and processing a batch of commits must not have to visit all of them.
 struct PlanIndex {
     /// Plans on one table that filter on the same column and differ only in the value.
     private struct Group {
@@ -18,7 +18,7 @@ struct PlanIndex {
         var byValue: [RoutingValue: [QueryPlan]] = [:]
     }
 
-    /// In insertion order.
+    /// All plans, in insertion order.
     private(set) var all: [QueryPlan] = []
     private var added = 0
     private var byTable: [(table: String, plans: [QueryPlan])] = []

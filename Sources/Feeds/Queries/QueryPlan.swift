@@ -192,6 +192,6 @@ struct PlanStatements {
 /// A plan's subscriptions, indexed by the value that a changed row must have to affect them.
 struct RoutedSubscriptions {
     var byValue: [RoutingValue: [Subscription]] = [:]
-    /// Those whose value cannot be used for routing.
+    /// The subscriptions whose value cannot be used for routing.
     var others: [Subscription] = []
 }

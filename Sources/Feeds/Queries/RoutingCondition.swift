@@ -1,10 +1,11 @@
 import PatinaCore
 import PatinaStore
 
-/// A `column = value` condition that a row must satisfy to affect a query. It lets an index lookup replace running SQL.
+/// A `column = value` condition that a row must satisfy to affect a subscribed query. It routes a changed row to its subscriptions by a
+/// hash lookup, without running SQL.
 struct RoutingCondition: Hashable {
     enum Operand: Hashable {
-        /// Zero-based.
+        /// A parameter, by its zero-based index.
         case parameter(Int)
         case value(Value)
     }

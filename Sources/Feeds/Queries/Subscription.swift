@@ -4,7 +4,7 @@ import PatinaStore
 /// One subscribed query and its result, shared by all clients that subscribe to the same query.
 final class Subscription {
     let id: SubscriptionID
-    /// Its key in the log.
+    /// The subscription's key in the `SubscriptionLog`.
     let number: Int64
     /// The SQL with expanded parameters, plus a suffix if that alone is ambiguous.
     let identity: String
@@ -46,7 +46,7 @@ final class Subscription {
     var isLong = false
     /// Finding the affected partitions failed or was too slow, so every change affects the whole result.
     var isHardToTouch = false
-    /// How often it far exceeded its time slice. SQLite cannot be interrupted inside a single function call.
+    /// How often the query far exceeded its time slice. SQLite cannot be interrupted inside a single function call.
     var overruns = 0
     /// Until this time, it always runs in full on another thread.
     var awayUntil = Instant.zero
@@ -75,7 +75,7 @@ final class Subscription {
         self.plan = plan
     }
 
-    /// Its result is being kept up to date.
+    /// True while the result is being kept up to date.
     var isMaintained: Bool { hasRun && !isStored }
     var isTouched: Bool { if case .nothing = touched { false } else { true } }
     /// A new client can start from the current result.
@@ -86,7 +86,7 @@ final class Subscription {
     var due: Instant {
         if case .partitions = touched, plan.partitionTable != nil, failures == 0 { .zero } else { restsUntil }
     }
-    /// It must be re-evaluated when it is due. A slow query without clients is not.
+    /// True if the query must be re-evaluated when it is due. False for a slow query without clients.
     var isWaiting: Bool { if case .none = longRun { isMaintained && isTouched && !(isLong && clients.isEmpty) } else { false } }
 
     var query: Statement { Statement(plan.text, .positional(parameters)) }
@@ -111,7 +111,7 @@ final class Subscription {
     }
 }
 
-/// A result as of one change. A slow client keeps it alive after the result has moved on.
+/// A subscription's result as of one change. A slow client keeps it alive after the result has changed again.
 final class ResultSnapshot {
     /// The total size of all snapshots.
     final class Account { var bytes = 0 }
@@ -130,7 +130,7 @@ final class ResultSnapshot {
     deinit { account.bytes -= bytes }
 }
 
-/// One subscriber. It has a position in the subscription's changes, and no queue.
+/// One subscriber to a query. It has only a position in the subscription's changes, and no queue of its own.
 final class SubscriptionClient {
     let number: UInt64
     let sink: any SubscriptionSink

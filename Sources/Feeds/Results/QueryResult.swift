@@ -1,6 +1,6 @@
 import PatinaCore
 
-/// A row that a run of the query returned, with its keys.
+/// A row that an evaluation of a subscribed query returned, with its keys.
 struct FoundRow {
     /// The key of the first table's row. Empty if the result is not partitioned.
     var partition: [UInt8] = []
@@ -12,7 +12,7 @@ struct FoundRow {
     static let overhead = 160
 }
 
-/// The last known result of a subscribed query. New runs are compared with it to produce changes.
+/// The last known result of a subscribed query. Each new evaluation is compared with it to produce changes.
 struct QueryResult {
     struct Row {
         var id: UInt64

@@ -3,8 +3,8 @@ import Synchronization
 
 /// The memory budget for all subscription results, including those that other threads are still computing.
 ///
-/// If concurrent runs exceed the budget, the largest continues and the others are aborted, so one of them always finishes or proves too
-/// large on its own. Until the others notice, memory can reach twice the limit.
+/// A *run* is one evaluation of a subscribed query. If concurrent runs exceed the budget, the largest continues and the others are aborted,
+/// so one of them always finishes or proves too large on its own. Until the aborted runs have stopped, memory can reach twice the limit.
 final class ResultBudget: Sendable {
     private let limit: Int
     private let used = Atomic<Int>(0)

@@ -9,7 +9,7 @@ struct RecentCost {
     private var present = Duration.zero
     /// Nil in the first window.
     private var former: Duration?
-    /// Since the first run.
+    /// The total time since the query first ran.
     private(set) var total = Duration.zero
 
     mutating func add(_ work: Duration, now: Instant) {

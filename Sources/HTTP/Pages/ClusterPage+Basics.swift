@@ -1,3 +1,4 @@
+/// The helper functions of the cluster page's JavaScript.
 extension ClusterPage {
     /// The first part of the script: a minimal virtual DOM, and formatting.
     static let basics = #"""

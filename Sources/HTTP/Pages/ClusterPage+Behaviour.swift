@@ -1,3 +1,4 @@
+/// The event handling of the cluster page's JavaScript.
 extension ClusterPage {
     /// The last part of the script: polling, authentication and the query form.
     static let behaviour = #"""

@@ -1,3 +1,4 @@
+/// The CSS of the cluster page.
 extension ClusterPage {
     /// The style sheet, for light and dark themes on desktops and phones.
     static let style = #"""

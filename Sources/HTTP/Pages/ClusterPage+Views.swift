@@ -1,3 +1,4 @@
+/// The rendering functions of the cluster page's JavaScript.
 extension ClusterPage {
     /// The second part of the script: the views of the sections.
     static let views = #"""

@@ -9,7 +9,7 @@ import PatinaWeb
 /// It runs on the threads that serve connections, so it never blocks. The database threads send the responses.
 final class APIHandler: AnyThreadHandler {
     let backend: any ClientAccess
-    /// For reads without a named token.
+    /// The SQL access for reads without a named token.
     let unrestrictedSQL: any SQLAccess
     /// For transactions without a named token. The write log distinguishes the shared token from no token.
     let defaultWriter: any SQLAccess

@@ -6,7 +6,7 @@ import PatinaWeb
 final class Route: Sendable {
     /// What a request does. The CORS policy depends on it.
     enum Nature {
-        /// It starts nothing and reads no table, so any client that looks like a monitor may call it.
+        /// The route starts nothing and reads no table, so any client that looks like a monitor may call it.
         case harmless
         case reads, writes
     }
@@ -120,7 +120,7 @@ final class Route: Sendable {
         }
     }
 
-    /// With method names in lower case.
+    /// The route's operations, with method names in lower case.
     var operations: [(method: String, operation: Operation)] {
         [("post", post), ("get", get)].compactMap { method, operation in operation.map { (method, $0) } }
     }

@@ -11,7 +11,7 @@ import PatinaWeb
 /// {"change":{"id":4294967297,"commit":4294967297,"table":"apps","type":"update","key":[1],"old":{…},"new":{…},"actor":"…","version":7}}
 /// ```
 ///
-/// Unchecked because the calls to a `ChangeFeedSink` are serialized.
+/// `Sendable` is unchecked because the calls to a `ChangeFeedSink` are serialized.
 final class ChangeFeedWriter: ChangeFeedSink, @unchecked Sendable {
     private let exchange: Exchange
     private let slot: ConcurrencyLimit.Slot

@@ -13,7 +13,7 @@ import PatinaWeb
 /// {"eoq":{"time":0.001}}
 /// ```
 ///
-/// Unchecked because the calls to a `RowSink` are serialized.
+/// `Sendable` is unchecked because the calls to a `RowSink` are serialized.
 final class QueryResponseWriter: RowSink, @unchecked Sendable {
     private static let contentType: StaticString = "application/x-ndjson"
 

@@ -106,7 +106,7 @@ struct RowWriter: ~Copyable {
     }
 }
 
-/// A write cursor into capacity that was already reserved.
+/// A write cursor into capacity that `RowWriter` has already reserved.
 private struct Output {
     var cursor: UnsafeMutableRawPointer
     let end: UnsafeMutableRawPointer

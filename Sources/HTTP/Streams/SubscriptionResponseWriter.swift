@@ -13,7 +13,7 @@ import PatinaWeb
 /// {"change":["insert",2,["y"],1]}
 /// ```
 ///
-/// Unchecked because the calls to a `SubscriptionSink` are serialized.
+/// `Sendable` is unchecked because the calls to a `SubscriptionSink` are serialized.
 final class SubscriptionResponseWriter: SubscriptionSink, @unchecked Sendable {
     private let exchange: Exchange
     private let form: EncodingCache.Form
@@ -155,7 +155,7 @@ final class SubscriptionResponseWriter: SubscriptionSink, @unchecked Sendable {
 
 /// Writes the response of `/v1/updates/{table}`: the keys of changed rows, as in `{"notify":["update",[1]]}`.
 ///
-/// Unchecked because the calls to a `TableSink` are serialized.
+/// `Sendable` is unchecked because the calls to a `TableSink` are serialized.
 final class TableUpdatesWriter: TableSink, @unchecked Sendable {
     private let exchange: Exchange
     private let slot: ConcurrencyLimit.Slot

@@ -12,7 +12,7 @@ extension KeepAlive {
     /// For JSON lines: a space, which JSON allows before a value. Clients treat an empty line as invalid JSON, and some accept lines of at
     /// most 4 KiB including spaces.
     static let ofLines = KeepAlive([0x20], limit: 256)
-    /// For Server-Sent Events: a comment line.
+    /// The keep-alive for Server-Sent Events: a comment line.
     static let ofEvents = KeepAlive(Array(":\n".utf8))
 }
 
@@ -44,7 +44,7 @@ extension Response {
         return status == 405 ? response.withErrorCode() : response
     }
 
-    /// A temporary error for a browser's `EventSource`, which stops for good on any status except 200. It reconnects after this empty
+    /// A temporary error for a browser's `EventSource`, which stops permanently on any status except 200. It reconnects after this empty
     /// stream.
     static func retryEvent(_ reason: String, code: ErrorCode) -> Response {
         let comment = String(reason.map { $0.isNewline ? " " : $0 })

@@ -34,7 +34,7 @@ public final class EventLoop: @unchecked Sendable {
     private let thread = Atomic<UInt>(0)
     private let ended = OneShot<Void>()
 
-    // Confined to the loop's thread.
+    // The following state is confined to the loop's thread.
     @exclusivity(unchecked) private var local: [Work] = []
     @exclusivity(unchecked) private var deadlines = DeadlineHeap<Deadline>()
     private var cancelledDeadlines = 0

@@ -68,7 +68,7 @@ package final class SocketHandoff {
     @exclusivity(unchecked) private var sleeps = 0
     @exclusivity(unchecked) private var isReading = false
     @exclusivity(unchecked) private var isRetired = false
-    /// Its pages become resident only when they are written.
+    /// The receive buffer. Its pages become resident only when they are written.
     private let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: SocketHandoff.readBytes, alignment: 16)
 
     private init() {}

@@ -14,6 +14,7 @@ public func startThread(named name: String, _ body: @escaping @Sendable () -> Vo
     pthread_detach(thread)
 }
 
+/// The name and body of a new thread, boxed so that they can be passed through `pthread_create`.
 private final class ThreadStart: Sendable {
     let name: String
     let body: @Sendable () -> Void

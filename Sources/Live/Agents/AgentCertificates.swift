@@ -1,8 +1,8 @@
 import PatinaAgent
 import PatinaTOML
 
-/// The certificates of a live run: its own CA, and a server and a client certificate for each agent, so that all connections use mTLS.
-/// Agents that are affected by an expiry fault also get expired certificates.
+/// The certificates of a live run (a scenario on real agents): its own CA, and a server and a client certificate for each agent, so that
+/// all connections use mTLS. Agents that are affected by an expiry fault also get expired certificates.
 struct AgentCertificates: Sendable {
     let files: AgentFiles
 

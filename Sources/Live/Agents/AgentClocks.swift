@@ -2,7 +2,8 @@ import Glibc
 import PatinaProtocol
 import Synchronization
 
-/// Controls the offsets of the agents' wall clocks. Each offset is stored in a small file that the agent reads whenever it needs the time.
+/// Controls the offsets of the agents' wall clocks in a live run. Each offset is stored in a small file that the agent reads whenever it
+/// needs the time.
 final class AgentClocks: Sendable {
     private struct Entry {
         var offset: Int64 = 0

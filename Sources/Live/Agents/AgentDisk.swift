@@ -2,7 +2,7 @@ import PatinaIO
 import PatinaProtocol
 import PatinaSim
 
-/// Applies disk faults to the agents' database files. A running agent must be paused meanwhile.
+/// Applies disk faults to the agents' database files in a live run. A running agent must be paused meanwhile.
 struct AgentDisk: Sendable {
     let files: AgentFiles
 

@@ -17,12 +17,12 @@ actor AgentFleet {
     }
 
     private enum Timeouts {
-        /// For an agent to respond over HTTP.
+        /// How long an agent may take to respond over HTTP after its start.
         static let start: Duration = .seconds(60)
         /// For an agent to exit after SIGTERM. Agents promise five seconds.
         static let end: Duration = .seconds(8)
         static let poll: Duration = .milliseconds(20)
-        /// For a process to stop after SIGSTOP.
+        /// How long a process may take to stop after SIGSTOP.
         static let stop: Duration = .seconds(2)
         /// How long a slowed process runs between two stops.
         static let slice: Duration = .milliseconds(1)

@@ -2,8 +2,8 @@ import Glibc
 import PatinaIO
 import PatinaProtocol
 
-/// Tunes the kernel scheduler for the relay and the agents, so that they run on time on a busy machine. None of this needs privileges. If
-/// the kernel ignores a setting, the resulting delay is measured.
+/// Tunes the kernel scheduler for the agents of a live run and the `Relay` that forwards their traffic, so that they run on time on a busy
+/// machine. None of this needs privileges. If the kernel ignores a setting, the resulting delay is measured.
 package enum Scheduling {
     /// In the environment of a process that is an agent of a live run.
     static let agentVariable = "PATINA_LIVE_AGENT"
@@ -15,7 +15,7 @@ package enum Scheduling {
     private static let relaySlice: Duration = .microseconds(100)
     private static let agentSlice: Duration = .microseconds(300)
 
-    /// For the calling thread.
+    /// Applies the relay's scheduler settings to the calling thread.
     static func becomeRelay() {
         // Otherwise the kernel may delay each wakeup by 50 µs to coalesce timers.
         control(.timerSlack, 1)
@@ -52,7 +52,7 @@ package enum Scheduling {
         private static let controlCall: Int? = nil
     #endif
 
-    /// prctl(2).
+    /// Calls prctl(2).
     @discardableResult
     private static func control(_ what: Control, _ value: Int) -> Bool { call(controlCall, what.rawValue, value, 0) }
 

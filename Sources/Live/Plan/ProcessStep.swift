@@ -39,7 +39,7 @@ struct ProcessStep: Sendable {
         case changeSchema([Int], [SchemaFile], allowDestructive: Bool)
     }
 
-    /// Since the run began.
+    /// The time of the step, relative to the start of the run.
     let at: Instant
     let kind: Kind
 

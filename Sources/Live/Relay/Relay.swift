@@ -9,7 +9,7 @@ import PatinaSim
 /// A dedicated thread waits for incoming datagrams and for the next due one. Latency counts from the kernel's receive timestamp, so a late
 /// wakeup does no harm unless it exceeds the latency. Any remaining lateness is reported as the delay error.
 ///
-/// Sendability is unchecked: between `start` and `stop`, only the relay's thread may touch anything but `control`.
+/// `Sendable` is unchecked: between `start` and `stop`, only the relay's thread may touch anything but `control`.
 final class Relay: @unchecked Sendable {
     enum Bounds {
         /// The maximum number of datagrams in flight.

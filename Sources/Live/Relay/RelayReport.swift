@@ -1,7 +1,7 @@
 import PatinaProtocol
 import PatinaSim
 
-/// The relay's traffic counters and timing accuracy since the start of the run.
+/// The traffic counters and timing accuracy of the `Relay`, which forwards the agents' datagrams in a live run.
 package struct RelayReport: Sendable {
     /// Datagrams that were handed to their receiver, and their bytes.
     package internal(set) var delivered: UInt64 = 0

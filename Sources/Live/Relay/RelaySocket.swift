@@ -1,7 +1,8 @@
 import Glibc
 import PatinaProtocol
 
-/// One UDP socket of the relay. It reports the kernel's receive timestamp for each datagram.
+/// One UDP socket of the `Relay`, which forwards the agents' datagrams in a live run. It reports the kernel's receive timestamp for each
+/// datagram.
 final class RelaySocket {
     /// A datagram that arrived; its bytes are in the caller's buffer.
     struct Arrival {

@@ -1,7 +1,7 @@
 import Glibc
 import PatinaProtocol
 
-/// The sockets of the relay, one for each agent.
+/// The sockets of the `Relay`, one for each agent of a live run.
 final class RelaySockets {
     /// Attempts to find a port that is free at all addresses.
     private static let attempts = 100
@@ -10,7 +10,7 @@ final class RelaySockets {
 
     private let sockets: [RelaySocket]
     private var readable = fd_set()
-    /// For each socket what its full buffer has dropped so far.
+    /// For each socket, the number of datagrams dropped so far because its buffer was full.
     private var dropped: [UInt32]
 
     /// Datagrams that full buffers have dropped so far.

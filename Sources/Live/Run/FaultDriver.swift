@@ -1,7 +1,7 @@
 import PatinaAgent
 import PatinaProtocol
 
-/// Injects the planned process, disk and clock faults at their scheduled times. The relay injects network faults.
+/// Injects the planned process, disk and clock faults of a live run at their scheduled times. The `Relay` injects network faults.
 struct FaultDriver: Sendable {
     let plan: LivePlan
     let fleet: AgentFleet

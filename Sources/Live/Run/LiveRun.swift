@@ -4,7 +4,8 @@ import PatinaProtocol
 import PatinaSim
 import PatinaStore
 
-/// Performs one live run: it starts the agents behind a relay, drives the workload and the faults, and collects the evidence.
+/// Performs one live run: a scenario on real agent processes. It starts the agents behind a `Relay`, drives the workload and the faults,
+/// and records what the checks need.
 struct LiveRun: Sendable {
     /// The records of a run, from which its checks are evaluated.
     struct Evidence: Sendable {

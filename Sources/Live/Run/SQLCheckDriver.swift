@@ -3,7 +3,7 @@ import PatinaProtocol
 import PatinaSim
 import Synchronization
 
-/// Runs the queries of the scenario's SQL checks on the agents over HTTP.
+/// Runs the queries of the scenario's SQL checks on the agents of a live run, over HTTP.
 final class SQLCheckDriver: Sendable {
     enum Bounds {
         /// The interval between two rounds of queries.

@@ -6,7 +6,7 @@ import PatinaSim
 struct TableDump: Sendable {
     /// For each table its rows: key columns first, then the others, in the order of the keys.
     var tables: [[[Value]]] = []
-    /// Why they could not be read; nil when they could.
+    /// Why the tables could not be read; nil on success.
     var failure: String?
 
     /// The timeout of one query.

@@ -18,7 +18,7 @@ final class WorkloadDriver: Sendable {
     enum Outcome: Sendable {
         /// The agent committed it as this version, which is nil if nothing changed. `rows` are the changed rows.
         case acknowledged(actor: ActorID?, version: UInt64?, rows: [RowWrite])
-        /// It was never begun.
+        /// The transaction was refused before it began.
         case refused
         /// The connection broke before the response, so it may or may not be committed.
         case unknown

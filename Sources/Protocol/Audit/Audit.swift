@@ -1,4 +1,4 @@
-/// Compares this node's rows with those of its peers, because equal ledgers do not prove equal data.
+/// Compares this node's rows with those of its peers, because equal version ledgers do not prove equal data.
 ///
 /// A pass goes through all tables in slices, on sync sessions that have fetched everything from their server. The server returns its rows
 /// for each range whose digest differs. A row that differs becomes a *suspect*, and further members are asked to vote on it. A vote counts

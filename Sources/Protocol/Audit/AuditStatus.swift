@@ -2,7 +2,7 @@
 public struct AuditStatus: Hashable, Sendable {
     /// A row that differs between nodes, for which the audit cannot decide which is right.
     public struct Finding: Hashable, Sendable {
-        /// In lower case.
+        /// The table's name in lower case.
         public var table: String
         /// The packed primary key.
         public var key: [UInt8]

@@ -1,3 +1,4 @@
+/// Evaluates the votes of other members on a row that differs in an audit.
 extension Audit.Suspect {
     enum Verdict {
         /// All voters now agree with this node.

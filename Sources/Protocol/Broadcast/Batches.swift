@@ -1,4 +1,4 @@
-/// Batches chunks with the same route while this node is forwarding many of them.
+/// Batches broadcast chunks with the same `ChunkRoute` while this node is forwarding many of them.
 ///
 /// The first few chunks in each 10 ms window are sent immediately, so light load adds no latency. The rest are sent together when the
 /// window ends.

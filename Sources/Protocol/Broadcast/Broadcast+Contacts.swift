@@ -1,4 +1,5 @@
-/// The gateways in other regions that this node has greeted in advance, so that no chunk has to wait for a long-distance handshake.
+/// The gateways (members that relay broadcasts to another region) that this node has contacted in advance, so that no chunk has to wait for
+/// a long-distance handshake.
 struct Contacts: Sendable {
     /// The maximum number of contacts: two in each of 128 regions.
     static let limit = 256
@@ -34,8 +35,8 @@ struct Contacts: Sendable {
     }
 }
 
-/// Prepares the regional trees before the first write: greets the gateways, measures their round-trip times, and detects this node's region
-/// if none is configured.
+/// Prepares the regional trees before the first write: contacts the gateways, measures their round-trip times, and detects this node's
+/// region if none is configured.
 extension Broadcast {
     /// How long after a membership change the nodes' member lists may differ.
     private static let unsettledTime = Duration.seconds(5)

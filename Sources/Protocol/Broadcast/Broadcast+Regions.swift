@@ -1,9 +1,9 @@
 /// Broadcast along the regional trees (`docs/internals/broadcast.md`).
 ///
-/// The origin sends a chunk directly to a gateway in every region, so the chunk crosses only one long-distance link. A gateway divides its
-/// region into spans and assigns each span to one of its members, which does the same. For the second tree, the origin assigns the whole
-/// cluster to a neighbour. A member acknowledges each assignment. If no acknowledgement arrives within about a round trip, the assignment
-/// goes to another member.
+/// The origin sends a chunk directly to a gateway in every region, so the chunk crosses only one long-distance link. The gateway divides
+/// its region's members into spans (ranges of actor IDs) and assigns each span to one of its members, which does the same. For the second,
+/// redundant tree, the origin assigns the whole cluster to a neighbour. A member acknowledges each assignment. If no acknowledgement
+/// arrives within about a round trip, the assignment goes to another member.
 extension Broadcast {
     /// Chunks that travel in one message.
     private struct Parcel {

@@ -170,5 +170,5 @@ extension ByteWriter {
     }
 }
 
-/// Bytes that `writeVarint` appends.
+/// The number of bytes that `writeVarint` appends for a value.
 func varintLength(_ value: UInt64) -> Int { max(1, (64 - value.leadingZeroBitCount + 6) / 7) }

@@ -50,7 +50,7 @@ struct ChunkRoute: Hashable, Sendable {
     func with(_ assignment: Assignment) -> ChunkRoute { ChunkRoute(tree: tree, assignment: assignment, isRepair: isRepair) }
 }
 
-/// A request for an acknowledgement of a routed record.
+/// A request that the receiver of a `ChunkRoute` acknowledges its forwarding assignment.
 struct Ticket: Hashable, Sendable {
     /// Where to send the acknowledgement.
     var address: Address
@@ -68,7 +68,7 @@ struct Payload: Sendable {
     var isBulky: Bool { !id.isComplete || bytes.count > 32 * 1_024 }
 }
 
-/// The header of a routed record. It is followed by `count` pairs of a hop count and a chunk.
+/// The header of a broadcast record that carries a `ChunkRoute`. It is followed by `count` pairs of a hop count and a chunk.
 struct RoutedHead: Hashable, Sendable {
     var route: ChunkRoute
     var ticket: Ticket?

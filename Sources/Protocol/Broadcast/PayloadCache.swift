@@ -29,7 +29,7 @@ struct PayloadCache: Sendable {
     private let chunkLimit: Int
     private let byteLimit: Int
     var lifetime: Duration
-    /// Its size is zero or a power of two. `count` entries are in use, starting at `oldest`.
+    /// The ring buffer. Its size is zero or a power of two. `count` entries are in use, starting at `oldest`.
     private var ring: [Entry?] = []
     private var oldest = 0
     /// The index: twice the size of the ring, with linear probing.

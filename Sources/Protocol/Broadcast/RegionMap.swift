@@ -1,4 +1,5 @@
-/// The members as the regional trees see them: all members of this node's region, and a few gateways for each region.
+/// The members as the regional broadcast trees see them: all members of this node's region, and for each region a few gateways, which relay
+/// chunks to it.
 ///
 /// This node uses the same gateways for everything that it sends, so the connections to them stay open. They are chosen by rendezvous
 /// hashing with this node's ID, so each node has different gateways and a membership change rarely replaces them.
@@ -45,7 +46,7 @@ struct RegionMap: Sendable {
 
     init() {}
 
-    /// O(members).
+    /// Builds the map, in time proportional to the number of members.
     init(_ context: NodeContext, own actor: ActorID, in home: UInt64) {
         let members = context.members
         var isLocal = [Bool](repeating: false, count: members.places.count)

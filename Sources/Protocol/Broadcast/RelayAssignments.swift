@@ -33,7 +33,7 @@ struct RelayAssignments: Sendable {
     /// An allowance for the receiver's processing time.
     private static let slack = Duration.milliseconds(15)
 
-    /// In ascending order of ticket.
+    /// The unacknowledged assignments, in ascending order of ticket.
     private var open: [PendingRelay] = []
     private var silent: [(member: ActorID, until: Instant)] = []
     private var estimates = SortedDictionary<UInt64, Estimate>()

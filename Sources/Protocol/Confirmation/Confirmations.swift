@@ -29,7 +29,7 @@ struct Confirmations: Sendable {
     private struct Wait: Sendable {
         let request: ConfirmationRequest
         let deadline: Instant
-        /// Nearest first.
+        /// The peers, nearest first.
         var peers: [Peer]
         /// How many of `peers` have been asked.
         var asked = 0

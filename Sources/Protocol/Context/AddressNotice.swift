@@ -1,7 +1,7 @@
 /// Tells a node that the address it advertises belongs to another member, so that no peer can reach it there
 /// (`docs/reference/wire-format.md`).
 ///
-/// Its message kind is not a case of `MessageKind`, which is frozen. Older releases skip it.
+/// Its message kind is not a case of `MessageKind`, which is public and cannot gain cases. Older releases skip it.
 struct AddressNotice: Hashable, Sendable {
     static let kind: UInt8 = 4
 

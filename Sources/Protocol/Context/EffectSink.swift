@@ -1,5 +1,5 @@
 /// The effects that `Confirmations` and `HealthGossip` can ask for. They write to the node's `Effects` through this protocol, so that they
-/// do not depend on `Effect`, whose timers name every state machine and the node itself.
+/// do not depend on `Effect`, which refers to the timers of every state machine and of the node itself.
 protocol EffectSink {
     /// Sends a reliable message and counts its bytes.
     mutating func send(_ message: [UInt8], to address: Address, as kind: Measurement.MessageClass)

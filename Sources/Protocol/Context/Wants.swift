@@ -1,3 +1,4 @@
+/// Accessors for one entry of a `ReadRequest`, which names versions that a peer has requested.
 extension ReadRequest.Want {
     var actor: ActorID {
         switch self {

@@ -13,6 +13,7 @@ private enum NoticeTag: UInt8 {
     case confirmed = 11
 }
 
+/// Tags of the measurements in event logs.
 private enum MeasurementTag: UInt8 {
     case sent = 1
     case received = 2

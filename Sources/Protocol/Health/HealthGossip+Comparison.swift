@@ -1,5 +1,5 @@
-/// Anti-entropy for health reports. Two nodes exchange bucket checksums, then the stamps in the buckets that differ, then the missing
-/// reports.
+/// Anti-entropy for health reports. Two nodes exchange bucket checksums, then the report versions (`HealthStamp`) in the buckets that
+/// differ, then the missing reports.
 ///
 /// Neither keeps state between the steps. Anything that is lost, or does not fit in one response, is found by the next comparison.
 extension HealthGossip {

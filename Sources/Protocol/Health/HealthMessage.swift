@@ -63,7 +63,8 @@ struct HealthUpdate: Hashable, Sendable {
 
 /// A message of the health gossip protocol (`docs/reference/wire-format.md`).
 ///
-/// Its message kind is not a case of `MessageKind`, which is frozen. It is sent only to members that advertise the feature.
+/// Its message kind is not a case of `MessageKind`, which is public and cannot gain cases. It is sent only to members that advertise the
+/// feature.
 struct HealthMessage: Hashable, Sendable {
     static let kind: UInt8 = 5
     /// The maximum number of stamps, actors or reports in one message.

@@ -11,7 +11,7 @@ struct MemberTable: Sendable {
     /// This node's own place.
     static let own: Place = 0
 
-    /// 64 bytes.
+    /// One member's data. It takes 64 bytes.
     struct Entry: Sendable {
         var record: MemberRecord
         var state: Member.State
@@ -23,7 +23,7 @@ struct MemberTable: Sendable {
     }
 
     private var entries: [Entry]
-    /// Unused places.
+    /// The indexes of unused entries.
     private var free: [Place] = []
     /// The present members, in ascending order of actor.
     private var present: [Place]

@@ -1,5 +1,5 @@
-/// The marks of the members that suspect a member: the first accuser, and as many confirmations as can shorten a suspicion. Further marks
-/// are dropped.
+/// Short identifiers (*marks*) of the members that suspect one member: the first accuser, and as many confirmations as can shorten a
+/// suspicion. Further marks are dropped.
 ///
 /// The four marks are stored inline instead of in an array, so a packet with thousands of claims needs only one allocation.
 struct SuspicionMarks: Hashable, Sendable {

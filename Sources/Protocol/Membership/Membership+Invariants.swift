@@ -1,3 +1,4 @@
+/// The consistency checks of the membership state, for the simulator and tests.
 extension Membership {
     /// Traps if an invariant is violated.
     ///

@@ -1,4 +1,5 @@
-/// Advertises, through the incarnation, what `Pace` finds, and spares other members that are behind.
+/// Handles slow members. It advertises, through the incarnation number, that this node cannot keep up with gossip (`Pace`), and reduces the
+/// load on other members that advertise the same.
 extension Membership {
     /// In a small cluster, a gossip storm ends before any node falls far behind.
     var isLarge: Bool { members.count > Self.smallCluster }

@@ -297,5 +297,5 @@ extension Membership {
     }
 }
 
-/// ceil(log2(count + 1)) for a positive count.
+/// Returns ceil(log2(count + 1)) for a positive count.
 func bitWidth(_ count: Int) -> Int { Int.bitWidth - max(count, 1).leadingZeroBitCount }

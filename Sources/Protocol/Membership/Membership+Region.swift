@@ -1,3 +1,4 @@
+/// Advertises an automatically detected region.
 extension Membership {
     /// Advertises the region that this node has detected. This needs a new generation, because attributes never change within one.
     mutating func advertise(foundRegion region: UInt64, now: Instant, into outputs: inout [Output]) {

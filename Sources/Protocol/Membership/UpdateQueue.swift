@@ -1,7 +1,7 @@
 /// SWIM's dissemination queue: the members that have an update to gossip, least often sent first.
 ///
-/// The queue holds only places; a packet carries the member's state at the time of sending. Among equal counts the newest update goes
-/// first. A member is in the queue at most once, and taking updates costs time in proportion to their number.
+/// The queue holds only indexes into the `MemberTable`; a packet carries the member's state at the time of sending. Among equal counts the
+/// newest update goes first. A member is in the queue at most once, and taking updates costs time in proportion to their number.
 struct UpdateQueue: Sendable {
     typealias Place = MemberTable.Place
 

@@ -1,7 +1,8 @@
 // Conversions between `NodeInput` and the public `Event`.
 //
 // `Event` is frozen, because programs with their own engine switch over it exhaustively. A command is therefore encoded as an event that
-// would otherwise be meaningless. Event logs store the same encoding. No other file knows it; StoreCompatibility.swift has the store's.
+// would otherwise be meaningless. Event logs store the same encoding. No other file depends on that encoding. StoreCompatibility.swift does
+// the same for the store's types.
 
 extension Event {
     /// Compares all rows with those of other members now. `NodeStatus.audit` shows the outcome.

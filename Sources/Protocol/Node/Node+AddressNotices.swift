@@ -1,4 +1,4 @@
-/// Nodes of different clusters ignore each other's messages, but tell each other that they do.
+/// Notices that tell a misconfigured node why it has no peers: it has another cluster ID, or advertises the address of another member.
 extension Node {
     /// Without a reply, a node with the wrong cluster ID would never learn why it is alone. The reply is an empty notice, which is never
     /// answered in turn.

@@ -1,3 +1,4 @@
+/// Lets the simulator fork a run with new random choices.
 extension Node {
     /// Replaces the random streams of all state machines and chaos points, so that the simulator can fork a run. Call it between events.
     package mutating func reseed(_ random: Random) {

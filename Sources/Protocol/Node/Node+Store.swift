@@ -1,4 +1,4 @@
-/// Gives the store its batches, and handles its results.
+/// Passes batches of received chunks to the store, and handles the store's results.
 extension Node {
     /// Gives the store further batches until it has the configured number of operations.
     mutating func fillStore(into effects: inout Effects) {

@@ -1,3 +1,4 @@
+/// Queries about the state of sync, the anti-entropy protocol.
 extension Node {
     /// Whether, at this moment, no member is known or likely to have a version that is missing here. Tombstones may be removed only then.
     ///

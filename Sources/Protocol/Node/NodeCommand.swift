@@ -1,4 +1,5 @@
-/// A request from the engine to its node that the frozen public `Event` and `Command` have no case for. This type can gain cases.
+/// A request from the engine (the simulator or the runtime) to its node that the public `Event` and `Command` have no case for. Those are
+/// released API; this type can gain cases.
 package enum NodeCommand: Hashable, Sendable {
     /// Compares all rows with those of other members now. `NodeStatus.audit` shows the outcome.
     case audit
@@ -12,7 +13,7 @@ package enum NodeCommand: Hashable, Sendable {
     case gossipHealth
 }
 
-/// Everything that the simulator and the runtime give to a node. `Event` is its frozen public form.
+/// Everything that the simulator and the runtime give to a node. `Event` is its public form, which cannot gain cases.
 package enum NodeInput: Hashable, Sendable {
     case event(Event)
     case command(NodeCommand)

@@ -1,4 +1,4 @@
-/// Something that a node reports to its engine besides its effects. Unlike the frozen public `Effect`, this type can gain cases.
+/// Something that a node reports to its engine besides its effects. Unlike `Effect`, which is released API, this type can gain cases.
 ///
 /// Notifications follow deterministically from the node's inputs, and are not written to event logs.
 package enum NodeNotification: Hashable, Sendable {
@@ -16,7 +16,7 @@ package enum NodeNotification: Hashable, Sendable {
     indirect case snapshot(SnapshotNotification)
 }
 
-/// What the node reported last, so that it reports nothing twice.
+/// The state that the node last reported in `NodeNotification`s, so that it reports nothing twice.
 struct NotificationState {
     var isCaughtUp = false
     var audit: (findings: UInt64, passes: UInt64) = (0, 0)

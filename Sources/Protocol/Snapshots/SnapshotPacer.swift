@@ -1,8 +1,10 @@
-/// Decides how far a snapshot is produced ahead of its receiver, and how much of it is kept (`docs/internals/snapshot-transfer.md`).
+/// Flow control for producing a snapshot: decides how far the store may run ahead of the receiver, and which bytes it may discard
+/// (`docs/internals/snapshot-transfer.md`).
 ///
 /// A snapshot that is produced all at once goes to a file, and commits stall while the kernel flushes that file. With a single fast
-/// receiver it is therefore produced *in step*: one window ahead, and discarded behind, which fits in memory. That keeps the read
-/// transaction open for longer and prevents sharing, so it applies neither to the first bytes nor to a slow receiver.
+/// receiver, the store therefore works *in step*: it stays one window ahead and discards what was acknowledged, so the snapshot fits in
+/// memory. This keeps the read transaction open for longer, and a second receiver cannot share the snapshot. So the first bytes are always
+/// produced at once and kept, and a slow receiver ends the pacing.
 struct SnapshotPacer: Sendable {
     /// This many bytes are produced immediately, and kept for a second receiver until the first has all of them.
     private let shared: UInt64

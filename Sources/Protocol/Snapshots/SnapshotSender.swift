@@ -47,7 +47,7 @@ struct SnapshotSender: Sendable {
     private let thresholdBytes: Int
     private let clientLimit: Int
     private(set) var snapshot: Snapshot?
-    /// In ascending order of session.
+    /// The receivers, in ascending order of session.
     private var clients: [Client] = []
     private var isStoreBusy = false
     /// The store still has a snapshot that is no longer needed.

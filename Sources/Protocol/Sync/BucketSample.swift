@@ -1,5 +1,6 @@
-/// The lowest bits of a ledger's bucket digests. They are too few to prove that buckets are equal, but enough to estimate how many actors
-/// differ between two ledgers, which determines the size of a `Sketch`.
+/// A compact sample of a version ledger, whose actors are grouped into buckets: the lowest bits of each bucket's digest. They are too few
+/// to prove that buckets are equal, but enough to estimate how many actors differ between two ledgers, which determines the size of a
+/// `Sketch`.
 ///
 /// Source: linear counting (Whang et al., 1990).
 struct BucketSample: Hashable, Sendable {

@@ -14,10 +14,10 @@ package struct RefusedWrites: Hashable, Sendable {
 
 /// Tracks the versions that the store refused and still lacks, which members hold them, and what was withheld because of them.
 ///
-/// A server that has merged such a version omits the cells that it overwrote. If this node accepted those reduced and empty versions and
-/// the server were lost, the cells would be missing here although the ledgers agree. So while only one member holds a refused version, it
-/// *blocks* that member's reduced and empty versions: they are *withheld* from the store and fetched from other members.
-/// `RefusedVersions` decides when a refused version is requested again.
+/// A server that has merged such a version omits the cells that it overwrote. If this node accepted those *reduced* (partly overwritten)
+/// and empty versions and the server were lost, the cells would be missing here although the ledgers agree. So while only one member holds
+/// a refused version, it *blocks* that member's reduced and empty versions: they are *withheld* from the store and fetched from other
+/// members. `RefusedVersions` decides when a refused version is requested again.
 struct RefusalTracker: Sendable {
     /// What a session does about the withheld versions.
     enum Approach: Sendable {
@@ -25,7 +25,7 @@ struct RefusalTracker: Sendable {
         case fetch
         /// The server would send them reduced again.
         case skip
-        /// They are requested together with the refused versions, because a refused update may need a withheld insertion.
+        /// Withheld versions are requested together with the refused versions, because a refused update may need a withheld insertion.
         case retry
     }
 
@@ -192,7 +192,7 @@ struct RefusalTracker: Sendable {
         return .retry
     }
 
-    /// In ascending order of actor.
+    /// The refused writes, in ascending order of actor.
     func summary(_ ledger: VersionLedger) -> [RefusedWrites] {
         entries.compactMap { actor, entry in
             let count = ledger.lacking(entry.versions, of: actor).count

@@ -1,5 +1,5 @@
-/// A fixed-size summary of a ledger. The difference of two sketches reveals the actors in which the ledgers differ, however many actors
-/// they have in common (`docs/reference/wire-format.md`, "Sketches").
+/// A fixed-size summary of a version ledger. The difference of two sketches reveals the actors in which the ledgers differ, however many
+/// actors they have in common (`docs/reference/wire-format.md`, "Sketches").
 ///
 /// Source: invertible Bloom lookup tables (Goodrich and Mitzenmacher, 2011; Eppstein et al., 2011). The cells differ from the papers: they
 /// hold the sum of the digests and the sum of digest times key. A ledger change is then one addition per row, and an actor that both sides
@@ -36,7 +36,7 @@ struct Sketch: Hashable, Sendable {
     private static let wordMask: UInt64 = (1 << 48) - 1
 
     let width: Int
-    /// In row-major order.
+    /// The cells, in row-major order.
     private(set) var cells: [Cell]
 
     /// - Parameter width: 1 to `widenedLimit`.
@@ -46,7 +46,7 @@ struct Sketch: Hashable, Sendable {
         cells = Array(repeating: Cell(), count: Self.rows * width)
     }
 
-    /// O(ledger).
+    /// Builds the sketch of a ledger, in time proportional to the ledger's size.
     init(of ledger: VersionLedger, width: Int) {
         self.init(width: width)
         for actor in ledger.actors { add(ledger.digest(of: actor), key: Self.key(of: actor)) }
@@ -169,7 +169,7 @@ struct Sketcher: Sendable {
         return widest.narrowed(to: width)
     }
 
-    /// O(ledger).
+    /// Checks the sketch against the ledger, in time proportional to the ledger's size.
     func checkInvariants(_ ledger: VersionLedger) {
         precondition(kept.map { $0 == Sketch(of: ledger, width: $0.width) } ?? true, "the maintained sketch must match the ledger")
     }

@@ -70,7 +70,7 @@ extension Sync {
             withhold(group.chunks.filter { !$0.isIndependent }.map(\.id), group.empties, context.ledger)
             return outputs.append(.arrivedTogether(group.independentChunks, []))
         }
-        // These get a transaction of their own, so that their next refusal does not roll back the group.
+        // The dispensable chunks get a transaction of their own, so that their next refusal does not roll back the group.
         let dispensable = refusals.dispensable(among: context.members, now: now)
         outputs.append(.arrivedTogether(group.chunks.filter { !dispensable.contains($0.id) }, group.empties))
         let doubtful = group.chunks.filter { dispensable.contains($0.id) }

@@ -78,6 +78,6 @@ package struct FloatText {
         return value.magnitude >= 1e16 || value.magnitude < 1e-4 ? exponential : withFraction
     }
 
-    /// In JSON and CSV.
+    /// The number as JSON and CSV show it.
     package var serialized: String { value.magnitude >= 1e-5 && value.magnitude < 1e-4 ? plain : debug }
 }

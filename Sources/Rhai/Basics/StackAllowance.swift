@@ -19,7 +19,7 @@ struct StackAllowance {
 
     var isExhausted: Bool { start - Self.address() > bytes }
 
-    /// As `ScriptError.limit`.
+    /// The name and value of this limit, for `ScriptError.limit`.
     var setting: String { "stack = \(bytes)" }
 
     @inline(never)

@@ -1,7 +1,7 @@
 /// Tracks the variables that closures have captured during one run.
 ///
-/// They are the only values that can change while others refer to them. Only they can therefore form a reference cycle, or a chain that is
-/// longer than the nesting limit.
+/// These variables are the only values that can change while other values refer to them. So only they can form a reference cycle, or a
+/// chain that is longer than the nesting limit.
 final class CapturedVariables {
     private var variables: [ObjectIdentifier: Unmanaged<SharedValue>] = [:]
     private var unreleased: [ScriptValue] = []

@@ -1,4 +1,5 @@
-/// Counts memory against a budget for as long as this object exists. Copies of a value share both their storage and their charge.
+/// Counts memory against a script's `ScriptBudget` for as long as this object exists. Copies of a value share both their storage and their
+/// charge.
 public final class MemoryCharge {
     public let budget: ScriptBudget
     public var bytes: Int { didSet { budget.charge(bytes - oldValue) } }

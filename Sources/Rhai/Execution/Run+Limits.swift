@@ -1,4 +1,4 @@
-/// How a run enforces its limits, and the errors that name them.
+/// Enforces the size, memory, time and stack limits while a script executes, and builds the errors that name the exceeded limit.
 extension Run {
     /// An item of an array, and what a function holds for it while it builds the array.
     private static let bytesPerNewItem = 64

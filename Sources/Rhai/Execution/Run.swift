@@ -1,4 +1,4 @@
-/// Why evaluation unwinds. Any payload is stored in the run, so that throwing does not allocate.
+/// Why the evaluation of a script unwinds. Any payload is stored in the `Run`, so that throwing does not allocate.
 enum Stop: Error {
     /// The error is in `Run.failure`.
     case failure

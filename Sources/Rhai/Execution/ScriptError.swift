@@ -63,7 +63,7 @@ public struct ScriptError: Error, Equatable, Sendable {
     public internal(set) var limit: String?
     /// True if the syntax error is in data that the script parses, not in a script.
     var isAboutData = false
-    /// Innermost first.
+    /// The call stack, innermost call first.
     public internal(set) var calls: [Call] = []
     var details: [(String, Detail)] { detailNames.indices.map { (detailNames[$0], detailValues[$0]) } }
     private var detailNames: [String] = []

@@ -56,7 +56,7 @@ public struct ScriptMap {
         return true
     }
 
-    /// In the order of the keys.
+    /// The entries, in the order of their keys.
     public var items: [(key: String, value: ScriptValue)] {
         values.map { (key: $0.key.text, value: $0.value) }.sorted { $0.key.precedes($1.key) }
     }
@@ -64,7 +64,7 @@ public struct ScriptMap {
     /// The other's values win.
     mutating func merge(_ other: ScriptMap) { for (key, value) in other.values { self[key.text] = value } }
 
-    /// Those of this map win.
+    /// Adds the entries of another map. Where both have a key, this map's value is kept.
     mutating func fill(from other: ScriptMap) { for (key, value) in other.values where values[key] == nil { self[key.text] = value } }
 }
 

@@ -44,7 +44,7 @@ final class ScriptModule {
     var constants: [String: SharedValue] = [:]
     var exports: [String: SharedValue] = [:]
     var imports: [(name: String, module: ScriptModule)] = []
-    /// For the syntax tree of an imported script.
+    /// The memory charge for the syntax tree of an imported script.
     var memoryCharge: MemoryCharge?
 
     init(name: String, functions: [FunctionKey: ScriptFunction]) {

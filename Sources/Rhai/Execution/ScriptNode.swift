@@ -2,7 +2,7 @@
 protocol ScriptNode: AnyObject {
     /// The position used in error messages. For an operation, it is that of the operator.
     var position: ScriptPosition { get }
-    /// Where it begins.
+    /// Where the node begins in the source text.
     var start: ScriptPosition { get }
     func value(_ frame: Frame) throws(Stop) -> ScriptValue
 }

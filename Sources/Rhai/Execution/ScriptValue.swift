@@ -156,7 +156,7 @@ public protocol ScriptObject: AnyObject {
     func call(_ name: String, _ arguments: [ScriptValue]) throws(ScriptHostError) -> ScriptValue?
     /// Returns a new iterator, or nil if the type is not iterable.
     func items() throws(ScriptHostError) -> ScriptItems?
-    /// True if it represents a missing value. It is still distinct from `()`.
+    /// True if the object represents a missing value. It is still distinct from `()`.
     var isMissing: Bool { get }
     /// A suggested fix for a script that mistakes this object for the other value's type, if there is one.
     func advice(for other: ScriptValue) -> String?

@@ -1,5 +1,6 @@
 import Glibc
 
+/// The default environment of scripts.
 extension ScriptEnvironment {
     /// An environment with the system clock and no other access to the host.
     public static var system: ScriptEnvironment {

@@ -1,5 +1,5 @@
-/// Attaches memory charges to values. Every operation that creates or modifies a value ends here, so the budget knows the size and nesting
-/// of all live values, including temporaries.
+/// Attaches memory charges to values. Every operation that creates or modifies a value calls this code, so the budget knows the size and
+/// nesting of all live values, including temporaries.
 extension ScriptBudget {
     /// The size of an allocation's header and of its `MemoryCharge`.
     private static let overhead = 96

@@ -1,3 +1,4 @@
+/// Formats script values unambiguously, for tests and tools.
 extension ScriptValue {
     /// One notation for all values, for tests and tools: texts and characters in quotes, numbers so that they read back.
     public var notation: String {

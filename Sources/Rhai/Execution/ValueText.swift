@@ -1,3 +1,4 @@
+/// Converts script values to text and JSON.
 extension ScriptValue {
     /// What `to_string`, `print`, `${}` and `+` with a text give.
     public var text: String {

@@ -1,3 +1,4 @@
+/// The built-in script functions for arrays.
 extension NativeFunctions {
     static let arrays: [NativeFunction] = [
         NativeFunction("len", .array, isProperty: true) { array, _, _ in .int(Int64(array.items.count)) },

@@ -1,3 +1,4 @@
+/// The built-in script functions for bit fields and ranges.
 extension NativeFunctions {
     static let bits: [NativeFunction] = [
         NativeFunction("get_bit", .int, [.int]) { value, others, call in

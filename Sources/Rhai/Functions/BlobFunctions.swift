@@ -1,3 +1,4 @@
+/// The built-in script functions for blobs.
 extension NativeFunctions {
     static let blobs: [NativeFunction] =
         [

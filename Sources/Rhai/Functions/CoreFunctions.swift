@@ -1,3 +1,4 @@
+/// The built-in script functions for any value and for numbers.
 extension NativeFunctions {
     /// Functions without arguments.
     static let withoutArguments: [String: @Sendable (NativeCall) throws -> ScriptValue] = [

@@ -1,4 +1,5 @@
-/// Implements `parse_json` for RFC 8259 JSON. The input is row data, so it must never reach the script parser.
+/// Implements the script function `parse_json` for RFC 8259 JSON. It is separate from the script parser because its input comes from
+/// database rows, which must never be evaluated as code.
 struct JSONTextParser {
     private let bytes: [UInt8]
     private let run: Run

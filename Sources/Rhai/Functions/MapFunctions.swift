@@ -1,3 +1,4 @@
+/// The built-in script functions for object maps.
 extension NativeFunctions {
     static let maps: [NativeFunction] = [
         NativeFunction("len", .map) { map, _, _ in .int(Int64(map.object.count)) },

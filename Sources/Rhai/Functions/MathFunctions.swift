@@ -1,5 +1,6 @@
 import Glibc
 
+/// The built-in mathematical script functions.
 extension NativeFunctions {
     private static let functions: [(String, @Sendable (Double) -> Double)] = [
         ("sin", { sin($0) }), ("cos", { cos($0) }), ("tan", { tan($0) }), ("sinh", { sinh($0) }), ("cosh", { cosh($0) }),
@@ -8,7 +9,7 @@ extension NativeFunctions {
         ("log", { log10($0) }), ("to_radians", { $0 * (.pi / 180) }), ("to_degrees", { $0 * (180 / .pi) }), ("abs", { $0.magnitude }),
     ]
 
-    /// Those that can be read like properties.
+    /// The functions that can be read like properties.
     private static let properties: [(String, @Sendable (Double) -> Double)] = [
         ("floor", { $0.rounded(.down) }), ("ceiling", { $0.rounded(.up) }), ("round", { $0.rounded(.toNearestOrAwayFromZero) }),
         ("int", { $0.rounded(.towardZero) }), ("fraction", { $0 - $0.rounded(.towardZero) }),

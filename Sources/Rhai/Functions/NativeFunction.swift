@@ -61,9 +61,9 @@ struct NativeFunction: Sendable {
     let name: String
     let subject: ScriptKinds
     let others: [ScriptKinds]
-    /// True if it may modify its first argument, and so cannot be called on a constant.
+    /// True if the function may modify its first argument, and so cannot be called on a constant.
     let changes: Bool
-    /// Whether it can be read like a property: `text.len`.
+    /// Whether the function can be read like a property: `text.len`.
     let isProperty: Bool
     let body: Body
 

@@ -1,3 +1,4 @@
+/// The built-in script functions for strings and characters.
 extension NativeFunctions {
     static let texts: [NativeFunction] = [
         NativeFunction("len", .string, isProperty: true) { text, _, _ in .int(Int64(text.string.unicodeScalars.count)) },

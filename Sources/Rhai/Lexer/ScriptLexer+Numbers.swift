@@ -1,3 +1,4 @@
+/// Scans number literals.
 extension ScriptLexer {
     mutating func number(_ first: Unicode.Scalar, isNegative: Bool, at start: ScriptPosition) -> ScriptToken {
         if first == "0", let mark = peek(), let radix = Self.radixes[mark] {

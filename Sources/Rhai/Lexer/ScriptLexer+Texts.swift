@@ -1,3 +1,4 @@
+/// Scans string and character literals.
 extension ScriptLexer {
     /// A text or a character in quotes, or the first part of a text in back-ticks.
     mutating func quoted(_ quote: Unicode.Scalar, from start: ScriptPosition) -> (ScriptToken, ScriptPosition) {

@@ -37,7 +37,7 @@ struct ScriptSyntaxError: Error {
     let cause: Cause
     let text: String
     let position: ScriptPosition
-    /// As `ScriptError.limit`.
+    /// The exceeded limit, if any, as in `ScriptError.limit`.
     let limit: String?
 
     init(_ cause: Cause, _ text: String, _ position: ScriptPosition, limit: String? = nil) {

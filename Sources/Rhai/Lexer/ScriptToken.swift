@@ -149,12 +149,12 @@ enum ReservedWords {
         "shared", "spawn", "static", "super", "sync", "this", "thread", "use", "var", "void", "with", "yield",
     ])
 
-    /// Those that may be called.
+    /// The reserved words that may be called as functions.
     static let functions: Set<String> = [
         "Fn", "call", "curry", "debug", "eval", "is_def_fn", "is_def_var", "is_shared", "print", "type_of",
     ]
 
-    /// Those that may be called after a dot.
+    /// The reserved words that may be called after a dot.
     static let methods: Set<String> = ["call", "curry", "is_shared", "type_of"]
 
     /// Symbols from other languages, with a hint for each.

@@ -1,4 +1,5 @@
-/// A part of a string, integer or blob. It is a separate value, which must be written back after modification.
+/// A part of a string, integer or blob that a script addresses by index. It is a separate value, which must be written back after
+/// modification.
 struct Element {
     private enum Kind { case character, slice, byte, bit, field }
 

@@ -1,3 +1,4 @@
+/// A binary operation such as `a + b`, which evaluates both operands.
 final class BinaryNode: ScriptNode {
     let operation: ScriptOperator
     let left: any ScriptNode

@@ -1,3 +1,4 @@
+/// A `switch` expression.
 final class SwitchNode: ScriptNode {
     struct Case {
         let values: [ScriptValue]

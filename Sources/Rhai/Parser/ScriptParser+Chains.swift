@@ -1,3 +1,4 @@
+/// Parses property accesses, method calls and indexing.
 extension ScriptParser {
     /// What follows a value: `.name`, `.name(...)`, `[index]`, and the same with a question mark.
     mutating func postfix(_ outer: Context, _ root: any ScriptNode) throws(ScriptSyntaxError) -> any ScriptNode {

@@ -1,3 +1,4 @@
+/// Parses expressions by operator precedence.
 extension ScriptParser {
     mutating func expression(_ outer: Context) throws(ScriptSyntaxError) -> any ScriptNode {
         var context = outer

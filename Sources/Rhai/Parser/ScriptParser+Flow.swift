@@ -1,3 +1,4 @@
+/// Parses control flow: `if`, loops and `switch`.
 extension ScriptParser {
     mutating func ifElse(_ outer: Context) throws(ScriptSyntaxError) -> any ScriptNode {
         let context = try outer.deeper(next().position)

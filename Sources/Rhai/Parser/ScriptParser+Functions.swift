@@ -1,3 +1,4 @@
+/// Parses function definitions and closures.
 extension ScriptParser {
     mutating func functionDefinition(_ outer: Context) throws(ScriptSyntaxError) {
         let start = peek().position

@@ -1,3 +1,4 @@
+/// Parses array, map and interpolated string literals.
 extension ScriptParser {
     mutating func array(_ context: Context) throws(ScriptSyntaxError) -> any ScriptNode {
         let start = next().position

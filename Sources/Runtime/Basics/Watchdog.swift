@@ -6,8 +6,8 @@ import Synchronization
 
 /// Interrupts SQL statements that run past their deadline. One thread serves all connections and sleeps while nothing is due.
 ///
-/// Deadlines move forward with every row, so a gate notifies the watchdog only of a deadline that is earlier than its next wakeup. On
-/// waking, the watchdog checks all gates and sleeps until the earliest deadline.
+/// Deadlines move forward with every row, so an `InterruptGate` notifies the watchdog only of a deadline that is earlier than its next
+/// wakeup. On waking, the watchdog checks all gates and sleeps until the earliest deadline.
 final class Watchdog: Sendable {
     private struct State: Sendable {
         var gates: [InterruptGate] = []

@@ -73,7 +73,7 @@ struct CompressedFormat {
     /// Prepends an uncompressed `head` of at most `CompressionLimits.headBytes` to a result of `compress`.
     func put(_ head: ArraySlice<UInt8>, before compressed: [UInt8]) -> [UInt8] {
         var result = envelope(Kind.headed.rawValue, capacity: head.count + compressed.count)
-        // Its length is a varint of one byte.
+        // The head's length is a varint of one byte.
         result.append(UInt8(head.count))
         result += head
         result += compressed.dropFirst(prefix.count)

@@ -27,8 +27,9 @@ struct CompressedSessions {
     var outgoing: [SessionID: Outgoing] = [:]
 }
 
-/// The envelope of each direction of a session says whether it is compressed. A client mentions its dictionary, and a server that has the
-/// same one uses it. No state outlives the session, because sync must be able to repair messages that were lost for lack of a dictionary.
+/// Compression of sync sessions. The envelope of each direction says whether it is compressed. A client mentions its dictionary, and a
+/// server that has the same one uses it. No state outlives the session, because sync must be able to repair messages that were lost for
+/// lack of a dictionary.
 extension PeerCompression {
     /// Registers a session that either end opened.
     func opened(_ session: SessionID, with peer: Address) {

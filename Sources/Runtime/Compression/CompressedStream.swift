@@ -1,7 +1,7 @@
 import CZstd
 import PatinaProtocol
 
-/// Compresses a stream of any length into one zstd frame with a checksum, as `zstd -d` reads it. Not thread-safe.
+/// Compresses a stream of any length into one zstd frame with a checksum, as `zstd -d` reads it. It is not thread-safe.
 package final class StreamCompressor {
     private let context: OpaquePointer
 
@@ -37,7 +37,7 @@ package final class StreamCompressor {
     }
 }
 
-/// Decompresses a sequence of zstd frames and ignores skippable ones (RFC 8878, section 3.1). Not thread-safe.
+/// Decompresses a sequence of zstd frames and ignores skippable ones (RFC 8878, section 3.1). It is not thread-safe.
 package final class StreamDecompressor {
     /// The input is valid, but needs a larger window or a dictionary.
     package struct OverLimit: Error, CustomStringConvertible {

@@ -1,7 +1,7 @@
 import PatinaAccess
 import PatinaProtocol
 
-/// The operations that `PeerCompression` needs from the driver.
+/// The operations that `PeerCompression` needs from the `NodeDriver`.
 protocol CompressionOutlet: AnyObject {
     /// Passes a message to the transport unchanged.
     func transmit(_ message: [UInt8], to address: Address)

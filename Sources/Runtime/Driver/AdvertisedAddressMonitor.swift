@@ -5,7 +5,7 @@ import PatinaProtocol
 /// Keeps the node's advertised address correct when none is configured. Bootstrap names resolve only after startup, a machine's addresses
 /// change, and some addresses reach only some peers. The address is left alone while peers are connected.
 ///
-/// Confined to the driver's event loop, which is why `Sendable` is unchecked.
+/// It is confined to the driver's event loop, which is why `Sendable` is unchecked.
 final class AdvertisedAddressMonitor: @unchecked Sendable {
     /// The interval between checks of the machine's addresses.
     private static let period = Duration.seconds(3)

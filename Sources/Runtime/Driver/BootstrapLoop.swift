@@ -4,8 +4,8 @@ import PatinaProtocol
 
 /// Resolves the bootstrap names periodically, because DNS records change and the resolver may have been unavailable.
 ///
-/// Confined to the driver's event loop, which is why `Sendable` is unchecked. Only the blocking lookup runs on another thread, one at a
-/// time.
+/// It is confined to the driver's event loop, which is why `Sendable` is unchecked. Only the blocking lookup runs on another thread, one at
+/// a time.
 final class BootstrapLoop: @unchecked Sendable {
     private let resolver: BootstrapResolver
     private weak var driver: NodeDriver?

@@ -6,7 +6,7 @@ import PatinaStore
 /// Writes membership changes to `__patina_members`. One write is in flight at a time, and changes that arrive meanwhile are merged into the
 /// next.
 ///
-/// Confined to `loop`, which is why `Sendable` is unchecked.
+/// It is confined to `loop`, which is why `Sendable` is unchecked.
 final class MemberWriter: @unchecked Sendable {
     /// The delay before a failed write is retried.
     private static let pause = Duration.seconds(1)

@@ -2,6 +2,7 @@ import PatinaIO
 import PatinaProtocol
 import PatinaStore
 
+/// Reports to the store whether the node has caught up, which tombstone collection depends on.
 extension NodeDriver {
     /// Tells a store with a tombstone retention whether the node has caught up, and learns from it whether the node was offline too long.
     func reportProgressToStore() {

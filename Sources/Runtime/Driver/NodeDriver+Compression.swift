@@ -1,6 +1,7 @@
 import PatinaIO
 import PatinaProtocol
 
+/// Connects `PeerCompression` to the transport.
 extension NodeDriver: CompressionOutlet {
     func transmit(_ message: [UInt8], to address: Address) { running?.transport.sendMessage(to: address, message) }
 

@@ -1,6 +1,7 @@
 import PatinaProtocol
 import PatinaStore
 
+/// Passes transport events and newly replicated rows to the node.
 extension NodeDriver {
     /// Announces existing rows that became local versions. The first versions are broadcast, and peers fetch the rest by sync.
     func adopted(_ rows: AdoptedRows) {

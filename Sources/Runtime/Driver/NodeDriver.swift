@@ -9,7 +9,7 @@ import Synchronization
 /// Everything happens on one event loop, so nothing is locked and events are totally ordered. Logging and health reporting are left to
 /// `NodeMonitor`.
 ///
-/// Confined to `loop`, which is why `Sendable` is unchecked. Its entry points check this.
+/// It is confined to `loop`, which is why `Sendable` is unchecked. Its entry points check this.
 final class NodeDriver: @unchecked Sendable {
     /// The driver's dependencies, available once the transport is bound.
     struct Start: Sendable {

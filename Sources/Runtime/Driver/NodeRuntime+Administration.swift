@@ -5,7 +5,8 @@ import PatinaLogging
 import PatinaProtocol
 import PatinaStore
 
-/// Administration. Database work uses the writer's control lane, so that it does not queue behind client writes.
+/// Implements the operator's commands. Their database work has the highest priority in the `WriterQueue`, so that it does not queue behind
+/// client writes.
 extension NodeRuntime: Administration {
     package var cluster: UInt16 { driver.cluster.withLock { $0 } }
 

@@ -3,6 +3,7 @@ import PatinaIO
 import PatinaProtocol
 import PatinaStore
 
+/// Collects the cluster's hosts and their replication lag for operators.
 extension NodeRuntime {
     /// How long a request waits for members to report their lag, and how often it polls for their responses.
     private static let lagTimeout = Duration.milliseconds(400)

@@ -1,7 +1,8 @@
 import PatinaIO
 import PatinaStore
 
-/// Pausing tables. It uses the writer's control lane, so that it does not queue behind the writes that it is meant to stop.
+/// Pauses and resumes the replication of tables. This work has the highest priority in the `WriterQueue`, so that it does not queue behind
+/// the writes that it is meant to stop.
 extension NodeRuntime {
     package func tableReplication() async throws(StoreError) -> [TableReplication] {
         try await writer.request(lane: .control, timeout: nil) { (store: Store) throws(StoreError) in try store.tableReplication().tables }

@@ -3,8 +3,9 @@ import PatinaIO
 import PatinaProtocol
 import PatinaStore
 
+/// Connects the `Quarantine`, the crash-loop defence, to the store and to the operator's commands.
 extension WriterThread {
-    /// Opens the quarantine and puts the store's merges under it. To be called before anything is merged.
+    /// Opens the quarantine and puts the store's merges under it. Call this before anything is merged.
     func guardMerges(by quarantine: Quarantine) async throws(StoreError) {
         try await request(lane: .control, timeout: nil) { (store: Store) throws(StoreError) in
             quarantine.open()

@@ -4,6 +4,7 @@ import PatinaFeeds
 import PatinaProtocol
 import PatinaStore
 
+/// Collects the node's state for health checks, status pages and metrics.
 extension NodeRuntime: Telemetry {
     package func snapshot(including sections: TelemetrySections) async -> TelemetrySnapshot? {
         guard var snapshot = await status() else { return nil }

@@ -2,7 +2,7 @@ import PatinaIO
 import PatinaProtocol
 import PatinaStore
 
-/// Waiting for versions to arrive here or to reach other members.
+/// Waits for versions to arrive here or to reach other members.
 extension NodeRuntime {
     /// Whether this node has received everything that its peers knew when it started. Once true, it stays true.
     public func hasCaughtUp() async -> Bool { await ask { $0.hasCaughtUp } ?? false }

@@ -6,7 +6,7 @@ import PatinaStore
 
 /// The configuration of a `NodeRuntime`.
 public struct RuntimeConfiguration: Sendable {
-    /// The database.
+    /// The location of the database.
     public var location: StoreLocation
     /// The store's options. The runtime overrides `limits`, the commit feed and checkpointing.
     public var store = StoreOptions()

@@ -1,7 +1,7 @@
 import PatinaIO
 import PatinaProtocol
 
-/// The requests that wait for versions to arrive here, or to be confirmed by other members. Confined to the node's loop.
+/// Tracks the requests that wait for versions to arrive here, or to be confirmed by other members. It is confined to the node's loop.
 struct VersionWaits {
     /// The maximum number of requests that wait for versions. Further ones fail immediately.
     static let limit = 65_536

@@ -1,7 +1,7 @@
 import PatinaProtocol
 
 /// Detects clock skew from writes whose timestamps are in this host's future. A late write proves nothing, so of two hosts only the one
-/// with the earlier clock notices. Confined to the node's loop.
+/// with the earlier clock notices. It is confined to the node's loop.
 struct ClockSkewDetector {
     /// The number of members tracked, which is enough to show whose clock is wrong.
     static let limit = 3

@@ -41,7 +41,7 @@ struct HealthProblemTracker {
         }
         entries.removeAll { [calm] entry in
             guard let missed = entry.missed, now - missed >= calm else { return false }
-            // It may only have dropped out of the listed ones, so do not log it as resolved.
+            // The problem may only have dropped out of the limited list, so do not log it as resolved.
             if symptoms.contains(where: { $0.kind == entry.symptom.kind && $0.subject == Symptom.rest }) { return true }
             logger.notice(
                 "health problem resolved",

@@ -26,7 +26,7 @@ struct TableGrowthDetector {
                     isGrowing = last >= first * (1 + Self.share / 2) && rates.suffix(2).contains { $0 > 0 } && !isPurged
                 } else {
                     isGrowing = rows >= settings.tableRows && last >= first * (1 + Self.share) && rates.allSatisfy { $0 > 0 }
-                    // It may have been purged since the last sample.
+                    // The table may have been purged since the last sample.
                     isGrowing = isGrowing && Double(rows) >= last
                 }
             }

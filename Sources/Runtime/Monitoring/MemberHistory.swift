@@ -3,7 +3,7 @@ import PatinaProtocol
 import PatinaStore
 
 /// The history of each member that operators can query but the protocol does not need: state changes, round-trip times and the last sync.
-/// Confined to the node's loop.
+/// It is confined to the node's loop.
 struct MemberHistory {
     /// The number of round-trip times kept per member.
     static let roundTripLimit = 20
@@ -85,7 +85,7 @@ struct MemberHistory {
     func problems(among members: [Member]) -> [String] {
         guard members.contains(where: { $0.state == .down }) else { return [] }
         let taken = Set(members.filter(\.state.isPresent).map(\.record.address))
-        // It stays replaced when its successor leaves, as happens at each restart.
+        // A member stays replaced when its successor leaves, as happens at each restart.
         let leaveTimes = Dictionary(
             members.filter { $0.state == .left }.map { ($0.record.address, entry(for: $0).report.since ?? 0) }, uniquingKeysWith: max)
         let down = members.filter { $0.state == .down && !taken.contains($0.record.address) }

@@ -10,9 +10,9 @@ struct NodeMonitor {
     /// Whether the node has caught up with its peers since startup.
     enum CatchUpState: Equatable {
         case wanted(since: Instant)
-        /// It found no peer, and continues alone.
+        /// The node found no peer, and continues alone.
         case missing
-        /// It has caught up, or expects no peers.
+        /// The node has caught up, or expects no peers.
         case caughtUp
     }
 

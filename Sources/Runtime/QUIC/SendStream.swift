@@ -105,7 +105,7 @@ final class SendStream {
     var isFinished: Bool
     /// The end of the stream was written.
     var finishSent = false
-    /// In the queue of streams that have something to write.
+    /// True while the stream is in the queue of streams that have something to write.
     var isReady = false
     /// One side reset the stream, so further data is ignored.
     var isAbandoned = false

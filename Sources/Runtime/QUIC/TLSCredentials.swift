@@ -91,6 +91,7 @@ final class TLSCertificateList {
     }
 }
 
+/// Owns a GnuTLS private key.
 private final class TLSPrivateKey {
     let handle: gnutls_x509_privkey_t
 

@@ -125,7 +125,7 @@ package struct QuarantineList: Hashable, Sendable {
     }
 }
 
-/// The text of the file: a heading with the format and the build, and a line of numbers for each entry.
+/// The format of the quarantine file: a heading with the format and the build, and a line of numbers for each entry.
 extension QuarantineList {
     private static let heading = "patina-quarantine-1"
 

@@ -5,9 +5,9 @@ import PatinaStore
 /// The state of one reader thread. It is accessed only under the pool's lock.
 final class ReaderThread: @unchecked Sendable {
     var number: ThreadID?
-    /// When its current job started; nil while it is idle.
+    /// When the thread's current job started; nil while it is idle.
     @exclusivity(unchecked) var since: Instant?
-    /// Its priority was lowered because of a long job. That cannot be undone, so the thread exits after the job.
+    /// The thread's priority was lowered because of a long job. That cannot be undone, so the thread exits after the job.
     @exclusivity(unchecked) var isDeprioritised = false
     /// Set while it waits for a client's next request instead of the event loop. It does not count as idle then.
     @exclusivity(unchecked) var loan: Loan?

@@ -13,7 +13,7 @@ final class RunningQuery: @unchecked Sendable {
         case waiting
         /// A thread reads its rows.
         case running
-        /// Its thread is about to suspend it, but the client already wants more rows.
+        /// The reader thread is about to suspend the query, but the client already wants more rows.
         case wanted
         /// Suspended because its client is slow. It keeps its connection and needs no thread.
         case resting
@@ -30,7 +30,7 @@ final class RunningQuery: @unchecked Sendable {
     var place = Place.waiting
     /// Why the query was cancelled; nil if it was not.
     var verdict: StoreError?
-    /// When it was queued or suspended.
+    /// When the query was queued or suspended.
     var since = Instant.now
     var connection: ReaderConnection?
     private var cursor: RowCursor?

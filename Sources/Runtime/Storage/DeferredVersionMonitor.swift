@@ -3,7 +3,8 @@ import PatinaLogging
 import PatinaProtocol
 import PatinaStore
 
-/// Publishes deferred versions, held values and paused tables to the status, and logs pauses. It runs on the writer's thread.
+/// Publishes to the status what was replicated but is not applied (deferred versions, held values and paused tables), and logs pauses. It
+/// runs on the writer's thread.
 struct DeferredVersionMonitor {
     /// The minimum interval between counts of the versions that wait for paused tables.
     private static let interval = Duration.milliseconds(250)

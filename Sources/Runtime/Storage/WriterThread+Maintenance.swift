@@ -79,7 +79,7 @@ extension WriterThread {
 }
 
 extension MaintenancePlan.Step {
-    /// For the log.
+    /// A description of the step, for the log.
     fileprivate var purpose: String {
         switch self {
         case .upkeep: "after a schema change or a snapshot"

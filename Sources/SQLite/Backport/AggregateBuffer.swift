@@ -2,7 +2,7 @@ import CSQLite
 
 /// The state of `string_agg` and the JSONB aggregates: the concatenated rows of a group or window frame.
 ///
-/// Needed before SQLite 3.45, and until 3.53.4 where the library hides its JSON aggregates.
+/// It is needed before SQLite 3.45, and until 3.53.4 where the library hides its JSON aggregates.
 final class AggregateBuffer {
     private var content: SQLBytes
     /// Two 32-bit lengths for each row: its separator and its content.

@@ -157,7 +157,7 @@ extension Connection {
     @discardableResult
     package func addBackportedFunctions() -> Bool {
         if hasBackportedFunctions { return false }
-        // They belong to the connection, so they are not charged to the current statement.
+        // The functions belong to the connection, so they are not charged to the current statement.
         hasBackportedFunctions = QueryMemory.uncharged {
             guard (try? DateFunctions.install(on: self)) != nil else { return false }
             return BackportedFunctions.install(on: handle) && NextVersionFunctions.install(on: self)

@@ -2,11 +2,11 @@ import CSQLite
 
 /// Rewrites the calls in SQL text that an older SQLite lacks and that a user-defined function cannot emulate.
 ///
-/// - `if` and `iif` become CASE, which evaluates lazily. Needed before SQLite 3.49.
+/// - `if` and `iif` become CASE, which evaluates lazily. This is needed only before SQLite 3.49.
 /// - The arguments of `timediff` are wrapped in `julianday`, because only SQLite knows a statement's current time and where it may be read.
-///   Needed before 3.43.
-/// - The modifiers `'+0001-02-03'`, `'ceiling'` and `'floor'` become equivalents. Needed before 3.46.
-/// - `json_each` and `json_tree` receive JSONB as text. Needed before 3.45.
+///   This is needed only before SQLite 3.43.
+/// - The modifiers `'+0001-02-03'`, `'ceiling'` and `'floor'` become equivalents. This is needed only before SQLite 3.46.
+/// - `json_each` and `json_tree` receive JSONB as text. This is needed only before SQLite 3.45.
 package struct SQLRewriter {
     /// The text to compile.
     package private(set) var text: [UInt8] = []
@@ -19,7 +19,7 @@ package struct SQLRewriter {
         var function: String
         /// The offset of the name in the client's text and in the rewritten text.
         var (source, start): (Int, Int)
-        /// Where its arguments begin in the new text.
+        /// Where the call's arguments begin in the new text.
         var arguments: [Int]
     }
 

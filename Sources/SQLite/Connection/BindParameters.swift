@@ -1,6 +1,7 @@
 import CSQLite
 import PatinaCore
 
+/// Binds the parameters of a client's statement to its compiled form.
 extension Statement {
     /// Binds the parameters without copying them. This value has to stay alive until the compiled statement is cleared.
     ///

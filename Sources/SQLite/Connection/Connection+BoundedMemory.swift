@@ -1,5 +1,6 @@
 import Glibc
 
+/// Runs work that may touch a whole table with a small page cache and sort buffer.
 extension Connection {
     /// The size of the page cache and sort buffer during `sparingMemory`.
     private static let smallCacheKiB: Int64 = 32 << 10

@@ -1,5 +1,6 @@
 import CSQLite
 
+/// Direct access to the database and WAL files that SQLite has open.
 extension Connection {
     /// The file of the database, as its VFS opened it.
     package var databaseFile: UnsafeMutablePointer<sqlite3_file>? { file(SQLITE_FCNTL_FILE_POINTER) }

@@ -1,5 +1,6 @@
 import CSQLite
 
+/// Limits the size of the values and records that SQLite builds.
 extension Connection {
     /// Runs `body` while SQLite refuses to build a value or a record of more than `bytes`.
     package func limitingValues<Result>(to bytes: Int, _ body: () throws(StoreError) -> Result) throws(StoreError) -> Result {

@@ -256,7 +256,7 @@ import PatinaCore
     /// SQLITE_IOERR_SHMSIZE and SQLITE_IOERR_SHMMAP, macros that Swift does not import. `errno` is lost by the time SQLite reports them.
     private static let walIndexCannotGrow = SQLITE_IOERR | 19 << 8
     private static let walIndexCannotMap = SQLITE_IOERR | 21 << 8
-    /// SQLITE_CORRUPT_VTAB.
+    /// The result code SQLITE_CORRUPT_VTAB.
     private static let corruptContent = SQLITE_CORRUPT | 1 << 8
 
     /// The length at which error messages are truncated. SQLite quotes whole arguments, and `QueryMemory` would not count the copies.

@@ -3,7 +3,7 @@ import CSQLite
 /// Maps the parameter tokens in a statement's text to SQLite's parameter indexes. The tokens have to be visited in order.
 package struct ParameterNumbering {
     package struct Parameter {
-        /// From 1.
+        /// SQLite's index of the parameter, counting from 1.
         package var index: Int
         /// The name with its prefix character; nil for a plain `?`.
         package var name: String?

@@ -24,7 +24,7 @@ final class BoundedFunction {
     private let work: Work
     private let interrupter: Interrupter
     private var scratch: Connection?
-    /// By the number of arguments.
+    /// The compiled calls, by number of arguments.
     private var statements: [Int32: PreparedStatement] = [:]
 
     private init(_ name: String, _ work: Work, _ interrupter: Interrupter) {

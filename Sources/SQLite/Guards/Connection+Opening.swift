@@ -1,5 +1,6 @@
 import CSQLite
 
+/// Opens connections with `FunctionGuards` installed.
 extension Connection {
     /// Opens the database and installs `FunctionGuards`.
     ///

@@ -1,3 +1,4 @@
+/// Validates, compiles and caches the statements of clients.
 extension Connection {
     /// Returns a client's statement from the cache, or checks and compiles it. Return it with `recycle` after resetting it.
     package func userStatement(_ sql: String) throws(StoreError) -> PreparedStatement {

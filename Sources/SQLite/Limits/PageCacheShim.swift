@@ -40,7 +40,7 @@ enum PageCacheShim {
     }
 }
 
-/// SQLite's own methods. Written once, before anything reads them.
+/// SQLite's own page cache methods. They are written once, before anything reads them.
 nonisolated(unsafe) private var below = sqlite3_pcache_methods2()
 
 private func shim(_ cache: OpaquePointer?) -> PageCacheShim.Shim {

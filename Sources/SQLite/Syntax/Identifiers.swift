@@ -33,7 +33,7 @@ package func quoted(_ identifier: String) -> String { enclosed(identifier, in: U
 /// Quotes a string literal, for places where SQL allows no parameter.
 package func quotedText(_ text: String) -> String { enclosed(text, in: UInt8(ascii: "'")) }
 
-/// Works on bytes, as SQLite does: a quote followed by a combining mark is not a `Character` of its own.
+/// Encloses a text in quotes. It works on bytes, as SQLite does: a quote followed by a combining mark is not a `Character` of its own.
 private func enclosed(_ text: String, in quote: UInt8) -> String {
     let inner = text.utf8.contains(quote) ? text.utf8.flatMap { $0 == quote ? [quote, quote] : [$0] } : Array(text.utf8)
     return String(decoding: [quote] + inner + [quote], as: UTF8.self)

@@ -2,8 +2,8 @@ import CSQLite
 
 /// Splits SQL text into tokens at exactly the boundaries that the installed SQLite uses, even for invalid tokens.
 ///
-/// Statements are assembled from pieces of text that was checked as a whole. If the two tokenizers disagreed about a comment or string,
-/// unchecked SQL could run.
+/// Patina validates SQL text as a whole, and then builds statements from pieces of it. If this scanner and SQLite disagreed about where a
+/// comment or string ends, unvalidated SQL could run.
 ///
 /// The scanner does not validate syntax. Unlike SQLite it does not stop at a NUL, so callers reject such text.
 package struct SQLScanner {
@@ -16,7 +16,7 @@ package struct SQLScanner {
         case string
         /// `x'0102'`
         case blob
-        /// Without its sign: `12`, `.5`, `1.5e+3`, `0xff`.
+        /// A number without its sign: `12`, `.5`, `1.5e+3`, `0xff`.
         case number
         /// A parameter with its prefix: `?`, `?12`, `:name`, `@name`, `#name`, `$name`, and the Tcl forms `$a::b` and `$a(b)`.
         case parameter

@@ -112,7 +112,7 @@ private func temporary(_ file: UnsafeMutablePointer<sqlite3_file>?) -> Temporary
     return Unmanaged<TemporaryFile>.fromOpaque(data).takeUnretainedValue()
 }
 
-/// Made once, because SQLite keeps a pointer to it.
+/// The I/O methods of temporary files. They are created once, because SQLite keeps a pointer to them.
 nonisolated(unsafe) private let temporaryMethods: UnsafePointer<sqlite3_io_methods> = {
     var methods = sqlite3_io_methods()
     // Neither mapped into memory nor shared.

@@ -191,7 +191,7 @@ final class WALWriterVFS: @unchecked Sendable {
     private var base: UnsafeMutablePointer<sqlite3_vfs> { UnsafeMutableRawPointer(vfs).assumingMemoryBound(to: sqlite3_vfs.self) }
 }
 
-/// Made once, because SQLite keeps a pointer to it.
+/// The I/O methods of WAL files. They are created once, because SQLite keeps a pointer to them.
 nonisolated(unsafe) private let walMethods: UnsafePointer<sqlite3_io_methods> = {
     let methods = UnsafeMutablePointer<sqlite3_io_methods>.allocate(capacity: 1)
     methods.initialize(to: makeWALMethods())

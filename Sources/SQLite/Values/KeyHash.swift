@@ -1,6 +1,7 @@
 /// A hash of packed keys. Its low 32 bits are stored in clock records, so it must never change.
 ///
-/// Eight bytes at a time: exclusive or, multiply by an odd constant, fold the high half down; the length goes in first.
+/// It mixes in the length first, and then eight bytes at a time: XOR, multiply by an odd constant, and fold the high half into the low
+/// half.
 @inlinable package func keyHash(_ bytes: UnsafeRawBufferPointer) -> UInt64 {
     var hash: UInt64 = 0x9E37_79B9_7F4A_7C15 ^ UInt64(bytes.count)
     var offset = 0

@@ -3,7 +3,7 @@ public struct SchemaRefusal: Hashable, Sendable, CustomStringConvertible {
     /// One problem.
     public struct Violation: Hashable, Sendable {
         public var file: String
-        /// From 1.
+        /// The line number, counting from 1.
         public var line: Int
         /// The affected table, if any.
         public var table: String?

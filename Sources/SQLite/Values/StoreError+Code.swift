@@ -1,7 +1,8 @@
 import CSQLite
 import PatinaCore
 
-/// Classifies store errors. The cases of `StoreError` are frozen, so finer kinds come from SQLite's result codes and from named values.
+/// Classifies store errors. The cases of `StoreError` are released API and cannot be extended, so finer kinds come from SQLite's result
+/// codes and from named values.
 extension StoreError {
     /// The kind of error, as the HTTP API reports it.
     public var code: ErrorCode {
@@ -32,7 +33,7 @@ extension StoreError {
 
     /// SQLITE_AUTH_USER, SQLite's code for a user who lacks authorization. Swift does not import the macros of extended result codes.
     private static let authUser = SQLITE_AUTH | 1 << 8
-    /// SQLITE_CONSTRAINT_DATATYPE.
+    /// The result code SQLITE_CONSTRAINT_DATATYPE.
     private static let constraintDatatype = SQLITE_CONSTRAINT | 12 << 8
 
     private static func code(ofResult result: Int32, _ message: String) -> ErrorCode {

@@ -1,5 +1,6 @@
 import CSQLite
 
+/// Recognises SQLite's error for an index that does not match its table.
 extension StoreError {
     /// SQLITE_CORRUPT_INDEX, a macro that Swift does not see.
     static let corruptIndexCode = SQLITE_CORRUPT | 3 << 8

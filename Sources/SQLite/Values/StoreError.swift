@@ -1,6 +1,6 @@
 import Glibc
 
-/// An error of the store or of its SQLite layer. The cases are frozen; `code` gives a finer classification.
+/// An error of the store or of its SQLite layer. The set of cases is fixed; `code` gives a finer classification.
 public enum StoreError: Error, Hashable, Sendable, CustomStringConvertible {
     /// An error from SQLite: the extended result code, its message, and the statement if there is one.
     case sqlite(code: Int32, message: String, sql: String?)

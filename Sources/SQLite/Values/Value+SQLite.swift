@@ -1,6 +1,7 @@
 import CSQLite
 import PatinaCore
 
+/// Conversions between `Value` and SQLite's C interface.
 extension Value {
     /// Equal in type and bit pattern. `==` treats 0.0 and -0.0 as equal.
     @inlinable package func isIdentical(to other: Value) -> Bool {

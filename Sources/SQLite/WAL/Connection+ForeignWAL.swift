@@ -1,8 +1,9 @@
 import CSQLite
 
+/// Validates the WAL of a database that another program wrote.
 extension Connection {
-    /// Refuses a database whose write-ahead log has another page size. To be called before anything else is read from a file that
-    /// Patina may not have written.
+    /// Refuses a database whose write-ahead log has another page size. Call this before anything else is read from a file that Patina may
+    /// not have written.
     ///
     /// SQLite before 3.54 fills only the start of a page from such a log, and returns whatever was in its memory as the rest
     /// (CVE-2026-119375). The page size is the one that SQLite has settled on, because a first page in the log overrides the file's header.

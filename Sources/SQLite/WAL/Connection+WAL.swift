@@ -1,5 +1,6 @@
 import CSQLite
 
+/// Controls how a connection writes and checkpoints its WAL.
 extension Connection {
     /// The size of the database file in pages, ignoring the WAL; nil if it is unknown.
     package var filePages: UInt32? {

@@ -14,7 +14,7 @@ package struct NormalizedTable {
         var generated: [String] = []
     }
 
-    /// By folded name.
+    /// The columns, by case-folded name.
     package private(set) var columns: [String: Column] = [:]
     /// The constraints of the table and its columns, except those in `Column`.
     private(set) var constraints: [[String]] = []

@@ -61,7 +61,7 @@ package struct ColumnShape: Hashable {
     package var isNotNull: Bool
     /// The text of the DEFAULT clause.
     package var defaultText: String?
-    /// From 1; 0 outside the primary key.
+    /// The position in the primary key, counting from 1; 0 for other columns.
     package var keyPosition: Int64
     package var kind: Kind
 }

@@ -1,7 +1,7 @@
 import PatinaCore
 import PatinaSQLite
 
-/// The text of a declaration that can replace the text of an existing table while its records and indexes stay as they are.
+/// A new CREATE TABLE text that can replace an existing table's in `sqlite_schema` without rewriting its records or indexes.
 ///
 /// SQLite does not check such a replacement, and a wrong one corrupts the table. So only these changes are allowed, and every other
 /// change rebuilds the table:

@@ -70,7 +70,7 @@ struct SchemaStatement {
     }
 
     var kind: Kind
-    /// Without the semicolon.
+    /// The statement's range in the text, without the semicolon.
     var range: Range<Int>
     /// The unquoted name of the table or index; empty if there is none.
     var name: String

@@ -15,7 +15,7 @@ package struct TableSyntax {
         package var keyword: Range<Int>
         /// For a table-level key: the items between its parentheses.
         package var items: [Item] = []
-        /// True when it has an ON CONFLICT clause.
+        /// True when the clause has an ON CONFLICT clause.
         var hasConflictClause = false
     }
 
@@ -31,7 +31,7 @@ package struct TableSyntax {
         /// Nil for constraints of the table.
         package var column: String?
         package var range: Range<Int>
-        /// Of a column: the end of its name and type.
+        /// For a column, the end of its name and type.
         var typeEnd: Int
         package var clauses: [Clause]
         /// The comma that follows.

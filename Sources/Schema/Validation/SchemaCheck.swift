@@ -6,7 +6,7 @@ public struct SchemaCheck: Sendable {
     public struct Table: Hashable, Sendable {
         public var name: String
         public var file: String
-        /// Where it is declared. From 1.
+        /// The line on which the table is declared, counting from 1.
         public var line: Int
         /// The columns of the primary key, in its order. Empty when it has none, which is refused.
         public var key: [String]

@@ -21,7 +21,7 @@ package struct SchemaScript {
         }
     }
 
-    /// In the order of declaration.
+    /// The tables, in the order of their declaration.
     package var tables: [Declaration] = []
     /// Tables that `DROP TABLE IF EXISTS` names and that no file declares.
     package private(set) var droppedTables: [(name: String, file: String, line: Int)] = []

@@ -20,7 +20,7 @@ struct CatalogueState {
         /// Sorted check IDs by service ID. Host-level checks are under the empty ID.
         var checksOfServices: [String: [String]] = [:]
         var member: ServiceNode.MemberFacts?
-        /// Its row in `consul_nodes`.
+        /// The host's row in `consul_nodes`.
         var record: NodeRecord?
         /// The index of the last change to the host or one of its services.
         var index: UInt64 = 0

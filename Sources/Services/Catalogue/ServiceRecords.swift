@@ -98,7 +98,7 @@ public struct MetaEntry: Hashable, Sendable {
 /// A host that services run on: a member of the cluster that advertises this name, a row of `consul_nodes`, or both.
 public struct ServiceNode: Hashable, Sendable {
     public var name: String
-    /// Without a port; empty if unknown.
+    /// The host's address without a port; empty if unknown.
     public var address: String
     public var meta: [MetaEntry]
     public var member: MemberFacts?
@@ -111,7 +111,7 @@ public struct ServiceNode: Hashable, Sendable {
         public var region: String?
         /// Alive or suspected.
         public var isPresent: Bool
-        /// It left the cluster gracefully.
+        /// True if the member left the cluster gracefully.
         public var hasLeft: Bool
         /// The class of its round-trip time, lower being nearer; nil if unknown.
         public var distance: Int64?

@@ -9,7 +9,7 @@ public final class ServiceView: Sendable {
         public let checks: [HealthCheck]
         /// The worst of its checks.
         public let health: ServiceHealth
-        /// Its own address, else that of its host.
+        /// The instance's own address, or else that of its host.
         public let address: ServiceAddress
 
         init(_ service: ServiceInstance, on node: ServiceNode, _ checks: [HealthCheck]) {
@@ -21,7 +21,7 @@ public final class ServiceView: Sendable {
         }
     }
 
-    /// As the first instance spells it.
+    /// The service's name, as its first instance spells it.
     public let name: String
     /// Sorted by host, then by ID.
     public let instances: [Instance]

@@ -75,7 +75,7 @@ struct ProbeRequest {
 
 /// A URL split into the components that an HTTP check needs.
 struct URLParts: Hashable, Sendable {
-    /// In lower case; empty if the URL has none.
+    /// The scheme in lower case; empty if the URL has none.
     var scheme: String
     /// `user:password`, decoded.
     var user: String?

@@ -3,7 +3,7 @@ import PatinaCore
 /// A health check registered on this host, with its run-time state.
 struct RegisteredCheck {
     var definition: CheckDefinition
-    /// Whether its definition is stored with its service or on its own.
+    /// Whether the check's definition is stored with its service or on its own.
     var kind: ServiceJournal.Kind
     /// Runs the probes, or waits for the TTL to expire.
     var task: Task<Void, Never>?

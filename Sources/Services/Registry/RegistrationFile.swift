@@ -11,6 +11,6 @@ package struct RegistrationFile {
 
     package var exists: Bool { Files.exists(path) }
 
-    /// Also false if the file cannot be read.
+    /// Whether the file has any registrations. False if it cannot be read.
     package var hasRegistrations: Bool { (try? ServiceJournal(path: path).load())?.isEmpty == false }
 }

@@ -38,7 +38,7 @@ final class ServiceJournal: Sendable {
     struct Damage: Error { let reason: String }
 
     private struct Contents {
-        /// As JSON.
+        /// The definitions, as JSON.
         var entries: [Key: [UInt8]] = [:]
         /// The current and former names of this host in the tables.
         var hosts: [String] = []

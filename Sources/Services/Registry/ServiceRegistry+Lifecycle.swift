@@ -5,7 +5,7 @@ import PatinaIO
 import PatinaJSON
 import PatinaStore
 
-/// Startup and shutdown.
+/// Starts and shuts down the service registry.
 extension ServiceRegistry {
     /// Restores the stored registrations and starts their checks.
     public func start() async {

@@ -63,7 +63,7 @@ public actor ServiceRegistry {
     var firstCheck: Instant?
     /// False if a stored registration could not be read. A row without a registration may then still be valid.
     var knowsAll = true
-    /// Without their checks.
+    /// The registered services, without their checks.
     var services: [String: ServiceDefinition] = [:]
     var checks: [String: RegisteredCheck] = [:]
     /// Check IDs by service ID. Host-level checks are under the empty ID.

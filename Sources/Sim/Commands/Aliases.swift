@@ -1,4 +1,4 @@
-// Standard terms for released names. The released names remain the stored ones.
+// Aliases in standard terminology for public declarations of this module. The original names are released API, so both stay supported.
 
 extension World {
     /// A fault that a test injected.

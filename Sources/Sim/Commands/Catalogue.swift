@@ -99,7 +99,7 @@ public enum Catalogue {
         return writer.text + "\n"
     }
 
-    /// Without the quotation marks of TOML.
+    /// Removes TOML's quotation marks from a text.
     private static func plain(_ text: String) -> String {
         text.hasPrefix("\"") && text.hasSuffix("\"") && text.utf8.count >= 2 ? String(text.dropFirst().dropLast()) : text
     }

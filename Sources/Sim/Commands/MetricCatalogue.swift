@@ -2,8 +2,8 @@ import PatinaJSON
 import PatinaProtocol
 import PatinaSimMeasures
 
-/// What `patina sim metrics` prints, and the tables of `docs/reference/simulation-metrics.md` and `docs/guides/live-runs.md`, which tests
-/// compare with it.
+/// Generates the output of `patina sim metrics`. Tests compare the tables in `docs/reference/simulation-metrics.md` and
+/// `docs/guides/live-runs.md` with it.
 extension Catalogue {
     /// A Markdown table of the metrics that a check can refer to, in report order.
     public static var metrics: String { table(of: ReportMetrics.all) }

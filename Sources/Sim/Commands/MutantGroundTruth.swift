@@ -2,8 +2,8 @@ import PatinaProtocol
 import PatinaSimEngine
 import PatinaSimScenario
 
-/// Tells whether a mutant changed the behaviour at a given step. This is the ground truth for measuring `patina sim why`, which must not
-/// use it.
+/// Tells whether a mutant (an injected bug) changed the behaviour at a given step. This is the ground truth for measuring `patina sim why`,
+/// which must not use it.
 package struct MutantGroundTruth {
     private let scenario: Scenario
     private let seed: UInt64

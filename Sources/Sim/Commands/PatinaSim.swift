@@ -1,4 +1,4 @@
-// `import PatinaSim` gives the whole simulator.
+// Re-exports the simulator's modules, so that `import PatinaSim` is enough.
 @_exported import PatinaSimDisk
 @_exported import PatinaSimEngine
 @_exported import PatinaSimMeasures

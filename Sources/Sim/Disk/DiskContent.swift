@@ -2,7 +2,7 @@ import PatinaCore
 
 /// The persistent state of a simulated disk: its files, and the deletions that are not yet durable.
 struct DiskContent {
-    /// In the order of creation.
+    /// The files, in order of creation.
     private(set) var files: NamedFiles<StoredFile> = [:]
     private var removed: NamedFiles<StoredFile> = [:]
 

@@ -116,6 +116,6 @@ final class DiskHandle {
         locks = file.locks
     }
 
-    /// False once its process has ended or the power has failed.
+    /// False once the handle's process has ended or the power has failed.
     var isAlive: Bool { process == disk.process && !disk.isDead }
 }

@@ -103,7 +103,7 @@ private func handle(_ file: UnsafeMutablePointer<sqlite3_file>?) -> DiskHandle {
     return Unmanaged<DiskHandle>.fromOpaque(data).takeUnretainedValue()
 }
 
-/// The VFS's file methods.
+/// The I/O methods of the files on a simulated disk.
 private func diskMethods() -> sqlite3_io_methods {
     var methods = sqlite3_io_methods()
     methods.iVersion = 2

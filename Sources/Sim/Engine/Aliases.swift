@@ -1,4 +1,5 @@
-// Standard terms for released names. The cases and their raw values keep the released names.
+// Aliases in standard terminology for public declarations of this module. The original enum cases and their raw values are released API, so
+// they stay as they are.
 
 extension Mutant {
     public static let cloneIgnored = Mutant.twinOverlooked

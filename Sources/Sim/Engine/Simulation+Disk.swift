@@ -49,7 +49,7 @@ extension Simulation {
             guard let disk = host.disk else { continue }
             switch action.fault {
             case .powerLoss, .bitFlip, .wipe, .restoreBackup, .clone: hold(host, by: firing)
-            // These take effect only when the disk is used.
+            // These faults take effect only when the disk is used.
             case .tornWrite, .errors, .full, .slow: host.diskFaults.append(firing)
             }
             if case .tornWrite = action.fault { host.holders.append(firing) }

@@ -2,7 +2,8 @@ import PatinaProtocol
 import PatinaSimScenario
 import PatinaStore
 
-/// The shortcuts that fit ten thousand nodes into one process: light stores, preloaded rows, and a cluster that is already formed.
+/// The shortcuts that fit ten thousand nodes into one process: stores without SQLite (`LightStore`), preloaded rows, and a cluster that is
+/// already formed.
 extension Simulation {
     /// Gives light stores to all but `topology.real_stores` hosts. The hosts are split into equal ranges and one host per range keeps
     /// SQLite. A region's hosts are consecutive, so the real stores are distributed over the regions like all hosts.

@@ -2,7 +2,7 @@ import PatinaProtocol
 import PatinaSimScenario
 import PatinaStore
 
-/// The mutant behaviour that needs the whole simulation, and support for finding the first event that a mutant affected.
+/// The parts of mutants (injected bugs) that need the whole simulation, and support for finding the first event that a mutant affected.
 extension Simulation {
     /// Applies wire translation and the mutant to an event before a node handles it. Returns nil to drop the event.
     func crossing(_ event: Event, into host: Host) -> Event? {

@@ -4,7 +4,7 @@ import PatinaSimMeasures
 import PatinaSimScenario
 import PatinaStore
 
-/// The referee's view of the simulated cluster.
+/// Gives the `Referee`, which evaluates the checks, read access to the simulated cluster.
 extension Simulation: ClusterView {
     package var now: Instant { clock.now }
     package var observed: [Host] { hosts }

@@ -2,6 +2,7 @@ import PatinaProtocol
 import PatinaSimScenario
 import PatinaStore
 
+/// Applies schema changes to simulated hosts, and runs the background work that follows.
 extension Simulation {
     func changeSchema(of host: Host, to change: SchemaChange) {
         host.schemaChange = change

@@ -31,7 +31,7 @@ package struct RunMetrics {
     package var openRows: UInt64 = 0
     /// Times that a node merged a version of a paused table.
     package var mergedWhilePaused: UInt64 = 0
-    /// Snapshot transfers.
+    /// The counts of snapshot transfers, by outcome.
     package var copies = (made: 0, installed: 0, resumed: 0, declined: 0, abandoned: 0)
     /// The sum of all nodes' measurements.
     package private(set) var nodes = NodeCounters()

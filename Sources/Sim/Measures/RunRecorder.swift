@@ -42,7 +42,7 @@ package final class RunRecorder {
     package struct Band: Hashable {
         package let id: String
         package let start: Int64
-        /// Nil while it lasts.
+        /// When the period ended; nil while it lasts.
         package var end: Int64?
     }
 

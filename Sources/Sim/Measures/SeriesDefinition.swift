@@ -11,7 +11,7 @@ package struct SeriesDefinition: Sendable {
         self.values = values
     }
 
-    /// In the order in which `metrics.json` has them.
+    /// All series, in the order of `metrics.json`.
     package static let all: [SeriesDefinition] = latencies + traffic + samples
 
     private static let latencies = [Histogram.Statistic.p50, .p99, .max].map { statistic in

@@ -80,7 +80,7 @@ public struct SimulationReport: Hashable, Sendable {
     public struct FaultOutcome: Hashable, Sendable {
         public var id: String
         public var kind: String
-        /// How often it fired.
+        /// How often the fault fired.
         public var strikes: Int
         /// The affected nodes, or nil if the kind does not select nodes.
         public var nodes: [Int]?

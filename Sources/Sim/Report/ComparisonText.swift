@@ -2,6 +2,7 @@ import PatinaJSON
 import PatinaProtocol
 import PatinaSimMeasures
 
+/// Renders the result of `patina compare`.
 extension Comparison {
     /// One JSON object; `docs/reference/simulation-metrics.md` describes it.
     public var json: String {

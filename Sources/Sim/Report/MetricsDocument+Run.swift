@@ -2,6 +2,7 @@ import PatinaProtocol
 import PatinaSimMeasures
 import PatinaSimScenario
 
+/// Builds `metrics.json` from a run.
 extension MetricsDocument {
     /// The metrics of a run that was recorded.
     package init(report: SimulationReport, scenario: Scenario, metrics: RunMetrics, recorder: RunRecorder, engine: Engine = .sim) {

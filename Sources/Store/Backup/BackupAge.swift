@@ -1,5 +1,6 @@
 import PatinaCore
 
+/// Determines how recent the data in a database or backup is.
 extension Backup {
     /// The timestamp of the newest transaction in a database, in nanoseconds since 1970; nil when it has none.
     ///

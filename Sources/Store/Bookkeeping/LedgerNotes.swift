@@ -1,7 +1,7 @@
 import PatinaCore
 import Synchronization
 
-/// The writer's in-memory knowledge about versions and members, shared with the reading connections.
+/// What the writing connection knows in memory about versions and members, shared with the reading connections.
 final class LedgerNotes: Sendable {
     private struct State {
         /// Complete versions that are not written yet (`PostponedRanges`). They stay here afterwards, because a reader's snapshot may be

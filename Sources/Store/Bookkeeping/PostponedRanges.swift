@@ -2,10 +2,10 @@ import PatinaCore
 
 /// Complete versions that changed nothing, because they lost every conflict, and that are not yet recorded in `__patina_ledger`.
 ///
-/// They are recorded with the next merge that writes anything, or by maintenance. A crash before that is harmless: sync fetches the
-/// versions again, and they lose again.
+/// Such versions are recorded with the next merge that writes anything, or by maintenance. A crash before that is harmless: sync fetches
+/// the versions again, and they lose again.
 struct PostponedRanges {
-    /// In ascending order of site.
+    /// The postponed versions, in ascending order of site.
     private(set) var sites: [(site: Int, versions: IntervalSet)] = []
     /// The number of additions since the ranges were last written.
     private(set) var count = 0

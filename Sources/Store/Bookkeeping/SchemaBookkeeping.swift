@@ -209,6 +209,7 @@ enum SchemaBookkeeping {
     }
 }
 
+/// The kinds of background jobs in `__patina_cleanup`, which `SchemaCleanup` runs.
 enum CleanupKind: Int {
     /// Deletes the rows of a discarded table, and then drops it.
     case emptyTable = 0

@@ -1,6 +1,6 @@
 import PatinaCore
 
-/// A row of `__patina_versions`: the metadata and the key list of a complete version.
+/// A row of `__patina_versions`: the metadata of a complete version, and its key list (the rows that it touched).
 struct StoredVersion {
     let actor: ActorID
     let site: Int

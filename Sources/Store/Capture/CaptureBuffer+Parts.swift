@@ -1,5 +1,6 @@
 import PatinaCore
 
+/// Splits a large transaction into parts, so that it can be turned into a version in bounded memory.
 extension CaptureBuffer {
     /// Splits the events into parts that have no row in common. Each part except the last has at least `size` events.
     func parts(of size: Int) -> [Range<Int>] {

@@ -17,7 +17,7 @@ struct CaptureBuffer {
         case undone(count: Int32)
     }
 
-    /// It is kept small, because a large transaction has very many.
+    /// One change to a row. The type is kept small, because a large transaction has very many.
     struct Event {
         let kind: Kind
         private let tableIndex: Int32

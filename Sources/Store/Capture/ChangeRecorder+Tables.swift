@@ -1,6 +1,7 @@
 import CSQLite
 import PatinaCore
 
+/// Selects the tables whose changes are recorded for subscribers.
 extension ChangeRecorder {
     /// Starts to record the open transaction's changes to the tables that have subscribers now.
     func begin(_ catalog: Catalog, _ connection: Connection, hasNewSchema: Bool, keepsHistory: Bool) throws(StoreError) {

@@ -1,7 +1,7 @@
 import PatinaCore
 
-/// Prefetches the clocks for the next few events of a transaction with one statement, because starting a statement costs SQLite more than
-/// reading a small row. Clocks that are in the overlay are left to `ClockTables.read`.
+/// Prefetches the clocks for the next few row changes (events) of a local transaction with one statement, because starting a statement
+/// costs SQLite more than reading a small row. Clocks that are in the `ClockOverlay` are left to `ClockTables.read`.
 ///
 /// No clock is written before all events are applied, so an early read returns the same as a late one.
 struct ClockPrefetcher {

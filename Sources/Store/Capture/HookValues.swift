@@ -53,8 +53,9 @@ struct HookValues {
     }
 }
 
-/// A short record is one that was stored before a column was added. The table shows the column's default for it, but the hook shows NULL.
-/// Short records reach the hook as old rows, and as new rows when `INSERT INTO a SELECT * FROM b` copies records unchanged.
+/// Handles short records. A short record is one that was stored before a column was added. The table shows the column's default for it, but
+/// the hook shows NULL. Short records reach the hook as old rows, and as new rows when `INSERT INTO a SELECT * FROM b` copies records
+/// unchanged.
 extension HookValues {
     /// SQLite returns this one object wherever there is no value, and never for a stored NULL. `SQLiteProbe` verifies that.
     nonisolated(unsafe) static let missingValue: OpaquePointer? = sqlite3_column_value(nil, 0)

@@ -10,7 +10,7 @@ enum SavepointModule {
 
     private typealias Handle = UnsafeMutablePointer<sqlite3_vtab>?
 
-    /// Made once, because SQLite keeps a pointer to it.
+    /// It is created once, because SQLite keeps a pointer to it.
     nonisolated(unsafe) private static let module: UnsafeMutablePointer<sqlite3_module> = {
         let module = UnsafeMutablePointer<sqlite3_module>.allocate(capacity: 1)
         module.initialize(to: sqlite3_module())

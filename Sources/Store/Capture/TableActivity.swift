@@ -31,7 +31,7 @@ package final class TableActivity: Sendable {
         package var name: String { description.name }
     }
 
-    /// In the order of the catalog.
+    /// The statistics of each table, in the order of the catalog.
     let entries = Mutex<[Entry]>([])
 
     /// - Parameter now: nanoseconds since 1970. Timestamps in the future are clamped to it, so that they do not hide later writers.

@@ -1,6 +1,7 @@
 import PatinaCore
 
-/// Reduces a transaction's events to their net effect. It replays them in order, cell by cell, as cr-sqlite's triggers would.
+/// Reduces the row changes (events) in a transaction's `CaptureBuffer` to their net effect. It replays them in order, cell by cell, as
+/// cr-sqlite's triggers would.
 struct TransactionFolder {
     private let buffer: CaptureBuffer
     private let events: Range<Int>

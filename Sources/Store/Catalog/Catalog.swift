@@ -2,7 +2,7 @@ import PatinaCore
 
 /// The replicated tables of a database, as one connection uses them. It is reloaded whenever the schema changes.
 final class Catalog {
-    /// In ascending order of name.
+    /// The replicated tables, in ascending order of name.
     let tables: [Table]
     private let indexes: NameIndex
     private let indexesByID: [Int64: Int]

@@ -1,3 +1,4 @@
+/// Direct edits of `sqlite_schema`.
 extension Connection {
     /// Runs statements that write `sqlite_schema` directly, inside the open transaction, and makes every connection reload the schema.
     func editSchema(_ body: () throws(StoreError) -> Void) throws(StoreError) {

@@ -32,9 +32,9 @@ struct HookNumbering {
 /// How the preupdate hook numbers the columns of a table with virtual generated columns. SQLite versions differ in this.
 struct HookBehaviour: Hashable {
     enum Numbering: Hashable {
-        /// By position in CREATE TABLE.
+        /// Columns are numbered by their position in CREATE TABLE.
         case declared
-        /// By position among the stored columns.
+        /// Columns are numbered by their position among the stored columns.
         case stored
     }
 

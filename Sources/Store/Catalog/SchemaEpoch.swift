@@ -6,6 +6,6 @@ final class SchemaEpoch: Sendable {
 
     var current: Int { count.load(ordering: .acquiring) }
 
-    /// To be called after the commit.
+    /// Records a schema change. Call this after the commit.
     func advance() { count.add(1, ordering: .releasing) }
 }

@@ -32,7 +32,7 @@ struct HookIndexes: Hashable {
     var isHidden: Bool { old == Self.hiddenIndex }
 }
 
-/// The properties of a column that capture needs. It is small and flat, because it is read for every value of every row.
+/// The properties of a column that change capture needs. It is small and flat, because it is read for every value of every row.
 struct CaptureColumn {
     let hook: HookIndexes
     let affinity: Affinity
@@ -65,7 +65,7 @@ struct Column {
 /// A replicated table on one connection: its description, its runtime flags and its compiled statements.
 final class Table {
     let description: TableDescription
-    /// Its index in `Catalog.tables`; negative for one that is not among them.
+    /// The table's index in `Catalog.tables`; negative if it is not among them.
     @exclusivity(unchecked) var place = -1
     /// False as long as no row of this table was ever deleted: an insert then need not look for a tombstone.
     var mayHaveTombstones: Bool

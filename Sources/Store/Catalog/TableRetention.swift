@@ -3,7 +3,7 @@ import PatinaCore
 /// The tombstone retention that applies to one table.
 struct TableRetention {
     let duration: Duration
-    /// It comes from a `TombstoneRule` rather than from the setting for all tables.
+    /// True if the retention comes from a `TombstoneRule` rather than from the setting for all tables.
     var isByRule = false
     var filter: TombstoneFilter?
 }

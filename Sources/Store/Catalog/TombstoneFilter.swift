@@ -18,7 +18,7 @@ final class TombstoneFilter {
 
     /// The most SQLite VM instructions that the condition may use for one key, since it blocks the writer.
     static let instructionLimit: Int32 = 100_000
-    /// Non-deterministic functions.
+    /// The names of the non-deterministic functions.
     private static let changing: Set<String> = [
         "date", "time", "datetime", "julianday", "strftime", "unixepoch", "timediff", "current_date", "current_time", "current_timestamp",
         "random", "randomblob", "changes", "total_changes", "last_insert_rowid", "sqlite_version", "sqlite_source_id",

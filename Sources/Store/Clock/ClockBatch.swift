@@ -33,7 +33,7 @@ struct ClockBatch {
         try put(table, rowid: rowid, key: key, record: record, isNew: isNew)
     }
 
-    /// As `ClockTables.put`.
+    /// Like `ClockTables.put`, but the write may be batched.
     mutating func put(
         _ table: Table, rowid: Int64, key: UnsafeRawBufferPointer, record: UnsafeRawBufferPointer, isNew: Bool
     ) throws(StoreError) {

@@ -35,7 +35,8 @@ final class ClockOverlay {
         case record(Range<Int>)
     }
 
-    // These are read for every row, only by the store's thread and never during a mutation. Exclusivity checks would double the cost.
+    // The next properties are read for every row, only by the store's thread and never during a mutation. Exclusivity checks would double
+    // the cost.
     @exclusivity(unchecked) private(set) var entries: [Entry] = []
     @exclusivity(unchecked) private(set) var bytes: [UInt8] = []
     @exclusivity(unchecked) private var index = RowIndex()

@@ -154,7 +154,7 @@ enum ClockRecord {
 struct DecodedClock<Cell> {
     var causalLength: UInt64
     var sentinel: SentinelClock?
-    /// In ascending order of column.
+    /// The cells, in ascending order of column.
     var cells: [Cell] = []
     /// The low bits of the hash of the row's key; nil for tables whose records have none.
     let hash: UInt32?
@@ -351,7 +351,7 @@ struct RecordWriter {
         append(sequence)
     }
 
-    /// As `CellRun.append`.
+    /// Appends cells in the encoding of `CellRun.append`.
     mutating func appendRun(_ cells: UnsafeBufferPointer<CellNumbers>) {
         var (columnsFollow, versionsEqual, sequencesFollow) = (true, true, true)
         for index in 1..<max(cells.count, 1) {

@@ -1,6 +1,7 @@
 import CSQLite
 import PatinaCore
 
+/// Flushes the in-memory `ClockOverlay` to the clock tables.
 extension ClockTables {
     /// Flushes the whole overlay to the clock tables, in page order, inside the open transaction. That costs about one table write per
     /// changed row, however often the row changed.

@@ -1,5 +1,6 @@
 import PatinaCore
 
+/// Looks up tombstones that were imported from cr-sqlite with only a hash of their key (`HashedKey`).
 extension ClockTables {
     /// The last deletion of a missing row, whether it is stored under the key or under a `HashedKey`.
     @inline(__always)

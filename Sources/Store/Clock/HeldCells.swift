@@ -1,6 +1,6 @@
 import PatinaCore
 
-/// The original value of a cell that the local column rejects or converts.
+/// A held value: the original value of a replicated cell that the local column rejects or converts.
 struct HeldCell {
     /// The column's number in its table.
     let column: Int

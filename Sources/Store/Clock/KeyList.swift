@@ -115,6 +115,7 @@ enum ListedRow: Hashable {
     case deleted([UInt8])
 }
 
+/// Decodes a key list, the stored list of the rows that a version touched. `KeyListBuilder` describes the format.
 enum KeyList {
     /// The ids of the tables that a list names.
     static func tables(_ bytes: [UInt8], in catalog: Catalog) throws(MalformedInput) -> [Int64] {

@@ -1,6 +1,7 @@
 import PatinaCore
 
-/// Writes a version's key list while its rows are processed in sequence order. It switches to `KeyPages` once the list is too long.
+/// Writes a version's key list (the rows that it touched) while its rows are processed in sequence order. It switches to `KeyPages` once
+/// the list is too long.
 struct KeyPageWriter {
     private let connection: Connection
     private let id: Int64

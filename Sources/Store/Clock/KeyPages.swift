@@ -1,6 +1,7 @@
 import PatinaCore
 
-/// Stores the key list of a large version in pages, so that serving a part of the version costs only as much as that part.
+/// Stores the key list of a large version (the rows that it touched) in pages, so that serving a part of the version costs only as much as
+/// that part.
 ///
 /// A page lists the rows with sequence numbers from its `first` up to the next page's. A row whose writes are interleaved with others
 /// appears in several pages. Instead of a list, the version's row then has a *head*: a zero byte, followed by the ids of the listed tables.

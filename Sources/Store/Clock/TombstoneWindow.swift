@@ -5,7 +5,7 @@ import PatinaCore
 /// Half of the retention is the *reach*: the longest allowed delay of a change or a deletion. All nodes need the same retention.
 /// `docs/internals/tombstones.md` explains why the rules converge.
 struct TombstoneWindow {
-    /// Nanoseconds.
+    /// The retention, in nanoseconds.
     let retention: Int64
     /// The time now, in nanoseconds since 1970.
     let wall: Int64

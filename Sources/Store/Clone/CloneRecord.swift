@@ -2,7 +2,8 @@ import CSQLite
 import Glibc
 import PatinaCore
 
-/// The stored state of clone resolution: its keys in `__patina_meta`, and how a database recognises that it is a copy.
+/// The stored state of clone resolution, which separates two databases that share an actor ID after one was copied: its keys in
+/// `__patina_meta`, and how a database recognises that it is a copy.
 enum CloneRecord {
     /// While this key exists, the next opening assigns a new identity.
     static let floorKey = "twin_floor"

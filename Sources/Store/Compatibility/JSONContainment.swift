@@ -1,5 +1,6 @@
 import PatinaJSON
 
+/// Tests whether one JSON document contains another.
 extension CountedJSON {
     /// Upper estimate of the bytes that an entry of a dictionary takes, beside those of its key.
     private static let entryBytes = 96

@@ -32,7 +32,7 @@ enum VirtualTableModule {
         private let rows: any VirtualTableCursor
         private(set) var row: [Value]?
         private(set) var number: Int64 = 0
-        /// For the values of the search terms.
+        /// The memory for the values of the search terms.
         private var memory = QueryMemory.Lease()
 
         init(_ rows: any VirtualTableCursor) { self.rows = rows }
@@ -67,7 +67,7 @@ enum VirtualTableModule {
 
     // MARK: Callbacks
 
-    /// Made once, because SQLite keeps a pointer to it.
+    /// It is created once, because SQLite keeps a pointer to it.
     nonisolated(unsafe) private static let module: UnsafeMutablePointer<sqlite3_module> = {
         let module = UnsafeMutablePointer<sqlite3_module>.allocate(capacity: 1)
         module.initialize(to: sqlite3_module())

@@ -44,10 +44,10 @@ struct StoredIndex {
     /// The statement that creates it. For a constraint, this creates an equivalent index whose name lacks `sqlite_`.
     var definition: String
     var origin = IndexShape.Origin.created
-    /// Its entries depend on SQL expressions.
+    /// True if the index's entries depend on SQL expressions.
     var isDerived = true
 
-    /// Its name after `Connection.convertUniqueConstraints`.
+    /// The index's name after `Connection.convertUniqueConstraints`.
     var convertedName: String { origin == .created ? name : String(name.dropFirst("sqlite_".count)) }
 
     /// All indexes that have a b-tree of their own, in order of name.

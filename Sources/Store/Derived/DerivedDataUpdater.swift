@@ -98,7 +98,7 @@ final class DerivedDataUpdater {
 
     // MARK: Corrupt indexes
 
-    /// Rebuilds all indexes, because SQLite does not say which one is corrupt. To be called outside of a transaction.
+    /// Rebuilds all indexes, because SQLite does not say which one is corrupt. Call this outside of a transaction.
     func repairIndexes(_ owner: some TransactionOwner) throws(StoreError) {
         let now = replica.options.wallClock()
         if !(0..<DerivedState.repairPeriod).contains(now &- state.repairs.since) { state.repairs = (now, 0) }

@@ -2,7 +2,8 @@ import CSQLite
 import Glibc
 import PatinaCore
 
-/// Records in `__patina_meta` which code computed the database's derived data. Without a stamp, that data is rebuilt.
+/// Records in `__patina_meta` which code computed the database's `DerivedData`, such as expression indexes. Without a stamp, that data is
+/// rebuilt.
 ///
 /// Even deterministic functions differ between SQLite versions (sqlite.org/staleexpridx.html). The stamp also names the last opening:
 /// earlier Patina builds ignore it, and may have run the database with any SQLite since.

@@ -9,7 +9,7 @@ struct MisreadDefault {
     /// An SQL condition for the rows that show the misread value. Nil when only other SQLite versions misread it.
     let condition: String?
 
-    /// Those of all replicated tables. Reads no rows.
+    /// The misread defaults of all replicated tables. Reads no rows.
     static func all(_ connection: Connection) throws(StoreError) -> [MisreadDefault] {
         let names = try connection.prepareUncached("SELECT name FROM __patina_tables WHERE name IS NOT NULL ORDER BY name")
         let (listing, defaults) = (try SchemaListing(connection), DefaultValues())

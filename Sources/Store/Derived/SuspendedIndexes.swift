@@ -8,7 +8,7 @@ struct SuspendedIndexes {
 
     let connection: Connection
 
-    /// In order of name.
+    /// All suspended indexes, in order of name.
     func all() throws(StoreError) -> [StoredIndex] {
         let rows = try connection.prepareUncached("SELECT key, value FROM __patina_meta WHERE key GLOB '\(Self.prefix) *' ORDER BY key")
         var indexes: [StoredIndex] = []

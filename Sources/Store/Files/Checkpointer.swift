@@ -88,7 +88,7 @@ public final class Checkpointer {
     /// A number that changes whenever the WAL is reset.
     package var log: UInt64 { isClosed ? 0 : WALIndex(pin)?.salts ?? 0 }
 
-    /// So few pages are not worth a pass beside the writer.
+    /// Up to this many pages are not worth a checkpoint pass that runs concurrently with the writer.
     private static let fewPages = 16
 
     private func pass() throws(StoreError) -> Outcome {

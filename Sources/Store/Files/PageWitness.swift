@@ -20,7 +20,7 @@ struct PageWitness: Hashable {
     private(set) var salts: UInt64
     /// How many of its frames were checkpointed at that time: all of them, or none after a reset.
     private(set) var frames: UInt32
-    /// At least one.
+    /// The sampled pages. There is at least one.
     private(set) var pages: [Witnessed]
 
     static let pageLimit = 32

@@ -52,7 +52,7 @@ final class ReservationFile {
         let size = Int(vfs.pointee.szOsFile)
         file = .allocate(byteCount: size, alignment: 16)
         file.initializeMemory(as: UInt8.self, repeating: 0, count: size)
-        // It is opened as a super-journal, which needs no locks and whose first sync also syncs the directory.
+        // The file is opened as a super-journal, which needs no locks and whose first sync also syncs the directory.
         let access = readOnly ? SQLITE_OPEN_READONLY : SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE
         let flags = access | SQLITE_OPEN_SUPER_JOURNAL
         let code = vfs.pointee.xOpen(vfs, path, handle, flags, nil)

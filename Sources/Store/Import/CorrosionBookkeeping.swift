@@ -5,7 +5,7 @@ struct CorrosionBookkeeping {
     /// The highest plausible version. A higher one would leave its actor too few version numbers.
     static let lastVersion = Bookkeeping.lastVersion / 4
 
-    /// By site. The first is this node.
+    /// The actors, by site number. The first is this node.
     private(set) var actors: [ActorID] = []
     /// The site for each of cr-sqlite's ordinals.
     private(set) var sites: [Int64: Int] = [:]

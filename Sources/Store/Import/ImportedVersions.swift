@@ -12,9 +12,9 @@ struct ImportedVersions {
 
     private let replica: ReplicaState
     private let note: PreparedStatement
-    /// For versions whose time is not known.
+    /// The timestamp for versions whose time is not known.
     private let now: HybridTimestamp
-    /// By site.
+    /// The complete versions, by site number.
     private(set) var complete: [IntervalSet]
     /// The new version that is being filled.
     private var reissue: Listing?

@@ -1,7 +1,8 @@
 import CSQLite
 import PatinaCore
 
-/// Deletes the key lists of versions that later versions have completely overwritten. Such a version is served as empty from then on.
+/// Deletes the key lists (the lists of touched rows) of versions that later versions have completely overwritten. Such a version is served
+/// as empty from then on.
 ///
 /// The position of a pass is kept in memory only, so an interrupted pass starts over.
 struct KeyListCollector {

@@ -1,5 +1,6 @@
 import PatinaCore
 
+/// Merges large versions chunk by chunk, in bounded memory.
 extension ApplyBatch {
     /// A version with fewer chunks is assembled in memory, which is simpler and reads each chunk only once.
     static let separatePieces = 12

@@ -1,5 +1,6 @@
 import PatinaCore
 
+/// Buffers chunks that lack cells because their sender had dropped a column or table.
 extension ApplyBatch {
     /// What to store for a chunk that accounts for only a part of its range. Each range has one stored chunk, so if a peer that dropped
     /// other columns has sent one already, their cells are combined.

@@ -1,5 +1,6 @@
 import CSQLite
 
+/// Compiles the statements of merges, which ignore CHECK constraints.
 extension Connection {
     /// Compiles a statement that ignores CHECK constraints. They apply to local writes, but not to merged ones.
     ///

@@ -1,6 +1,7 @@
 import PatinaCore
 
-/// Applies held values and rows again when their table may accept them: after a table rebuild, and in background passes.
+/// Retries held values and rows, the replicated writes that the local table rejected, when the table may accept them: after a table
+/// rebuild, and in background passes.
 struct HeldValueRetrier {
     let replica: ReplicaState
 

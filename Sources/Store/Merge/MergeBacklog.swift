@@ -9,7 +9,7 @@ final class MergeBacklog {
     let replica: ReplicaState
     /// The totals of the deferred versions, equal to what is on disk.
     var deferred = DeferredTotals()
-    /// Why they are deferred, as far as they were examined since the start or the last schema change.
+    /// Why the versions are deferred, as far as they were examined since the start or the last schema change.
     var deferralReasons = DeferralReasons()
     /// The size of all stored chunks.
     var buffered = BufferedBytes()

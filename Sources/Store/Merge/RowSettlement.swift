@@ -1,7 +1,7 @@
 import CSQLite
 import PatinaCore
 
-/// Applies as many of a row's replicated values as its table accepts, and holds the rest.
+/// Applies as many of a row's replicated values as its table accepts, and stores the rest beside the table (`HeldCells`).
 ///
 /// The result depends only on the values and the schema, not on the row's previous content or the order of arrival. If the table accepts
 /// all values together, they are applied. Otherwise the row starts from its defaults, and columns are applied one by one, in order, until

@@ -4,8 +4,8 @@ import PatinaCore
 /// length, and no column version is equal. Other rows go to the `RowMerger`, with the same result.
 ///
 /// One statement finds several rows with their clocks, and the new clocks are written in batches, so a winning row costs one statement
-/// instead of four. Keys are distinct, so no pending clock is read. It is not used with foreign triggers, which may reassign rowids, or
-/// with foreign statistics, which could turn the joins into scans.
+/// instead of four. Keys are distinct, so no pending clock is read. It is not used with triggers that are not Patina's, which may reassign
+/// rowids, or with planner statistics that are not Patina's, which could turn the joins into scans.
 struct UpdateMerger: ~Copyable {
     private let updated: UpdatedRows
     private let table: Table

@@ -35,7 +35,7 @@ struct RowRenumbering {
         let (rowid, hash) = (rows.integer(0), self.hash(rows, table))
         rows.reset()
         guard let clock = try clocks.readUnchecked(table, rowid: rowid, [], 0..<0) else {
-            // Its record may have a rowid beyond the last row. A row without any record was written by another program.
+            // The row's clock record may have a rowid beyond the last row. A row without any record was written by another program.
             let newest = try table.statements(.newestClock)
             defer { newest.reset() }
             return try newest.step() && newest.integer(0) > rowid

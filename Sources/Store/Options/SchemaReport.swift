@@ -9,7 +9,7 @@ public struct SchemaReport: Hashable, Sendable {
     public var adoption: AdoptedRows?
     /// Messages for the operator.
     public var notes: [String] = []
-    /// As `table.column`.
+    /// The added columns, each as `table.column`.
     public var addedColumns: [String] = []
     /// As `table.column`. Stored values are lost only if destructive changes were allowed.
     public var droppedColumns: [String] = []

@@ -3,7 +3,7 @@ import PatinaCore
 
 /// How durable an acknowledged transaction is.
 public enum Synchronous: String, Hashable, Sendable, CaseIterable {
-    /// It survives a crash of the process. A power loss may undo the newest transactions.
+    /// A commit survives a crash of the process. A power loss may undo the newest transactions.
     case normal
     /// Survives a power loss.
     case full

@@ -13,7 +13,7 @@ struct StoreScale {
     let busyMilliseconds: CInt
     /// The WAL size at which a commit checkpoints when there is no `Checkpointer`. Simulations use a small one, so that they exercise this.
     let checkpointPages: Int
-    /// As `StoreOptions.unfoldedClocks`.
+    /// The value of `StoreOptions.unfoldedClocks`.
     let unfoldedClocks: Int
     /// Whether connections use SQLite's lookaside allocator.
     let hasLookaside: Bool

@@ -11,7 +11,7 @@ public final class StoreTemplate: Sendable {
     /// The initial content of `SharedPages`: generation 1, with the offsets at which to insert the actor. It lacks the view
     /// `__patina_unapplied`, which is a fifth of the schema that SQLite parses for each copy.
     let opened: (bytes: [UInt8], actorPlaces: [Int])
-    /// In ascending order of name.
+    /// The tables, in ascending order of name.
     let tables: [TableDescription]
     let keyings: [Int64: Keying]
     /// SQLite's own counter of schema changes in the image.

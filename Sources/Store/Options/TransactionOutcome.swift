@@ -1,6 +1,6 @@
 import PatinaCore
 
-// Programs that use the store as a library pass statements to it.
+// Re-exports `Statement`, because programs that use the store as a library pass statements to it.
 @_exported import struct PatinaCore.Statement
 
 /// The result of one statement of a transaction.

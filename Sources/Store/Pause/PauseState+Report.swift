@@ -1,5 +1,6 @@
 import PatinaCore
 
+/// Reports the replication state of tables to operators.
 extension PauseState {
     /// See `Store.tableReplication`.
     mutating func tableReplication(_ catalog: Catalog, _ connection: Connection) throws(StoreError) -> (

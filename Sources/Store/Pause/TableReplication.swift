@@ -2,7 +2,7 @@ import Glibc
 
 /// An active pause of a table: when and where it was requested.
 package struct TablePause: Hashable, Sendable {
-    /// In lower case.
+    /// The table's name in lower case.
     package var table: String
     /// Milliseconds since 1970, by the clock of `host`.
     package var since: Int64

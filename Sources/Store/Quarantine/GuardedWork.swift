@@ -22,7 +22,7 @@ package struct GuardedWork: Hashable, Sendable {
         package let rawValue: UInt8
         package init(rawValue: UInt8) { self.rawValue = rawValue }
 
-        /// It ran alone, because work of its kind had crashed before.
+        /// The work ran alone, because work of its kind had crashed before.
         package static let isolated = Flags(rawValue: 1)
         /// The note is that of another thread, which may have run a query for this work.
         package static let indirect = Flags(rawValue: 2)

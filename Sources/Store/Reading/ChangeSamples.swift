@@ -1,5 +1,6 @@
 import PatinaCore
 
+/// Reads sample chunks from a database, for training a compression dictionary.
 extension DatabaseLook {
     /// The most bytes of chunks that are in memory at a time.
     private static let sampleBytes = 1 << 20

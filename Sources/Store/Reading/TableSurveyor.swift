@@ -17,9 +17,9 @@ package final class TableSurveyor {
     /// A B-tree: a table, an index, or a table's clocks or tombstones.
     package struct Tree: Sendable {
         fileprivate let name: String
-        /// It has an entry for each row of the table.
+        /// True if the B-tree has an entry for each row of the table.
         fileprivate let followsRows: Bool
-        /// Its interior pages hold entries too.
+        /// True for an index B-tree, whose interior pages hold entries too.
         fileprivate let isIndex: Bool
     }
 

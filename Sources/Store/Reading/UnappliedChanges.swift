@@ -15,14 +15,14 @@ public struct UnappliedChange: Hashable, Sendable {
     /// The actor and version of the change.
     public var actor: ActorID
     public var version: UInt64
-    /// Its approximate stored size.
+    /// The change's approximate stored size.
     public var bytes: Int
 }
 
 /// A row that fails a CHECK constraint of its table, which is possible after a merge.
 public struct CheckViolation: Hashable, Sendable {
     public var table: String
-    /// As in `UnappliedChange`.
+    /// The row's key, formatted as in `UnappliedChange`.
     public var key: String
     /// SQLite's message, with the name or the text of the constraint.
     public var reason: String

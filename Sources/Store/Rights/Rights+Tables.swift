@@ -48,7 +48,7 @@ extension Rights {
     }
 }
 
-// Names are compared by bytes: Swift treats canonically equivalent strings as equal, but for SQLite they are different tables.
+// Table names are compared by bytes: Swift treats canonically equivalent strings as equal, but for SQLite they are different tables.
 extension Rights.Tables {
     fileprivate func lists(_ table: String) -> Bool {
         guard case .named(let names) = self else { return true }

@@ -3,7 +3,7 @@ package struct Rights: Hashable, Sendable {
     /// A set of tables and views. Names are compared as in SQLite, ignoring the case of ASCII letters.
     package enum Tables: Hashable, Sendable {
         case all
-        /// In lower case and ascending order.
+        /// The named tables, in lower case and ascending order.
         case named([String])
     }
 

@@ -1,4 +1,4 @@
-/// The cache of visible schemas of one connection, bounded by memory. Tokens that see the same tables share an entry.
+/// The cache of `VisibleSchema`s of one connection, bounded by memory. Tokens that see the same tables share an entry.
 struct VisibleSchemas {
     private let purpose: VisibleSchema.Purpose
     /// The entry in use is kept even if it is larger than this.
@@ -28,7 +28,7 @@ struct VisibleSchemas {
             schema = known[known.count - 1]
             schema.adopt(rights)
         } else {
-            // It belongs to the connection, so it is not charged to the current statement.
+            // The schema belongs to the connection, so it is not charged to the current statement.
             schema = try QueryMemory.uncharged {
                 Result { () throws(StoreError) in try VisibleSchema(rights, for: purpose, of: real) }
             }.get()

@@ -1,13 +1,13 @@
 /// The tables and triggers that Corrosion and cr-sqlite leave in a database. The triggers call functions that only cr-sqlite defines.
 enum CorrosionTables {
-    /// Selects them in `sqlite_schema`.
+    /// The SQL condition that selects Corrosion's tables and triggers in `sqlite_schema`.
     static let condition = """
         instr(name, '__crsql_') > 0 OR substr(name, 1, 6) = 'crsql_' OR substr(name, 1, 7) = '__corro'
             OR (type = 'index' AND instr(tbl_name, '__crsql_') > 0)
         """
 
-    /// Removes them inside the open transaction, and leaves the application's tables unchanged. Returns a message for the operator, or nil
-    /// when there were none.
+    /// Removes Corrosion's tables and triggers inside the open transaction, and leaves the application's tables unchanged. Returns a
+    /// message for the operator, or nil when there were none.
     ///
     /// This is for a database that `CorrosionImport` did not convert: an older release opened it, or some of cr-sqlite's tables are
     /// missing.

@@ -6,7 +6,7 @@ struct RowMove {
         var target: String
         /// The SQL expression that selects it from the old table.
         var source: String
-        /// Its default value; nil for a column that is never replaced by its default.
+        /// The column's default value; nil for a column that is never replaced by its default.
         var standard: String?
     }
 

@@ -5,7 +5,7 @@ extension SchemaEditor {
     private struct LostTable {
         var id: Int64
         var name: String
-        /// Its current name; nil when it was dropped.
+        /// The table's current name; nil when it was dropped.
         var present: String?
     }
 

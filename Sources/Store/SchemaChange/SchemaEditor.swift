@@ -17,9 +17,9 @@ struct SchemaEditor {
         let id = try tableID(name)
         for part in [name, Table.clockTable(of: name), Table.tombstoneTable(of: name)] { try dropGuards(part) }
         for part in [name, Table.clockTable(of: name), Table.tombstoneTable(of: name)] { _ = try discard(part) }
-        // Its id stays registered, so that key lists can still be decoded.
+        // The table's id stays registered, so that key lists can still be decoded.
         try connection.execute("UPDATE __patina_tables SET name = NULL WHERE id = \(id)")
-        // Its held rows must not be merged into a later table of the same name.
+        // The table's held rows must not be merged into a later table of the same name.
         try connection.execute(
             "DELETE FROM __patina_held_rows WHERE table_name = \(Value.text(Array(name.utf8)).literal) COLLATE NOCASE")
         try noteDropped(DroppedName(table: name), table: id)
@@ -44,7 +44,7 @@ struct SchemaEditor {
     func discard(_ name: String) throws(StoreError) -> String {
         if let shape = try connection.shape(of: name) {
             for index in shape.createdIndexes { try connection.execute("DROP INDEX \(quoted(index.name))") }
-            // They would fire when the table is emptied.
+            // The triggers would fire when the table is emptied.
             for trigger in shape.triggers { try connection.execute("DROP TRIGGER \(quoted(trigger))") }
             // A CHECK may name its table, and the legacy rename does not rewrite it.
             var editor = TableEditor(Array(shape.sql.utf8))

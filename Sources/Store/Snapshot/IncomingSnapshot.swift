@@ -16,7 +16,7 @@ final class IncomingSnapshot {
     private var blocks = SnapshotSpool.Decoder()
     /// Buffered row blocks of one table, identified by its position in the manifest. They stay below `StoreScale.snapshotStepBytes`.
     private var waiting: (table: Int, blocks: [[UInt8]], bytes: Int) = (0, [], 0)
-    /// By position in the manifest.
+    /// The staging tables, by position in the manifest.
     private var stages = SortedDictionary<Int, StagedTable>()
     /// The last table for which staging failed.
     private var unstaged: Int?

@@ -23,7 +23,7 @@ package final class SnapshotExporter {
 
     deinit { endMaking() }
 
-    /// It holds no snapshot, so it can be discarded.
+    /// True if the exporter holds no snapshot, so that it can be discarded.
     package var isIdle: Bool { spool == nil }
 
     /// Never fails: whether the storage is broken is for the writer to find out.

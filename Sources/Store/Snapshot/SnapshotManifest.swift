@@ -8,7 +8,7 @@ struct SnapshotManifest {
         var name: String
         /// The column names by their numbers in clock records, empty for a dropped column. Rows have their values in this order.
         var columns: [String]
-        /// As `CollectedTombstones`.
+        /// The summary of the collected tombstones, as in `CollectedTombstones`.
         var collected: (length: UInt64, newest: Int64)
     }
 
@@ -16,7 +16,7 @@ struct SnapshotManifest {
     static let format: UInt64 = 1
 
     var shape: UInt64
-    /// By the sender's site numbers.
+    /// The actors and their complete versions, by the sender's site numbers.
     var sites: [(actor: ActorID, complete: IntervalSet)] = []
     var tables: [TableHead] = []
 

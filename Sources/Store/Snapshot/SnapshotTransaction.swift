@@ -92,7 +92,7 @@ struct SnapshotTransaction {
                     "this node has more than \(replica.options.limits.heldBytes) bytes of versions that the snapshot lacks")
             }
         }
-        // They are served newest first, but with tombstone collection an update that precedes its row's insertion is refused.
+        // Chunks are served newest first, but with tombstone collection an update that precedes its row's insertion is refused.
         chunks.sort { (one: Chunk, other: Chunk) -> Bool in
             if one.timestamp != other.timestamp { return one.timestamp < other.timestamp }
             if one.id.actor != other.id.actor { return one.id.actor < other.id.actor }

@@ -76,7 +76,7 @@ struct StagedTable {
         }
     }
 
-    /// To be called by each transaction that writes to it.
+    /// Counts a write to the staging table. Each transaction that writes to it must call this.
     mutating func countStep(_ connection: Connection) throws(StoreError) {
         steps += 1
         try connection.execute("UPDATE __patina_cleanup SET cursor = \(steps) WHERE name = \(quotedText(description.name))")

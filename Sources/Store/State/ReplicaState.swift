@@ -80,7 +80,7 @@ final class ReplicaState {
         if pauses.isPausing { markPausedTables() }
         try ExactValues.watch(catalog.tables, connection, isFresh: false)
         try settleTriggers()
-        // It advances now in case the pages were replaced under the readers, and again after the commit.
+        // The epoch advances now in case the pages were replaced under the readers, and again after the commit.
         schemaEpoch.advance()
         hasNewSchema = true
         context.recorder?.isReshaped = true

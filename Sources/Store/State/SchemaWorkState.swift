@@ -13,7 +13,7 @@ struct DeferredPosition: Hashable {
 
 /// The background schema work that is due (`Store.upkeep`). After opening a database, all kinds are assumed to be due.
 struct SchemaWorkState {
-    /// In the order in which they are done.
+    /// The kinds of work, in the order in which they are done.
     enum Work: CaseIterable { case waiting, held, cleanup }
 
     /// The kind of work to try first. After a failed step the others get their turn, since they may free space on a full disk.

@@ -1,7 +1,7 @@
 import PatinaCore
 
-/// Remembers which buffered chunks fit the schema and have their rows in order, so that they can be merged one by one. Each is checked on
-/// arrival, because the final merge blocks all writes and should not read every chunk twice.
+/// Remembers which buffered chunks of a large version fit the schema and have their rows in order, so that they can be merged one by one.
+/// Each is checked on arrival, because the final merge blocks all writes and should not read every chunk twice.
 struct SeparatePieces {
     /// The most versions that are remembered. The chunks of others are checked again.
     private static let limit = 64

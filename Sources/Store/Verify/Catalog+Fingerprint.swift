@@ -1,6 +1,7 @@
 import CSQLite
 import PatinaCore
 
+/// Computes a digest of the replicated rows, for comparing databases.
 extension Catalog {
     /// See `Store.contentFingerprint`.
     func contentFingerprint(_ connection: Connection) throws(StoreError) -> Fingerprint {

@@ -3,7 +3,7 @@ import PatinaIO
 
 /// An HTTP/1.1 client that runs any number of concurrent requests on an event loop and reuses connections.
 ///
-/// Unchecked because the compiler does not know that only the loop's thread uses `idle`.
+/// `Sendable` is unchecked because the compiler does not know that only the loop's thread uses `idle`.
 public final class AsyncHTTPClient: @unchecked Sendable {
     /// The maximum number of idle connections to one endpoint.
     private static let idleConnections = 64

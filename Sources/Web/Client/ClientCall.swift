@@ -3,7 +3,8 @@ import PatinaIO
 
 /// The state of one `AsyncHTTPClient` request and its response.
 ///
-/// Unchecked because the compiler does not know that only the loop's thread uses the properties other than `loop` and `silence`.
+/// `Sendable` is unchecked because the compiler does not know that only the loop's thread uses the properties other than `loop` and
+/// `silence`.
 final class ClientCall: @unchecked Sendable {
     typealias HeadResult = Result<ClientResponseHead, HTTPClientError>
     typealias PartResult = Result<[UInt8]?, HTTPClientError>

@@ -4,7 +4,7 @@ import PatinaIO
 
 /// A client socket on an event loop. It sends one request at a time and reports incoming bytes as events.
 ///
-/// Unchecked because the compiler does not know that only the loop's thread uses it.
+/// `Sendable` is unchecked because the compiler does not know that only the loop's thread uses it.
 final class ClientConnection: @unchecked Sendable {
     enum Event {
         /// With TLS, after the handshake.

@@ -14,7 +14,7 @@ public struct HTTP2Response: Hashable, Sendable {
 
 /// The client side of one HTTP/2 request or ping on a new connection. libnghttp2 does the framing.
 ///
-/// Unchecked because the compiler does not know that only the connection's loop uses it.
+/// `Sendable` is unchecked because the compiler does not know that only the connection's loop uses it.
 final class HTTP2ClientCall: @unchecked Sendable {
     enum Content: Sendable {
         case ping

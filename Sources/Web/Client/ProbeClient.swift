@@ -96,7 +96,7 @@ public struct ProbeClient: Sendable {
 
 /// Drives one probe on a dedicated connection until it has a result.
 ///
-/// Unchecked because the compiler does not know that only the loop's thread uses it.
+/// `Sendable` is unchecked because the compiler does not know that only the loop's thread uses it.
 private final class ProbeSession<Answer: Sendable>: @unchecked Sendable {
     private let loop: EventLoop
     private var connection: ClientConnection?

@@ -67,6 +67,7 @@ protocol WebSession: AnyObject {
     func close()
 }
 
+/// How the server closes a connection.
 enum CloseMode: Hashable, Sendable {
     /// Close at once. The client has finished sending.
     case close

@@ -107,7 +107,7 @@ struct HeadParser {
             path = authority
             while path < end, bytes[path] != UInt8(ascii: "/"), bytes[path] != UInt8(ascii: "?") { path += 1 }
             guard path > authority else { throw HTTPFault("the target of the request names no host") }
-            // It overrides the `host` header (RFC 9112, section 3.2.2).
+            // The host in the target overrides the `host` header (RFC 9112, section 3.2.2).
             layout.host = RequestHead.Part(authority, path)
             // An empty path means "/", so it points at the slash before the host.
             slash = authority - 1

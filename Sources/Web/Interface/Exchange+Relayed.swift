@@ -15,6 +15,7 @@ extension Exchange {
     }
 }
 
+/// Forwards a response to another exchange, and lets a third party abort it.
 private final class RelayCarrier: ExchangeCarrier {
     /// The handler's disconnect callback, which runs at most once.
     final class DisconnectCallback: Sendable {

@@ -2,7 +2,7 @@ import PatinaCore
 
 /// A parsed URL query string in form encoding.
 public struct QueryPairs: Sendable {
-    /// In order. A name without a value has an empty one.
+    /// All pairs, in order. A name without a value has an empty one.
     public let all: [(name: String, value: String)]
     /// False if a percent sign is not followed by two hexadecimal digits. Such a sign is kept literally.
     public let isSound: Bool

@@ -1,6 +1,6 @@
 /// An HTTP header. The server itself sets `connection`, `content-length`, `content-type` and `transfer-encoding`.
 public struct HeaderField: Hashable, Sendable {
-    /// In lower case.
+    /// The header's name in lower case.
     public var name: String
     /// Line breaks would end the header, so they are sent as spaces.
     public var value: String
@@ -13,7 +13,7 @@ public struct HeaderField: Hashable, Sendable {
 
 /// The status and headers of a response.
 public struct ResponseHead: Sendable {
-    /// From 200 to 999.
+    /// The status code, from 200 to 999.
     public var status: Int
     public var contentType: StaticString?
     public var fields: [HeaderField]

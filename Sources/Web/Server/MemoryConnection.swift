@@ -2,7 +2,7 @@ import Glibc
 
 /// An in-memory connection, for measuring the cost of a request without system calls. The handler must respond synchronously.
 package final class MemoryConnection {
-    /// Unchecked because only one thread uses it.
+    /// `Sendable` is unchecked because only one thread uses it.
     private final class Transport: ByteTransport, @unchecked Sendable {
         var taken: [UInt8] = []
 

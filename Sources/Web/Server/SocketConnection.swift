@@ -9,8 +9,8 @@ import Synchronization
 /// While the loop is only waiting for input, a thread that keeps serving this client may borrow the socket and read from it. The loop
 /// reclaims the socket before it uses it, at the latest on its next tick.
 ///
-/// Unchecked because the compiler does not know that all state except the descriptor belongs to the loop, or to the borrower under
-/// `lending`. The descriptor is closed only after the connection has been notified, so nothing is sent afterwards.
+/// `Sendable` is unchecked because the compiler does not know that all state except the descriptor belongs to the loop, or to the borrower
+/// under `lending`. The descriptor is closed only after the connection has been notified, so nothing is sent afterwards.
 final class SocketConnection: ByteTransport, Lendable, @unchecked Sendable {
     /// The server, which provides the read buffer and keeps the list of connections.
     protocol Owner: AnyObject {

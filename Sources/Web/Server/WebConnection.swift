@@ -15,7 +15,7 @@ protocol ByteTransport: AnyObject, Sendable {
 /// The event loop supplies input and time. Any thread can send a response directly, which saves a thread switch for small responses, so a
 /// lock guards the session. The lock is never held while a handler runs.
 ///
-/// Unchecked because the compiler cannot see that `lock` guards all mutable state.
+/// `Sendable` is unchecked because the compiler cannot see that `lock` guards all mutable state.
 final class WebConnection: ExchangeCarrier, @unchecked Sendable {
     /// What the connection needs from the event loop.
     struct ConnectionDemand: Hashable {

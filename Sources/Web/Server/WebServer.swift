@@ -7,7 +7,7 @@ import Synchronization
 /// Serves HTTP/1.1 and HTTP/2 on one listening socket of an event loop, with or without TLS. Plain HTTP/2 requires prior knowledge. A
 /// started server stays alive until it is shut down.
 ///
-/// Unchecked because the compiler does not know that only the loop's thread uses the mutable state.
+/// `Sendable` is unchecked because the compiler does not know that only the loop's thread uses the mutable state.
 public final class WebServer: SocketConnection.Owner, @unchecked Sendable {
     private static let readBytes = 64 * 1_024
     /// The delay between the HTTP/2 shutdown notice and the final GOAWAY, in which requests in flight can arrive.

@@ -7,7 +7,7 @@ import Synchronization
 ///
 /// One thread may read while another writes. A lock guards the session and is held for a few records at a time.
 ///
-/// Unchecked because the compiler cannot see that `lock` guards the session.
+/// `Sendable` is unchecked because the compiler cannot see that `lock` guards the session.
 final class SecureStream: @unchecked Sendable {
     /// A server's policy for client certificates.
     enum Clients: Hashable, Sendable {

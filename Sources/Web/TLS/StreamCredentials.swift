@@ -31,7 +31,7 @@ public struct TLSKeyFiles: Hashable, Sendable {
 
 /// The certificate and trusted CAs of one side of TLS connections. It is immutable after setup and shared by many connections.
 ///
-/// Unchecked because the compiler does not know that GnuTLS only reads through the pointers.
+/// `Sendable` is unchecked because the compiler does not know that GnuTLS only reads through the pointers.
 final class StreamCredentials: @unchecked Sendable {
     /// TLS 1.3, and TLS 1.2 with the cipher suites that HTTP/2 allows (RFC 9113, section 9.2.2).
     private static let algorithms =

@@ -15,9 +15,9 @@ enum CalendarFunctions {
 
     /// A time in the Gregorian calendar. The day may be past the end of the month.
     private struct CalendarTime {
-        /// Since January of the year 0.
+        /// The number of months since January of the year 0.
         var month: Int64
-        /// From 1.
+        /// The day of the month, counting from 1.
         var day: Int64
         /// Milliseconds since midnight.
         var clock: Int64

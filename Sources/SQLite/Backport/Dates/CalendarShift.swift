@@ -1,6 +1,6 @@
 /// A parsed date modifier that shifts by whole months: `+2 months`, `-1 year`, or SQLite 3.43's `+0001-02-03 04:05`.
 ///
-/// Needed to rewrite such modifiers before SQLite 3.46.
+/// It is needed to rewrite such modifiers before SQLite 3.46.
 struct CalendarShift {
     let months: Int
     /// For the last form: the days and the time, as modifiers that every SQLite version supports.

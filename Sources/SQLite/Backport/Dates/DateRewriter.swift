@@ -22,7 +22,7 @@ package struct DateRewriter {
 
     private struct Argument {
         var range: Range<Int>
-        /// Nil when it is more than one token.
+        /// The argument's only token; nil if the argument is more than one token.
         var token: SQLScanner.Token?
     }
 

@@ -1,4 +1,5 @@
-/// Encodes JSON or JSON5 text as JSONB, byte for byte as SQLite does. Needed before SQLite 3.45, and for `json_pretty` before 3.46.
+/// Encodes JSON or JSON5 text as JSONB, byte for byte as SQLite does. This backport is used when the installed SQLite is older than 3.45,
+/// or older than 3.46 for `json_pretty`.
 struct JSONBEncoder: ~Copyable {
     var output: SQLBytes
     /// The text uses syntax that only JSON5 allows.

@@ -26,10 +26,10 @@ enum JSONBFunctions {
         case arrow = "->"
         case longArrow = "->>"
 
-        /// Whether it takes pairs of a path and a value.
+        /// Whether the function takes pairs of a path and a value.
         var isEdit: Bool { self == .insert || self == .replace || self == .set }
 
-        /// Whether it creates the containers that a path leads through.
+        /// Whether the function creates the containers that a path leads through.
         var createsPaths: Bool { self == .insert || self == .set }
 
         /// Whether the argument is parsed as JSON even if it is plain text.

@@ -1,6 +1,7 @@
 import CSQLite
 
-/// Wraps the `json…` functions and the operators `->` and `->>` so that they read JSONB and reject `UnsafeJSON`. Needed before SQLite 3.45.
+/// Wraps the `json…` functions and the operators `->` and `->>` so that they read JSONB and reject `UnsafeJSON`. This is needed only before
+/// SQLite 3.45.
 ///
 /// The wrappers use the built-in names, so no SQL text changes: expression indexes still match, and a schema means the same to every
 /// SQLite. A call without JSONB goes straight to SQLite's implementation, which `patina_sqlite3_own_function` finds. If the library hides

@@ -1,4 +1,5 @@
-/// Converts JSONB to standard JSON text, normalising any JSON5 syntax. Needed before SQLite 3.45, and for `json_pretty` before 3.46.
+/// Converts JSONB to standard JSON text, normalising any JSON5 syntax. This backport is used when the installed SQLite is older than 3.45,
+/// or older than 3.46 for `json_pretty`.
 struct JSONBText {
     let bytes: UnsafeRawBufferPointer
     /// The indentation of each level; nil for compact output.

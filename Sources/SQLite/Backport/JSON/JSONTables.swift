@@ -1,6 +1,6 @@
 import CSQLite
 
-/// Makes `json_each` and `json_tree` reject `UnsafeJSON`, however the document reaches them. Needed before SQLite 3.53.4.
+/// Makes `json_each` and `json_tree` reject `UnsafeJSON`, however the document reaches them. This is needed only before SQLite 3.53.4.
 ///
 /// The built-in modules are registered again, with a check in front of `xFilter`, which receives the document.
 enum JSONTables {

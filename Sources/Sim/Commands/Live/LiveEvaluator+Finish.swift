@@ -3,7 +3,7 @@ import PatinaSimMeasures
 import PatinaSimReport
 import PatinaSimScenario
 
-/// The result of a live run, with everything needed to write its report files.
+/// The result of a live run (a scenario on real agents), with everything needed to write its report files.
 package struct LiveVerdict {
     package let report: SimulationReport
     let scenario: Scenario

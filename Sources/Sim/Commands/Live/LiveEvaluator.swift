@@ -66,7 +66,7 @@ package final class LiveEvaluator: ClusterView {
         schedule(end)
     }
 
-    /// Since the run began.
+    /// Converts an instant to the time since the start of the run.
     func time(_ instant: Instant) -> Instant { .zero + (instant - evidence.zero) }
 
     private func openLogs() {

@@ -84,7 +84,7 @@ package struct LiveEvidence: Sendable {
         package var node: Int
         package var actor: ActorID
         package var version: UInt64
-        /// Those that the transaction changed.
+        /// The rows that the transaction changed.
         package var rows: [RowWrite]
 
         package init(node: Int, actor: ActorID, version: UInt64, rows: [RowWrite]) {

@@ -23,7 +23,7 @@ struct LiveTimings {
 
     private struct Departure {
         let at: Instant
-        /// Its place among `messages`; nil: it is not kept.
+        /// The message's index in `messages`; nil if it is not kept.
         let message: Int?
         /// The relay's accumulated delay error on the messages that caused this one.
         let carried: Duration
@@ -102,7 +102,7 @@ struct LiveTimings {
                 bytes: bytes.count))
     }
 
-    /// For the report.
+    /// The definitions of these metrics, for the report.
     static let metrics: [MetricDefinition<LiveTimings>] = (distributions + exactness).flatMap(\.metrics)
 
     static let exactness: [DistributionDefinition<LiveTimings>] = [

@@ -17,7 +17,7 @@ package final class RecordedAgent: ObservedNode {
 
     package var isUp: Bool { process != nil }
     package var isStarting = false
-    /// When its last process ended.
+    /// When the agent's last process ended.
     var downSince = Instant.zero
     package var processID: Int { process?.number ?? 0 }
     package var identity: ActorID { process?.actor ?? actors.last ?? ActorID(high: 0, low: 0) }

@@ -2,7 +2,7 @@ import PatinaProtocol
 import PatinaSimMeasures
 import PatinaSimScenario
 
-/// Decides whether the relay's delay error may have changed the result of a live run.
+/// Decides whether lateness of the relay, which forwards the agents' datagrams in a live run, may have changed the result of that run.
 ///
 /// A late relay can only add time. Each check with a time bound therefore gets a relaxed variant, whose bound is extended by the delay that
 /// the relay may have added. If the two variants disagree, the result is uncertain.

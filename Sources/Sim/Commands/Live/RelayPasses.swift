@@ -1,6 +1,7 @@
 import PatinaProtocol
 
-/// Records when the relay forwarded each datagram and how late it was, so that its delay error can be subtracted from the latencies.
+/// Records when the relay of a live run forwarded each datagram and how late it was, so that its delay error can be subtracted from the
+/// latencies.
 package struct RelayPasses: Sendable {
     /// The maximum number of recorded datagrams, at 24 bytes each. The error of later ones is not corrected.
     static let limit = 2_000_000

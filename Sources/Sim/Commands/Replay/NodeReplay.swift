@@ -103,7 +103,7 @@ public struct NodeReplay {
 /// Why an event log cannot be replayed, or cannot be replayed further.
 public enum NodeReplayError: Error, Sendable, CustomStringConvertible {
     case unreadable(String)
-    /// It ends before the first event: the process was killed while it started.
+    /// The log ends before the first event: the process was killed while it started.
     case noHeader
     case log(EventLogError)
     /// The event is impossible for the replayed node, because its effects have diverged from the recorded ones.
@@ -119,7 +119,8 @@ public enum NodeReplayError: Error, Sendable, CustomStringConvertible {
     }
 }
 
-/// Checks the guarantees that an engine gives a node. A log from a different node may violate them, which would make the node trap.
+/// Checks the guarantees about the order of events that the simulator and the runtime give a node. A log from a different node may violate
+/// them, which would make the node trap.
 private struct EngineContract {
     private enum Kind {
         case apply

@@ -27,7 +27,7 @@ public struct RecordingReplay: Sendable {
         return piece.starts(with: EventLog.magic)
     }
 
-    /// In the order in which the processes started.
+    /// The event logs in a directory, in the order in which their processes started.
     private static func files(in directory: String) -> [String] {
         FileAccess.names(in: directory).filter { EventLog.number(ofFile: $0) != nil }
             .sorted { (EventLog.number(ofFile: $0) ?? 0) < (EventLog.number(ofFile: $1) ?? 0) }

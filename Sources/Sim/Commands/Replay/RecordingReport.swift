@@ -14,9 +14,9 @@ public struct RecordingReport: Sendable {
         public var events: UInt64 = 0
         public var effects: UInt64 = 0
         public var bytes = 0
-        /// From the first event to the last.
+        /// The time from the first event to the last.
         public var span = Duration.zero
-        /// Nil when it was not read to its end.
+        /// How the log ends; nil if it was not read to its end.
         public var ending: NodeReplay.Ending?
         public var verdict = Verdict.identical
 
@@ -34,7 +34,7 @@ public struct RecordingReport: Sendable {
     public struct Difference: Sendable {
         public var event: UInt64
         public var instant: Instant
-        /// Since the beginning of the log.
+        /// The time since the beginning of the log.
         public var since: Duration
         public var words: String
         /// Effects before the first that differs.

@@ -1,6 +1,7 @@
 import PatinaProtocol
 import PatinaSimScenario
 
+/// Replaces the random choices in a scenario's faults with those of one run, so that `patina sim shrink` can remove them one by one.
 extension Scenario {
     /// The scenario with one run's faults made explicit: one entry for each time a fault fires, with a fixed start, duration and set of
     /// nodes. Times that refer to faults become absolute, so that any entry can be removed.

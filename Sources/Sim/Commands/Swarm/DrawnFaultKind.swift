@@ -1,7 +1,8 @@
 import PatinaProtocol
 import PatinaSimScenario
 
-/// A fault kind that a swarm may add to a scenario. Such faults are temporary and lose no data, so all checks must still pass.
+/// A fault kind that a swarm (many runs with random parameters) may add to a scenario. Such faults are temporary and lose no data, so all
+/// checks must still pass.
 struct DrawnFaultKind: Sendable {
     let name: String
     let keys: [FaultKey]

@@ -1,4 +1,4 @@
-/// Runs a guided swarm in generations.
+/// Runs a guided swarm: many runs of a scenario, in generations, whose parameters `SwarmGuide` chooses.
 ///
 /// All runs of a generation are drawn before the first one starts, and their results are processed in seed order. The search therefore
 /// depends neither on the number of jobs nor on which run finishes first.

@@ -14,7 +14,7 @@ public struct SwarmCommand: Sendable {
     public var jobs: Int
     /// Run only shard `number` of `of`, counting from 1, which is every `of`-th seed.
     public var shard: (number: UInt64, of: UInt64) = (1, 1)
-    /// Go on after a failure.
+    /// Whether to continue after a failure.
     public var keepGoing = false
     /// The program that is started as worker; nil: everything in this process.
     public var executable: String?
@@ -48,7 +48,7 @@ public struct SwarmCommand: Sendable {
         public var elapsed: Duration
     }
 
-    /// Runs it. `progress` is called after each run.
+    /// Runs the swarm. `progress` is called after each run.
     ///
     /// - Throws: when the scenario cannot be read, a directory cannot be written, no worker can be started, or a guided swarm has shards
     ///   or nothing to vary.

@@ -85,7 +85,7 @@ public struct SwarmReport: Hashable, Sendable {
         /// The number of seeds in which it was enabled, and in which it fired.
         public var on: UInt64
         public var seeds: UInt64
-        /// How often it fired in total.
+        /// How often the fault fired in total.
         public var count: UInt64
     }
 

@@ -89,7 +89,7 @@ struct SwarmSpace {
     /// The points that a guide may make fire often. Empty if chaos is disabled.
     var dividing: [ChaosPoint] { (settings.chaos?.sites ?? 0) > 0 ? ChaosPoint.allCases.filter(\.onlyDivides) : [] }
 
-    /// In the order in which they are drawn.
+    /// All choices, in the order in which they are drawn.
     func choices() -> [SwarmChoice] {
         var found: [SwarmChoice] = []
         for seed in 0..<Self.surveys {

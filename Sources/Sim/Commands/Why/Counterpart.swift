@@ -4,15 +4,15 @@ import PatinaSimReport
 import PatinaSimScenario
 import PatinaStore
 
-/// Finds the earlier transaction that the failure also requires. Most application bugs involve two transactions that are each correct
-/// alone.
+/// For `patina sim why`, finds a second, earlier transaction without which the failure would not occur. Most application bugs involve two
+/// transactions that are each correct alone.
 enum Counterpart {
     /// An earlier commit, and how it relates to the decisive one.
     private struct Suspect {
         let step: Int
-        /// It shares a value with the decisive commit or with the witness.
+        /// True if the transaction shares a value with the decisive commit or with the witness.
         let isRelated: Bool
-        /// It wrote a value that the client of the decisive commit read.
+        /// True if the transaction wrote a value that the client of the decisive commit read.
         let wasRead: Bool
         let isUnheard: Bool
 

@@ -3,8 +3,8 @@ import PatinaSimEngine
 import PatinaSimMeasures
 import PatinaSimScenario
 
-/// The step that introduced a problem which still exists when the check fails. Checks run periodically or at the end, whereas this search
-/// inspects the nodes after every step.
+/// For `patina sim why`, finds the step that introduced a problem which still exists when the check fails. Checks run periodically or at
+/// the end, whereas this search inspects the nodes after every step.
 struct FirstSymptom {
     let step: Int
     let words: String

@@ -9,7 +9,7 @@ import PatinaSimScenario
     import Glibc
 #endif
 
-/// Executes forked runs in parallel in worker processes, or sequentially in this process, with the same results.
+/// Executes the `ForkedRun`s of `patina sim why` in parallel in worker processes, or sequentially in this process, with the same results.
 final class ForkPool {
     private let run: FailingRun
     private let file: String

@@ -8,8 +8,9 @@ import PatinaSimEngine
     import Glibc
 #endif
 
-/// Keeps the original run at its latest fork point. Many forked runs start at the same step, and each runs in a child created by fork(2),
-/// so the common prefix is simulated only once. Use it only in a dedicated process, because a child inherits no other threads.
+/// Keeps the run that `patina sim why` explains suspended at its latest fork point. Many forked runs start at the same step, and each runs
+/// in a child created by fork(2), so the common prefix is simulated only once. Use it only in a dedicated process, because a child inherits
+/// no other threads.
 struct ForkServer {
     private let run: FailingRun
     private var simulation: Simulation?

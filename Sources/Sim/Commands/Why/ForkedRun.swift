@@ -5,7 +5,7 @@ import PatinaSimMeasures
 import PatinaSimScenario
 import PatinaStore
 
-/// The failing run to explain, which can be restarted any number of times.
+/// The failed simulation run that `patina sim why` explains. It can be restarted any number of times.
 struct FailingRun {
     let scenario: Scenario
     let seed: UInt64
@@ -56,7 +56,7 @@ extension Simulation {
     }
 }
 
-/// A run that repeats the failing run up to a step and then continues differently.
+/// An experiment of `patina sim why`: a run that repeats the failed run up to a step, and then continues differently.
 struct ForkedRun: Hashable {
     enum Kind: String {
         /// Continues exactly like the original run.

@@ -56,8 +56,8 @@ final class ForkRunner {
     }
 }
 
-/// Finds the steps at which the failure rate of forked runs jumps. It bisects the run, and takes more samples where the difference is
-/// small.
+/// Finds the steps that caused a failure: those after which `ForkedRun`s fail much more often than before. It bisects the run, and takes
+/// more samples where the difference is small.
 struct JumpSearch {
     typealias Point = Explanation.Point
 

@@ -3,7 +3,7 @@ import PatinaSimEngine
 import PatinaSimMeasures
 import PatinaSimScenario
 
-/// A record of every step of a run up to its failure. Step 0 is the initial state, and step 1 is the first event.
+/// A record of every step of a run up to its failure, for `patina sim why`. Step 0 is the initial state, and step 1 is the first event.
 struct RunJournal {
     struct Step {
         var at = Instant.zero

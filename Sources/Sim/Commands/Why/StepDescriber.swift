@@ -121,7 +121,7 @@ struct StepDescriber {
             + circumstances(of: transaction.node)
     }
 
-    /// With the statements that its client would send now.
+    /// The transaction with the statements that its client would send now.
     private func filled(_ transaction: PlannedTransaction, after answer: QueryAnswer?) -> PlannedTransaction {
         var filled = transaction
         let moment = SQLWorkloadTransaction.Moment(wall: simulation.hosts[transaction.node].wall.nanoseconds, now: simulation.now)

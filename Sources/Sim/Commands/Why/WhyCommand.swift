@@ -36,7 +36,7 @@ package struct WhyCommand {
 
     package struct Progress {
         package let forks: Int
-        /// Of the budget.
+        /// The percentage of the budget that is used.
         package let percent: Int
     }
 

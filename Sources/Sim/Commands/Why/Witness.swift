@@ -14,7 +14,7 @@ struct Witness {
     /// For example `seat = 1, guests = 2`.
     var words: String { cells.joined(separator: ", ") }
 
-    /// For example `seat = 1`.
+    /// The first column and its value, for example `seat = 1`.
     var firstColumn: String { cells[0] }
 
     func isAmong(_ rows: [[String]]) -> Bool { rows.contains { $0.starts(with: cells) } }

@@ -1,7 +1,7 @@
 import PatinaProtocol
 import PatinaSimDisk
 
-/// The events that wait, in order, for a paused or busy process.
+/// The events that wait, in order, for a paused or busy simulated process.
 package struct Inbox {
     /// Datagrams beyond this backlog are dropped. It corresponds to a socket buffer of a few megabytes.
     static let datagramsMaximum = 4_096

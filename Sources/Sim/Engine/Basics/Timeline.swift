@@ -2,7 +2,7 @@ import PatinaProtocol
 
 /// The current virtual time of a run. It is a class because the hosts' wall clocks share it.
 ///
-/// Concurrency checks are off because a simulation and its stores run on one thread.
+/// `Sendable` is unchecked because a simulation and its stores run on one thread.
 package final class VirtualClock: @unchecked Sendable {
     /// The wall-clock time at which every run begins: 2026-01-01T00:00:00Z.
     static let epochNanoseconds: Int64 = 1_767_225_600_000_000_000
@@ -10,7 +10,7 @@ package final class VirtualClock: @unchecked Sendable {
     @exclusivity(unchecked) package var now = Instant.zero
 }
 
-/// The future and the past of a run: the queue of pending events, and the hash of what has happened.
+/// The queue of a simulation's pending events, and the trace hash of the events that it has processed.
 ///
 /// It is a class so that the simulation and its parts can all schedule events. Exclusivity checks are off, as in `Simulation`.
 package final class Timeline {

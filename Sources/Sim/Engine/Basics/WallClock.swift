@@ -2,7 +2,7 @@ import PatinaProtocol
 
 /// The wall clock of a simulated host: virtual time plus the host's skew and drift.
 ///
-/// Concurrency checks are off because a simulation runs on one thread.
+/// `Sendable` is unchecked because a simulation runs on one thread.
 package final class WallClock: @unchecked Sendable {
     private let clock: VirtualClock
     private var offset: Int64

@@ -2,6 +2,7 @@ import PatinaProtocol
 import PatinaSimMeasures
 import PatinaSimScenario
 
+/// Evaluates the checks at the end of a run.
 extension Referee {
     /// Runs the final checks. The engine then adds its own, and reads the results from `checks`.
     package func finish(_ cluster: some ClusterView) {

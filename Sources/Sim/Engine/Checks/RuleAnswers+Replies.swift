@@ -2,6 +2,7 @@ import PatinaProtocol
 import PatinaSimMeasures
 import PatinaSimScenario
 
+/// Groups the nodes' results of an SQL check for the report.
 extension RuleAnswers {
     /// - Parameters:
     ///   - replies: the latest reply of each node in the cluster.

@@ -26,7 +26,7 @@ package struct SQLCheckTracker: Sendable {
         /// Set once the result is final.
         var verdict: (valid: Bool, detail: String)?
         var evaluations = 0
-        /// True once it has been evaluated with replies from all nodes.
+        /// True once the check has been evaluated with replies from all nodes.
         var hasBegun = false
         /// True if the query itself failed, which fails the check in any cluster state.
         var isFaulty = false

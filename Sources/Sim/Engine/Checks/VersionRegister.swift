@@ -10,7 +10,7 @@ package struct VersionRegister {
         let version: UInt64
     }
 
-    /// Never iterated.
+    /// When and on which machine each version number was used. It is never iterated, so its order cannot affect a run.
     private var given: [Key: (at: Instant, machine: Int)] = [:]
 
     /// Records a transaction. Returns a description if its version number was used before.

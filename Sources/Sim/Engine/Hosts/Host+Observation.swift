@@ -3,6 +3,7 @@ import PatinaSimDisk
 import PatinaSimScenario
 import PatinaStore
 
+/// Gives the `Referee`, which evaluates the checks, read access to a simulated host.
 extension Host: ObservedNode {
     package var isUp: Bool { process != nil }
     package var generation: UInt64? { process.flatMap { $0.store?.generation ?? light?.generation } }

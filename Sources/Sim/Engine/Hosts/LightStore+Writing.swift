@@ -2,8 +2,8 @@ import PatinaProtocol
 import PatinaSimScenario
 import PatinaStore
 
-/// Executes transactions without SQL. A row's clock is derived from the local versions that wrote it, so real stores merge the resulting
-/// chunks like any others. Previous values are not needed, because every workload write has a unique value.
+/// Executes local transactions on a `LightStore`, without SQL. A row's clock is derived from the local versions that wrote it, so real
+/// stores merge the resulting chunks like any others. Previous values are not needed, because every workload write has a unique value.
 extension LightStore {
     /// The state of a row during a transaction.
     private struct Draft {

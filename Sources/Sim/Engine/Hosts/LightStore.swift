@@ -50,7 +50,7 @@ final class LightStore {
         switch task {
         case .apply(let chunks, let empties): return apply(chunks, empties, wall: wall)
         case .read(let request): return read(request)
-        // Its own audit finds no table. A peer's audit gets the answer of a release without audits.
+        // This node's own audit finds no table. A peer's audit gets the answer of a release without audits.
         case .audit(.survey): return .audit(.survey(nil))
         case .audit, .snapshot: return .unsupported
         case .saveMembers(let list):

@@ -12,7 +12,7 @@ package struct SchemaLosses {
 
     /// The names that any host has dropped, without duplicates.
     private var dropped: [String] = []
-    /// By host.
+    /// The state of each host's database, by host number.
     var databases: [Int: Database] = [:]
 
     package init() {}

@@ -1,7 +1,7 @@
 import PatinaProtocol
 import PatinaSimScenario
 
-/// Holds one copy of every version of a run, as it was written. Light stores refer to positions in it instead of storing rows.
+/// Holds one copy of every version of a run, as it was written. `LightStore`s refer to positions in it instead of storing rows.
 final class SharedVersionLog {
     struct Version {
         let chunks: [Chunk]
@@ -25,7 +25,7 @@ final class SharedVersionLog {
     }
 
     let tables: [WorkloadTable]
-    /// In commit order. The index is the version's position.
+    /// The versions in commit order. The index is the version's position.
     @exclusivity(unchecked) private(set) var versions: [Version] = []
     /// For each actor, the positions of its versions 1, 2, 3…
     @exclusivity(unchecked) private var places: [ActorID: [Int]] = [:]

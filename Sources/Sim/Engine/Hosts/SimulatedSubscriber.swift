@@ -5,7 +5,7 @@ import PatinaStore
 
 /// A simulated client that subscribes to a query on one node, and resumes its subscription when the node restarts.
 ///
-/// Concurrency checks are off because a simulation runs on one thread.
+/// `Sendable` is unchecked because a simulation runs on one thread.
 final class SimulatedSubscriber: SubscriptionSink, @unchecked Sendable {
     let subscriber: Subscriber
     private(set) var result = ReplayedResult()
@@ -15,7 +15,7 @@ final class SimulatedSubscriber: SubscriptionSink, @unchecked Sendable {
     /// The number of active faults that disconnect it, and that slow it down.
     var awayBy = 0
     var slowBy = 0
-    /// True while it applies backpressure, so that it may lack events.
+    /// True while the subscriber applies backpressure, so that it may lack events.
     private(set) var isBehind = false
     private(set) var refusal: String?
     /// The acknowledgement times of writes that reached its node but not yet the client, and its last change ID before them.

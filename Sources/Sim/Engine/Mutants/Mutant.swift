@@ -130,7 +130,7 @@ public enum Mutant: String, Hashable, Sendable, CaseIterable {
 }
 
 extension Mutant {
-    /// It is a setting of a node or a store, which no process loses while it runs.
+    /// True if the mutant is a setting of a node or a store, which no process loses while it runs.
     package var isBuiltIn: Bool {
         switch self {
         case .tieBreakReversed, .tombstonesHasty, .confirmedEarly, .chunkBoundIgnored, .byteBoundIgnored, .suspicionNeverRefuted,

@@ -2,7 +2,7 @@ import PatinaProtocol
 import PatinaSimScenario
 import PatinaStore
 
-/// Mutants modelled on real outages.
+/// Mutants (injected bugs) that are modelled on real outages.
 extension MutantInjector {
     /// For `stall-spreads`: holds back a node's network effects while a peer that it sent to is paused. Timers and the store continue.
     func waiting(_ effect: Effect, of host: Host) -> [Effect] {

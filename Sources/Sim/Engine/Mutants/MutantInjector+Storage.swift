@@ -2,7 +2,7 @@ import PatinaProtocol
 import PatinaSimScenario
 import PatinaStore
 
-/// Mutants of audits and of storage failures.
+/// Mutants (injected bugs) in audits and in the handling of storage failures.
 extension MutantInjector {
     /// The audit task that the store receives instead, or nil to skip it.
     func mutated(_ task: AuditTask, by mutant: Mutant) -> AuditTask? {

@@ -2,7 +2,8 @@ import PatinaProtocol
 import PatinaSimScenario
 import PatinaStore
 
-/// Injects a mutant's bug by altering what passes between a node, its store and the network. A run without a mutant never calls it.
+/// Injects a `Mutant`, a deliberate bug, by altering what passes between a node, its store and the network. A run without a mutant never
+/// calls it.
 final class MutantInjector {
     /// Decides when an intermittent bug occurs.
     var random: Random

@@ -47,7 +47,7 @@ public struct OracleOrigin: Hashable, Sendable {
     public var sequence: UInt64
 }
 
-/// The state that a row must have on a node, according to the oracle.
+/// The state that a row must have on a node, according to the `Oracle`, the reference model of the merge.
 public struct OracleRow: Hashable, Sendable {
     /// The causal length; 0 if the node has never seen the row.
     public var length: UInt64 = 0

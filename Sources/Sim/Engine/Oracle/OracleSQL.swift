@@ -1,6 +1,7 @@
 import PatinaProtocol
 import PatinaStore
 
+/// Translates the statements of the `Oracle` to SQL, so that a real store can run them too.
 extension OracleStatement {
     /// The equivalent SQL statement for the given tables.
     public func sql(_ tables: [OracleTable]) -> Statement {

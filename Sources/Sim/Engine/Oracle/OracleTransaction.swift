@@ -1,6 +1,7 @@
 import PatinaProtocol
 
-/// Executes one local transaction in the oracle, keeping the current state of the rows that it has touched.
+/// Executes one local transaction in the `Oracle`, the reference model of the merge, keeping the current state of the rows that it has
+/// touched.
 struct OracleTransaction {
     private struct State {
         var rows: [OracleRowName: OracleRow] = [:]

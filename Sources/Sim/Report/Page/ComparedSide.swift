@@ -13,7 +13,7 @@ struct ComparedSide {
         let number: Int
         var held = 0
         var unjudged = 0
-        /// Ascending.
+        /// The seeds that failed, in ascending order.
         var failingSeeds: [UInt64] = []
         /// The detail from the first failing run, or from the first run if none failed.
         var detail: String

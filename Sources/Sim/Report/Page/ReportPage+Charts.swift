@@ -3,6 +3,7 @@ import PatinaProtocol
 import PatinaSimMeasures
 import PatinaSimScenario
 
+/// The charts of the report page.
 extension ReportPage {
     /// Ordered from what an application observes to what the protocol does.
     var charts: Fragment {

@@ -45,11 +45,12 @@ package enum DiskFault: Hashable, Sendable {
 
     /// What happens to the version reservation file when a backup is restored.
     package enum Reservation: String, Hashable, Sendable, CaseIterable {
-        /// It is unchanged: only the database file was overwritten.
+        /// The reservation file is unchanged: only the database file was overwritten.
         case kept
-        /// It is missing: the backup was restored to a new machine.
+        /// The reservation file is missing: the backup was restored to a new machine.
         case lost
-        /// It is as old as the database: the whole directory was restored. This is the one case that Patina cannot detect.
+        /// The reservation file is as old as the database: the whole directory was restored. This is the one case that Patina cannot
+        /// detect.
         case old
     }
 }
@@ -57,7 +58,7 @@ package enum DiskFault: Hashable, Sendable {
 /// Applies a `DiskFault` to some nodes.
 package struct DiskAction: FaultAction {
     package let fault: DiskFault
-    /// In ascending order.
+    /// The affected nodes, in ascending order.
     package let nodes: [Int]
     /// Identifies the `BackupAction` whose backups this fault restores.
     package var mark: UInt64 = 0

@@ -1,19 +1,20 @@
 import PatinaProtocol
 
-/// A concrete effect of a fault, with all random choices already made by the `FaultPlan`.
+/// A concrete effect of an injected fault, such as a crash of particular nodes, with all random choices already made by the `FaultPlan`.
 ///
-/// It is only a description. Each engine implements it separately; the simulator does so through `SimulatedFault`.
+/// It is only a description. Simulated and live runs implement it separately; the simulator does so through `SimulatedFault`.
 package protocol FaultAction: Sendable {}
 
 /// An action with its start and end time. Most faults plan one each time they fire, and flapping or rolling faults plan several.
 package struct TimedAction {
     package var start: Instant
-    /// Nil if it never heals.
+    /// When the fault heals; nil if it is permanent.
     package var end: Instant?
     package var action: any FaultAction
 }
 
-/// The input from which a `FaultKind` plans one firing: the fault's keys, its start and end, and its random stream.
+/// The input from which a `FaultKind` plans one occurrence of a fault: the fault's settings in the scenario, its start and end, and its
+/// random stream.
 package struct FaultPlanning {
     package let fault: Fault
     package let scenario: Scenario
@@ -68,7 +69,7 @@ package struct FaultPlanning {
         return word
     }
 
-    /// Millionths.
+    /// The value of a key that is a fraction, in millionths.
     package func share(_ key: String) -> UInt32 {
         guard case .share(let share) = value(key) else { wrongForm(key) }
         return share
@@ -100,7 +101,7 @@ package struct FaultPlanning {
         return bytes
     }
 
-    /// In bits per second.
+    /// The value of a key that is a bandwidth, in bits per second.
     package func bandwidth(_ key: String) -> UInt64 {
         guard case .bandwidth(let bandwidth) = value(key) else { wrongForm(key) }
         return bandwidth

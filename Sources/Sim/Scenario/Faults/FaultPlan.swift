@@ -7,7 +7,7 @@ package struct FaultPlan {
         /// Index into the scenario's faults.
         package let fault: Int
         package let start: Instant
-        /// Nil if it never heals.
+        /// When the fault heals; nil if it is permanent.
         package let end: Instant?
         package let action: any FaultAction
         /// The firing that this action belongs to.
@@ -17,7 +17,7 @@ package struct FaultPlan {
     /// One firing of a fault. For flapping and rolling faults it spans several occurrences.
     package struct Whole: Hashable {
         package let start: Instant
-        /// Nil if it never heals.
+        /// When the fault heals; nil if it is permanent.
         package let end: Instant?
         /// The nodes chosen for `select`, if the kind has that key.
         package let nodes: [Int]?

@@ -154,7 +154,7 @@ extension FaultPlan {
 }
 
 extension Fault {
-    /// True if its time, duration or nodes depend on the seed.
+    /// True if the fault's time, duration or nodes depend on the seed.
     fileprivate var isDrawn: Bool {
         if case .every = timing { return true }
         if case .uniform(let range) = length, range.lowerBound < range.upperBound { return true }

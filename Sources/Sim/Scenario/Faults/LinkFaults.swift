@@ -1,5 +1,6 @@
 import PatinaProtocol
 
+/// The fault kinds that degrade network links.
 extension FaultKind {
     /// Link faults. They add to the impairments in the `[[link]]` rules.
     package static let links: [FaultKind] = [

@@ -11,7 +11,7 @@ package struct TablePauseAction: FaultAction {
 }
 
 extension FaultKind {
-    /// Operator actions.
+    /// The fault kinds that are actions of an operator.
     static let operators: [FaultKind] = [
         FaultKind(
             "table-pause", "an operator pauses tables and resumes them when the fault ends; `tables.merged_while_paused` counts violations",

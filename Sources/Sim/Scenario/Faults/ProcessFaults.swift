@@ -2,7 +2,7 @@ import PatinaProtocol
 
 /// Kills the processes of some nodes, and restarts them when the fault ends. Committed data survives.
 package struct CrashAction: FaultAction {
-    /// In ascending order.
+    /// The affected nodes, in ascending order.
     package let nodes: [Int]
 
     package init(nodes: [Int]) {
@@ -55,7 +55,7 @@ package struct CertificateAction: FaultAction {
 }
 
 extension FaultKind {
-    /// Process faults.
+    /// The fault kinds that affect processes.
     package static let processes: [FaultKind] = [
         FaultKind("crash", "the process is killed; committed data survives", keys: [.select], engines: [.sim, .live]) { planning in
             planning.whole(CrashAction(nodes: planning.nodes()))

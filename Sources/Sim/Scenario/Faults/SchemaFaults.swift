@@ -10,13 +10,13 @@ package struct SchemaChange: Hashable, Sendable {
 
 /// Applies a `SchemaChange` to some nodes. They keep it across restarts.
 package struct SchemaAction: FaultAction {
-    /// In ascending order.
+    /// The affected nodes, in ascending order.
     package let nodes: [Int]
     package let change: SchemaChange
 }
 
 extension FaultKind {
-    /// Schema changes.
+    /// The fault kinds that change the schema.
     static let schemas: [FaultKind] = [
         FaultKind(
             "schema-change", "the nodes apply these schema files, and keep them until the next schema-change",

@@ -7,7 +7,7 @@ package struct UpgradeAction: FaultAction {
 }
 
 extension FaultKind {
-    /// Upgrades.
+    /// The fault kinds that upgrade nodes.
     static let upgrades: [FaultKind] = [
         FaultKind(
             "rolling-upgrade",

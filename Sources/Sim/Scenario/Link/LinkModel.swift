@@ -26,7 +26,7 @@ public struct LinkModel: Hashable, Sendable {
     public var bursts: Bursts?
     /// Extra latency, sampled for each datagram and transfer.
     public var addedLatency: ClosedRange<Duration> = .zero...(.zero)
-    /// In bits per second; nil means unlimited.
+    /// The bandwidth in bits per second; nil means unlimited.
     public var bandwidth: UInt64?
     /// The number of bytes that can queue before datagrams are dropped.
     public var queueBytes = 256 * 1_024
@@ -117,9 +117,9 @@ public enum DatagramFate: Hashable, Sendable {
     case delivered(at: Instant)
     case deliveredTwice(Instant, Instant)
     case lost
-    /// It arrives damaged.
+    /// The datagram arrives damaged.
     case corrupted
-    /// It was dropped because the transmit queue was full.
+    /// The datagram was dropped because the transmit queue was full.
     case queueFull
 }
 

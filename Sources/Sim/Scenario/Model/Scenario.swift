@@ -191,7 +191,7 @@ public struct Fault: Hashable, Sendable {
         case uniform(ClosedRange<Duration>)
         /// Until `heal`, when all temporary faults end.
         case untilHeal
-        /// It never heals.
+        /// The fault never heals.
         case forever
     }
 }

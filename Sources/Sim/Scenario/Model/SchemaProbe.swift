@@ -56,7 +56,7 @@ package struct SchemaProbe: Sendable {
     }
 }
 
-/// The schema determines all other properties.
+/// Compares probes by their schema alone, because it determines all other properties.
 extension SchemaProbe: Hashable {
     package static func == (left: SchemaProbe, right: SchemaProbe) -> Bool { left.schema == right.schema }
     package func hash(into hasher: inout Hasher) { hasher.combine(schema) }

@@ -16,7 +16,7 @@ public struct WorkloadTable: Hashable, Sendable {
     static let valueColumnsMaximum = 63
 
     package var name: String
-    /// In the order of the primary key.
+    /// The key columns, in the order of the primary key.
     package var keys: [Column]
     /// The others, in the order of their declaration.
     package var values: [Column]

@@ -66,7 +66,7 @@ extension Scenario {
     }
 }
 
-/// Writes the canonical form line by line.
+/// Writes the canonical form of a scenario, line by line.
 private struct Canonical {
     var text = ""
 

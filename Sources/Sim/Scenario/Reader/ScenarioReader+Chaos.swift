@@ -1,6 +1,7 @@
 import PatinaProtocol
 import PatinaTOML
 
+/// Parses the `[chaos]` section.
 extension ScenarioReader {
     // MARK: [chaos]
 

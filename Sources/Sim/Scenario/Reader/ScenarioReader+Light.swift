@@ -6,7 +6,7 @@ extension Scenario {
     package var sharesVersions: Bool { topology.realStores != nil || workloads.contains(where: \.isPreloaded) }
 }
 
-/// Rejects features that cannot be combined with light nodes or preloaded rows.
+/// Rejects features that cannot be combined with light nodes (nodes without a SQLite database) or preloaded rows.
 extension ScenarioReader {
     /// The faults that require only that a store survives its process.
     private static let storelessFaults: [FaultKind] =

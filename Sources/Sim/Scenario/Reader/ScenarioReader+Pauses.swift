@@ -1,5 +1,6 @@
 import PatinaTOML
 
+/// Validates the faults that pause tables.
 extension ScenarioReader {
     /// Rejects a pause of a table that no workload writes, because it would test nothing.
     func validatePauses(of scenario: Scenario) throws(ScenarioError) {

@@ -16,7 +16,7 @@ extension WorkloadScript {
     package mutating func close() -> PlannedTransaction? { nil }
 }
 
-/// Builds the statements that write one table, each with a `RowWrite` that describes it to the checks.
+/// Builds a workload's statements for one table, each with a `RowWrite` that describes it to the checks.
 struct TableWriter: Sendable {
     /// Index into `WorkloadPlan.tables`.
     let table: Int

@@ -15,7 +15,7 @@ package struct PlannedTransaction {
     package fileprivate(set) var confirmations = 0
 
     package struct SchemaStep: Sendable {
-        /// In ascending order.
+        /// The affected nodes, in ascending order.
         package let nodes: [Int]
         package let change: SchemaChange
     }

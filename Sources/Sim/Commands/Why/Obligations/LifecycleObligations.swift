@@ -10,7 +10,7 @@ struct LifecycleObligations {
         let identity: ActorID
         /// The generation at start, as far as the store recorded it. A generation raised for a region change is not persisted immediately.
         let generation: UInt64
-        /// Its latest own version.
+        /// The latest version that the node itself wrote.
         var head: UInt64 = 0
         /// The step that ended it.
         var end: Int?

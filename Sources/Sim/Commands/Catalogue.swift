@@ -122,7 +122,8 @@ struct CheckEntry {
                 CheckEntry(
                     check: "eventually = \"empty\"", summary: "`query` returns no rows on any live node at some point in the window"),
                 CheckEntry(
-                    check: "at-rest = \"empty\"", summary: "`query` returns no rows at the end, when all live nodes have the same versions"),
+                    check: "at-rest = \"empty\"",
+                    summary: "`query` returns no rows at the end, when all live nodes have the same versions"),
             ]
     }
 }

@@ -165,7 +165,8 @@ import Testing
         #expect(read == answer.answers.map { DNSRecord(owner: $0.owner ?? query.name, ttl: 0, content: $0.content) })
     }
 
-    @Test("a response that is too long is truncated to fit, and flagged as such on request", arguments: [512, 513, 1_232, 4_096] as [UInt16])
+    @Test(
+        "a response that is too long is truncated to fit, and flagged as such on request", arguments: [512, 513, 1_232, 4_096] as [UInt16])
     func sizes(size: UInt16) throws {
         let records = (0..<300).map { DNSRecord(ttl: 0, content: .address(Address(ipv4: UInt32($0), port: 0))) }
         let query = try Self.parsed(Self.query("farm.service.consul", size: size))

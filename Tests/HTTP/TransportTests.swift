@@ -324,7 +324,9 @@ struct TransportTests {
         }
     }
 
-    @Test("limits: 300 MB are refused without being buffered, and the server keeps running", arguments: ["--http1.1", "--http2-prior-knowledge"])
+    @Test(
+        "limits: 300 MB are refused without being buffered, and the server keeps running",
+        arguments: ["--http1.1", "--http2-prior-knowledge"])
     func hugeBody(option: String) async throws {
         try await withServer { url in
             try await withTemporaryDirectory { directory in

@@ -49,7 +49,8 @@ struct ClockFlushTests {
     }
 
     @Test(
-        "clock flush: waiting or not makes no difference", arguments: [(1, 3), (2, 3), (3, 20), (4, 20), (5, 200), (6, 200), (7, 12), (8, 12)])
+        "clock flush: waiting or not makes no difference",
+        arguments: [(1, 3), (2, 3), (3, 20), (4, 20), (5, 200), (6, 200), (7, 12), (8, 12)])
     func differential(seed: UInt64, limit: Int) throws {
         let harness = StoreHarness("folding-\(seed)")
         var random = Random(seed: seed)

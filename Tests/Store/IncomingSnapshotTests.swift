@@ -55,7 +55,9 @@ import Testing
         try expectSame(third, sender)
     }
 
-    @Test("snapshot: rows that are inserted many at once get their own clocks, however they are keyed (1,024 and 31 more)", arguments: [0, 31])
+    @Test(
+        "snapshot: rows that are inserted many at once get their own clocks, however they are keyed (1,024 and 31 more)",
+        arguments: [0, 31])
     func manyRows(more: Int) throws {
         let harness = StoreHarness("copy-many-\(more)")
         let (sender, receiver) = (try harness.store(1, schema: Self.schema), try harness.store(2, schema: Self.schema))
@@ -131,7 +133,8 @@ import Testing
         if isOverwritten { try twin.run("DELETE FROM a") }
         try sender.learn(from: twin)
         #expect(
-            receiver.refusal(of: try sender.makeCopy()) == (isOverwritten ? nil : "version 1 of this node differs from the one in the snapshot")
+            receiver.refusal(of: try sender.makeCopy())
+                == (isOverwritten ? nil : "version 1 of this node differs from the one in the snapshot")
         )
         #expect(try receiver.text("SELECT id FROM a") == ["1"])
         try receiver.expectSound()

@@ -22,7 +22,9 @@ struct OtherProgramsTests {
         try again.expectSound()
     }
 
-    @Test("other programs: the WAL continues after a checkpoint, another process checkpoints the rest, and the agent is killed", arguments: work)
+    @Test(
+        "other programs: the WAL continues after a checkpoint, another process checkpoints the rest, and the agent is killed",
+        arguments: work)
     func rest(of work: String) throws {
         let files = try DatabaseFolder()
         let store = try files.makeStore()

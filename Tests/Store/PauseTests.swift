@@ -153,7 +153,8 @@ struct PauseTests {
         #expect(try newcomer.isPausing && newcomer.text("SELECT v FROM u") == ["free"])
     }
 
-    @Test("pause: beyond the limits sync learns when to ask, and deferred versions are merged after what it brings", arguments: [true, false])
+    @Test(
+        "pause: beyond the limits sync learns when to ask, and deferred versions are merged after what it brings", arguments: [true, false])
     func bounds(isBrought: Bool) throws {
         let harness = StoreHarness("pause-bounds-\(isBrought)")
         let origin = try harness.store(1, schema: Self.schema)

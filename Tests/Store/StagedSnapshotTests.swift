@@ -81,7 +81,9 @@ import Testing
         #expect(try receiver.clockedCells() == sender.clockedCells())
     }
 
-    @Test("staged snapshot: one that is abandoned, truncated, corrupted, or whose table has changed leaves the rows as they were", arguments: 0..<5)
+    @Test(
+        "staged snapshot: one that is abandoned, truncated, corrupted, or whose table has changed leaves the rows as they were",
+        arguments: 0..<5)
     func refused(event: Int) throws {
         let (sender, receiver, copy) = try almost("refused-\(event)")
         switch event {
@@ -92,11 +94,13 @@ import Testing
             try receiver.connection.execute("UPDATE __patina_cleanup SET cursor = cursor - 1")
             #expect(receiver.refusal(of: copy, from: copy.count - 1) == "the database was rolled back during the snapshot transfer")
         case 3:
-            try receiver.connection.execute("UPDATE \(try #require(receiver.snapshots.incoming?.staged.first).description.name) SET k = 'twice'")
+            try receiver.connection.execute(
+                "UPDATE \(try #require(receiver.snapshots.incoming?.staged.first).description.name) SET k = 'twice'")
             #expect(receiver.refusal(of: copy, from: copy.count - 1)?.contains("UNIQUE") == true)
         default:
             _ = try receiver.applySchema([SchemaFile(path: "s", text: Self.usual.replacing(", v)", with: ", v, w AS (v || k))"))])
-            #expect(receiver.ask(.write(offset: UInt64(copy.count - 1), [])) == .refused("table t was altered during the snapshot transfer"))
+            #expect(
+                receiver.ask(.write(offset: UInt64(copy.count - 1), [])) == .refused("table t was altered during the snapshot transfer"))
         }
         try expectClean(receiver, rows: 1)
         try receiver.learn(from: sender)

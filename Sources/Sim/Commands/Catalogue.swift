@@ -99,7 +99,7 @@ public enum Catalogue {
         return writer.text + "\n"
     }
 
-    /// Without the quotation marks of TOML.
+    /// Removes TOML's quotation marks from a text.
     private static func plain(_ text: String) -> String {
         text.hasPrefix("\"") && text.hasSuffix("\"") && text.utf8.count >= 2 ? String(text.dropFirst().dropLast()) : text
     }
@@ -122,7 +122,8 @@ struct CheckEntry {
                 CheckEntry(
                     check: "eventually = \"empty\"", summary: "`query` returns no rows on any live node at some point in the window"),
                 CheckEntry(
-                    check: "at-rest = \"empty\"", summary: "`query` returns no rows at the end, when all live nodes have the same versions"),
+                    check: "at-rest = \"empty\"",
+                    summary: "`query` returns no rows at the end, when all live nodes have the same versions"),
             ]
     }
 }

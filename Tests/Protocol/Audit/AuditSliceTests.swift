@@ -21,7 +21,8 @@ import Testing
     /// - Parameters:
     ///   - rows: the peer's rows, of which it sends `perAnswer` at a time.
     ///   - isRepaired: whether our store can repair a row.
-    private func pass(over rows: Int, perAnswer: Int = 1_000, isRepaired: (Int) -> Bool = { _ in true }) -> (audit: Audit, comparisons: Int) {
+    private func pass(over rows: Int, perAnswer: Int = 1_000, isRepaired: (Int) -> Bool = { _ in true }) -> (audit: Audit, comparisons: Int)
+    {
         let survey = AuditSurvey(
             table: "t", shape: 1, ranges: [AuditRange(after: nil, through: nil, digest: 1)], rows: 0)
         var missing = Array(0..<rows)

@@ -97,7 +97,8 @@ import Testing
         #expect(bench.state(of: target) == .suspect)
     }
 
-    @Test("claims: in a large cluster, claims from before the sender's last refutation accuse no other member", arguments: [0, 1] as [UInt64])
+    @Test(
+        "claims: in a large cluster, claims from before the sender's last refutation accuse no other member", arguments: [0, 1] as [UInt64])
     func stale(incarnation: UInt64) {
         let bench = bench()
         let claims = [Bench.claim(2, .suspect, by: [40]), Bench.claim(0, .suspect, by: [40])]
@@ -113,7 +114,7 @@ import Testing
             let address = Bench.record(number).address
             bench.handle(.bootstrapResolved([address] + (0..<present).map { Bench.record($0 + 1).address }))
             return (0..<periods).count { _ in
-                bench.fire(.announce(life: bench.machine.announceProcessRun), after: .seconds(8)).packets.contains { $0.address == address }
+                bench.fire(.announce(life: bench.machine.announceTimerID), after: .seconds(8)).packets.contains { $0.address == address }
             }
         }
         // That of a member costs no tries.

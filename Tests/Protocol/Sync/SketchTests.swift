@@ -93,7 +93,9 @@ import Testing
         #expect(harness.resets == [id])
     }
 
-    @Test("sketches: only a peer that supports it is asked for a wider one; an older release is sent everything (can widen)", arguments: [true, false])
+    @Test(
+        "sketches: only a peer that supports it is asked for a wider one; an older release is sent everything (can widen)",
+        arguments: [true, false])
     func wider(canWiden: Bool) throws {
         let harness = try asking(actors: 8_000)
         harness.receive(id, .sketch(Sketch(width: Sketch.widthLimit), canWiden: canWiden))

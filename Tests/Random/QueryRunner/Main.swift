@@ -21,7 +21,8 @@ enum Main {
                 group.addTask {
                     var outcomes: [QueryCase.Outcome] = []
                     for seed in stride(from: first + UInt64(worker), to: last, by: workers) {
-                        outcomes.append(try isOfRights ? SubscriptionRightsCase(seed: seed).run() : QueryCase(seed: seed, mutant: mutant).run())
+                        outcomes.append(
+                            try isOfRights ? SubscriptionRightsCase(seed: seed).run() : QueryCase(seed: seed, mutant: mutant).run())
                         if (seed - first) % 500 == 0, seed > first { note("\((seed - first) * UInt64(QueryCase.queries)) of \(count)\n") }
                     }
                     return outcomes

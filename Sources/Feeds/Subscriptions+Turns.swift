@@ -161,7 +161,7 @@ extension Subscriptions {
         for subscription in all {
             let columns = subscription.plan.columns
             stopLongRun(of: subscription)
-            subscription.isHardToTouch = false
+            subscription.affectsWholeResult = false
             do throws(StoreError) {
                 var query = try evaluator.connection.examine(subscription.query)
                 // An unnamed column is named after its expression, whose parameters are numbered by now.

@@ -45,7 +45,7 @@ public struct ScriptProgram {
     public func run(_ environment: ScriptEnvironment = ScriptEnvironment(), scope: ScriptScope = ScriptScope()) throws(ScriptError)
         -> ScriptValue
     {
-        let run = Run(limits: limits, environment: environment, loader: Self.self)
+        let run = ScriptRun(limits: limits, environment: environment, loader: Self.self)
         let module = ScriptModule(name: "", functions: functions)
         let frame = Frame(run: run, module: module, slotCount: slotCount, named: scope)
         frame.isOutermost = true
@@ -59,7 +59,7 @@ public struct ScriptProgram {
         }
     }
 
-    private func value(_ frame: Frame) throws(Stop) -> ScriptValue {
+    private func value(_ frame: Frame) throws(Unwind) -> ScriptValue {
         do {
             if let block = body as? BlockNode { return try block.run(frame) }
             return try body.value(frame)
@@ -72,7 +72,7 @@ public struct ScriptProgram {
 }
 
 extension ScriptProgram: ScriptLoader {
-    static func evaluate(_ text: String, in frame: Frame, named: ScriptScope) throws(Stop) -> ScriptValue {
+    static func evaluate(_ text: String, in frame: Frame, named: ScriptScope) throws(Unwind) -> ScriptValue {
         let program = try parse(ScriptLexer(text.trimmed(), limits: frame.run.limits), frame)
         guard program.functions.count == frame.module.functions.count else {
             let text = "Function definitions must be at global level and cannot be inside a block or another function"
@@ -82,7 +82,7 @@ extension ScriptProgram: ScriptLoader {
         return try program.value(Frame(run: frame.run, module: frame.module, slotCount: program.slotCount, this: frame.this, named: named))
     }
 
-    private static func parse(_ lexer: ScriptLexer, _ frame: Frame) throws(Stop) -> ScriptProgram {
+    private static func parse(_ lexer: ScriptLexer, _ frame: Frame) throws(Unwind) -> ScriptProgram {
         do {
             return try ScriptProgram(lexer, .evaluated, form: .script, functions: frame.module.functions)
         } catch {
@@ -91,7 +91,7 @@ extension ScriptProgram: ScriptLoader {
         }
     }
 
-    static func load(_ source: String, named name: String, _ run: Run) throws(Stop) -> ScriptModule {
+    static func load(_ source: String, named name: String, _ run: ScriptRun) throws(Unwind) -> ScriptModule {
         let program: ScriptProgram
         do {
             program = try ScriptProgram(ScriptLexer(source, limits: run.limits), .script, form: .script)

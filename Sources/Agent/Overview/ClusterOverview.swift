@@ -31,7 +31,8 @@ struct ClusterOverview: Sendable {
         return .members(
             ("time", .integer(time)), ("self", .string(status.actor.description)),
             ("health", .string(max(.ok, hosts.map(\.health).max() ?? .ok).rawValue)),
-            ("attention", .array(Attention.all(hosts).map(\.json))), ("hosts", .array(hosts.map(\.json))), ("lag", LagMatrix(hosts).json),
+            ("attention", .array(ProblemGroup.all(hosts).map(\.json))), ("hosts", .array(hosts.map(\.json))),
+            ("lag", LagMatrix(hosts).json),
             ("problems", .array(status.healthProblems.map(JSONValue.healthProblem))),
             ("database", status.database.map { database($0, rights) } ?? .null),
             ("unapplied", waiting(rights)), ("audit", audit(rights)), ("certificates", .array(certificates.map(Self.describe))),

@@ -45,7 +45,7 @@ final class Subscription {
     /// The last full run was too slow for the shared thread.
     var isLong = false
     /// Finding the affected partitions failed or was too slow, so every change affects the whole result.
-    var isHardToTouch = false
+    var affectsWholeResult = false
     /// How often the query far exceeded its time slice. SQLite cannot be interrupted inside a single function call.
     var overruns = 0
     /// Until this time, it always runs in full on another thread.

@@ -11,13 +11,13 @@ final class ResultBudget: Sendable {
     /// The bytes held by unfinished runs, some of which may still fail.
     private let unfinished = Atomic<Int>(0)
     /// The runs that are still reading rows.
-    private let runs = Mutex<[Finds]>([])
+    private let runs = Mutex<[RunMemory]>([])
 
     /// The memory of one run so far.
-    private final class Finds: Sendable {
+    private final class RunMemory: Sendable {
         let bytes = Atomic<Int>(0)
         /// A larger run needs the memory, so this one must abort.
-        let givesWay = Atomic<Bool>(false)
+        let mustAbort = Atomic<Bool>(false)
     }
 
     /// - Parameter limit: in bytes.
@@ -39,15 +39,15 @@ final class ResultBudget: Sendable {
     func add(_ bytes: Int) { used.add(bytes, ordering: .relaxed) }
 
     /// Whether a run may exceed the budget, because smaller runs can be aborted to make up for it.
-    private func makeWay(for run: Finds) -> Bool {
+    private func abortSmallerRuns(for run: RunMemory) -> Bool {
         runs.withLock { runs in
             let bytes = run.bytes.load(ordering: .relaxed)
             let others = runs.filter { $0 !== run }.map { (run: $0, bytes: $0.bytes.load(ordering: .relaxed)) }
-            guard !run.givesWay.load(ordering: .relaxed), others.allSatisfy({ $0.bytes <= bytes }) else { return false }
+            guard !run.mustAbort.load(ordering: .relaxed), others.allSatisfy({ $0.bytes <= bytes }) else { return false }
             var missing = -spare
             guard others.reduce(0, { $0 + $1.bytes }) >= missing else { return false }
             for other in others.sorted(by: { $0.bytes > $1.bytes }) where missing > 0 {
-                other.run.givesWay.store(true, ordering: .relaxed)
+                other.run.mustAbort.store(true, ordering: .relaxed)
                 missing -= other.bytes
             }
             return true
@@ -59,7 +59,7 @@ final class ResultBudget: Sendable {
         private let budget: ResultBudget
         /// The bytes of the result that the rows will replace, which need no new reservation.
         private let own: Int
-        private let finds = Finds()
+        private let finds = RunMemory()
         /// The run would have fitted without the other unfinished runs.
         private let isRefusedForNow = Atomic<Bool>(false)
 
@@ -73,19 +73,19 @@ final class ResultBudget: Sendable {
         /// Starts or restarts the run.
         func begin() {
             giveBack()
-            finds.givesWay.store(false, ordering: .relaxed)
+            finds.mustAbort.store(false, ordering: .relaxed)
             budget.runs.withLock { $0.append(finds) }
         }
 
         /// Grows the reservation to a total of `bytes`. Returns false if that does not fit.
         func grow(to bytes: Int) -> Bool {
-            guard !finds.givesWay.load(ordering: .relaxed) else { return refuse(forNow: true) }
+            guard !finds.mustAbort.load(ordering: .relaxed) else { return refuse(forNow: true) }
             let more = bytes - own - finds.bytes.load(ordering: .relaxed)
             guard more > 0 else { return true }
             budget.add(more)
             budget.unfinished.add(more, ordering: .relaxed)
             finds.bytes.add(more, ordering: .relaxed)
-            if budget.spare >= 0 || budget.makeWay(for: finds) { return true }
+            if budget.spare >= 0 || budget.abortSmallerRuns(for: finds) { return true }
             let others = budget.unfinished.load(ordering: .relaxed) - finds.bytes.load(ordering: .relaxed)
             return refuse(forNow: budget.spare + others >= 0)
         }

@@ -1,7 +1,7 @@
 import Glibc
 import Synchronization
 
-/// The memory, time and stack that one execution of a script (a `Run`) may use. It belongs to the thread that creates it.
+/// The memory, time and stack that one execution of a script (a `ScriptRun`) may use. It belongs to the thread that creates it.
 ///
 /// Code that cannot throw, such as printing and comparing, asks the budget whether to continue and returns early when it must not. The
 /// first exceeded limit is remembered, and the run fails with it at its next step, so an incomplete result is never used.

@@ -50,7 +50,7 @@ public struct ScriptMap {
     }
 
     /// Modifies a value in place. Returns false if the key is missing.
-    mutating func change(_ key: String, _ body: (inout ScriptValue) throws(Stop) -> Void) throws(Stop) -> Bool {
+    mutating func change(_ key: String, _ body: (inout ScriptValue) throws(Unwind) -> Void) throws(Unwind) -> Bool {
         guard let place = values.index(forKey: Key(text: key)) else { return false }
         try body(&values.values[place])
         return true

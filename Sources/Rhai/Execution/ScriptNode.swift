@@ -4,7 +4,7 @@ protocol ScriptNode: AnyObject {
     var position: ScriptPosition { get }
     /// Where the node begins in the source text.
     var start: ScriptPosition { get }
-    func value(_ frame: Frame) throws(Stop) -> ScriptValue
+    func value(_ frame: Frame) throws(Unwind) -> ScriptValue
 }
 
 extension ScriptNode {

@@ -23,7 +23,7 @@ public final class ScriptWriter: ScriptObject {
     }
 
     /// Accounts for the text so far, and refuses one that is longer than the limits allow.
-    func check(_ run: Run, _ position: ScriptPosition) throws(Stop) {
+    func check(_ run: ScriptRun, _ position: ScriptPosition) throws(Unwind) {
         if memoryCharge?.budget !== run.budget { memoryCharge = MemoryCharge(run.budget) }
         memoryCharge?.bytes = text.utf8.count
         try run.check(text: text.utf8.count, of: "Text of the template", position)

@@ -8,13 +8,13 @@ extension Frame {
     }
 
     /// Adds a suggested fix to the last failure.
-    func advise(_ stop: Stop, _ left: ScriptValue, _ right: ScriptValue) -> Stop {
+    func advise(_ stop: Unwind, _ left: ScriptValue, _ right: ScriptValue) -> Unwind {
         if stop == .failure, let advice = Self.advice(left, right) { run.failure.text += ": \(advice)" }
         return stop
     }
 
     /// Adds a suggested fix to the last failure, for a built-in function that exists only for other argument types.
-    func advise(_ stop: Stop, _ name: String, _ arguments: [ScriptValue]) -> Stop {
+    func advise(_ stop: Unwind, _ name: String, _ arguments: [ScriptValue]) -> Unwind {
         for function in NativeFunctions.byName[name] ?? [] where function.others.count + 1 == arguments.count {
             for (kinds, argument) in zip([function.subject] + function.others, arguments) where argument.isObject && kinds != .any {
                 return advise(stop, argument, kinds.contains(.string) ? .string("") : .int(0))

@@ -76,7 +76,7 @@ extension NativeFunctions {
         NativeFunction(name, .array, [.callable]) { array, others, call in try body(array.items, call.pointer(others[0]), call) }
     }
 
-    private static func find(_ items: [ScriptValue], _ pointer: FunctionPointer, _ start: Int64, _ call: NativeCall) throws(Stop)
+    private static func find(_ items: [ScriptValue], _ pointer: FunctionPointer, _ start: Int64, _ call: NativeCall) throws(Unwind)
         -> ScriptValue
     {
         for index in clipped(items.count, start: start, length: 0).lowerBound..<items.count
@@ -86,7 +86,7 @@ extension NativeFunctions {
 
     private static func findResult(
         _ items: [ScriptValue], _ pointer: FunctionPointer, _ start: Int64, _ call: NativeCall
-    ) throws(Stop) -> ScriptValue {
+    ) throws(Unwind) -> ScriptValue {
         for index in clipped(items.count, start: start, length: 0).lowerBound..<items.count {
             let result = try call.result(pointer, items[index], index)
             if !result.isUnit { return result }
@@ -96,7 +96,7 @@ extension NativeFunctions {
 
     private static func reduce(
         _ items: [ScriptValue], _ pointer: FunctionPointer, _ start: ScriptValue, isReversed: Bool, _ call: NativeCall
-    ) throws(Stop) -> ScriptValue {
+    ) throws(Unwind) -> ScriptValue {
         var result = start
         for index in isReversed ? Array(items.indices.reversed()) : Array(items.indices) {
             var item = items[index]
@@ -107,7 +107,7 @@ extension NativeFunctions {
 
     private static func divide(
         _ items: [ScriptValue], _ pointer: FunctionPointer, _ call: NativeCall
-    ) throws(Stop) -> (chosen: [ScriptValue], others: [ScriptValue]) {
+    ) throws(Unwind) -> (chosen: [ScriptValue], others: [ScriptValue]) {
         var parts: (chosen: [ScriptValue], others: [ScriptValue]) = ([], [])
         for (index, item) in items.enumerated() {
             if try call.result(pointer, item, index).truth { parts.chosen.append(item) } else { parts.others.append(item) }
@@ -133,7 +133,7 @@ extension NativeFunctions {
             },
             change("dedup", [.callable]) { items, others, call in
                 let pointer = call.pointer(others[0])
-                var stop: Stop?
+                var stop: Unwind?
                 items = withoutRepeats(items) { call.compare(pointer, $0, $1, &stop)?.truth ?? false }
                 if let stop { throw stop }
                 return .unit
@@ -149,7 +149,7 @@ extension NativeFunctions {
             change(name, [.callable]) { items, others, call in .array(try sorted(items, by: call.pointer(others[0]), call)) }
         }
 
-    private static func sorted(_ items: [ScriptValue], _ call: NativeCall) throws(Stop) -> [ScriptValue] {
+    private static func sorted(_ items: [ScriptValue], _ call: NativeCall) throws(Unwind) -> [ScriptValue] {
         guard items.count > 1 else { return items }
         try call.run.step(call.position, items.count)
         let kind = ScriptKinds(items[0])
@@ -166,8 +166,8 @@ extension NativeFunctions {
         }
     }
 
-    private static func sorted(_ items: [ScriptValue], by pointer: FunctionPointer, _ call: NativeCall) throws(Stop) -> [ScriptValue] {
-        var stop: Stop?
+    private static func sorted(_ items: [ScriptValue], by pointer: FunctionPointer, _ call: NativeCall) throws(Unwind) -> [ScriptValue] {
+        var stop: Unwind?
         let sorted = items.sorted { left, right in
             switch call.compare(pointer, left, right, &stop) {
             case .int(let order)?: order < 0
@@ -190,13 +190,13 @@ extension NativeFunctions {
 }
 
 extension NativeCall {
-    fileprivate func result(_ pointer: FunctionPointer, _ item: ScriptValue, _ index: Int) throws(Stop) -> ScriptValue {
+    fileprivate func result(_ pointer: FunctionPointer, _ item: ScriptValue, _ index: Int) throws(Unwind) -> ScriptValue {
         var item = item
         return try apply(pointer, to: &item, extra: [.int(Int64(index))])
     }
 
     /// Calls a comparison function. An error counts as no result, unless it terminates the script.
-    fileprivate func compare(_ pointer: FunctionPointer, _ left: ScriptValue, _ right: ScriptValue, _ stop: inout Stop?) -> ScriptValue? {
+    fileprivate func compare(_ pointer: FunctionPointer, _ left: ScriptValue, _ right: ScriptValue, _ stop: inout Unwind?) -> ScriptValue? {
         guard stop == nil else { return nil }
         do {
             try run.step(position)

@@ -111,7 +111,7 @@ extension NativeFunctions {
     }
 
     /// The index of a value. Values of a type without equality cannot be searched for.
-    private static func index(of value: ScriptValue, in items: [ScriptValue], from start: Int, _ call: NativeCall) throws(Stop) -> Int? {
+    private static func index(of value: ScriptValue, in items: [ScriptValue], from start: Int, _ call: NativeCall) throws(Unwind) -> Int? {
         try call.run.step(call.position, items.count / 64)
         if let first = items.first { call.frame.remark(first, value, call.position) }
         for index in start..<items.count {
@@ -124,7 +124,7 @@ extension NativeFunctions {
         return nil
     }
 
-    private static func position(of value: ScriptValue, in items: [ScriptValue], from start: Int64, _ call: NativeCall) throws(Stop)
+    private static func position(of value: ScriptValue, in items: [ScriptValue], from start: Int64, _ call: NativeCall) throws(Unwind)
         -> Int64
     {
         let start = clipped(items.count, start: start, length: 0).lowerBound

@@ -28,32 +28,32 @@ extension NativeFunctions {
         },
     ]
 
-    private static func bit(_ index: Int64, _ call: NativeCall) throws(Stop) -> Int {
+    private static func bit(_ index: Int64, _ call: NativeCall) throws(Unwind) -> Int {
         if let place = offset(index, in: 64) { return place }
         throw call.run.outOfBounds(.bitFieldBounds, index, 64, call.position)
     }
 
     /// The offset and mask of a bit field, or nil if it is empty.
-    private static func field(_ part: (start: Int64, length: Int64), _ call: NativeCall) throws(Stop) -> (shift: Int64, mask: Int64)? {
+    private static func field(_ part: (start: Int64, length: Int64), _ call: NativeCall) throws(Unwind) -> (shift: Int64, mask: Int64)? {
         guard part.length > 0 else { return nil }
         let shift = Int64(try bit(part.start, call))
         let count = min(part.length, 64 - shift)
         return (shift, count == 64 ? -1 : (1 << count) &- 1)
     }
 
-    private static func read(_ value: Int64, _ part: (start: Int64, length: Int64), _ call: NativeCall) throws(Stop) -> Int64 {
+    private static func read(_ value: Int64, _ part: (start: Int64, length: Int64), _ call: NativeCall) throws(Unwind) -> Int64 {
         guard let field = try field(part, call) else { return 0 }
         return value >> field.shift & field.mask
     }
 
     private static func write(
         _ new: Int64, into value: Int64, _ part: (start: Int64, length: Int64), _ call: NativeCall
-    ) throws(Stop) -> Int64 {
+    ) throws(Unwind) -> Int64 {
         guard let field = try field(part, call) else { return value }
         return value & ~(field.mask << field.shift) | (new & field.mask) << field.shift
     }
 
-    private static func sequence(_ value: Int64, _ part: (start: Int64, length: Int64), _ call: NativeCall) throws(Stop) -> ScriptValue {
+    private static func sequence(_ value: Int64, _ part: (start: Int64, length: Int64), _ call: NativeCall) throws(Unwind) -> ScriptValue {
         let shift = try bit(part.start, call)
         return .sequence(.bits(value >> Int64(shift), count: Int(min(max(0, part.length), Int64(64 - shift)))))
     }
@@ -84,21 +84,21 @@ extension NativeFunctions {
         if case .range(let range) = value { range } else { ScriptRange(start: 0, end: 0, isClosed: false) }
     }
 
-    private static func steps(_ start: Int64, _ end: Int64, _ step: Int64, _ call: NativeCall) throws(Stop) -> ScriptValue {
+    private static func steps(_ start: Int64, _ end: Int64, _ step: Int64, _ call: NativeCall) throws(Unwind) -> ScriptValue {
         guard step != 0 else { throw call.run.emptyStep(call) }
         return .sequence(.integers(from: start, to: end, step: step))
     }
 }
 
-extension Run {
-    fileprivate func emptyStep(_ call: NativeCall) -> Stop {
+extension ScriptRun {
+    fileprivate func emptyStep(_ call: NativeCall) -> Unwind {
         let stop = fail(.arithmetic, "step value cannot be zero")
         failure.calls.append(ScriptError.Call(function: "range", source: "", position: call.position))
         return stop
     }
 
     /// Fails with an out-of-bounds error.
-    func outOfBounds(_ kind: ScriptError.Kind, _ index: Int64, _ count: Int, _ position: ScriptPosition) -> Stop {
+    func outOfBounds(_ kind: ScriptError.Kind, _ index: Int64, _ count: Int, _ position: ScriptPosition) -> Unwind {
         let (name, item, whole) =
             switch kind {
             case .stringBounds: ("String", "character", "string")

@@ -138,7 +138,7 @@ extension NativeFunctions {
         }
     }
 
-    private static func zeros(_ count: Int64, _ value: Int64, _ call: NativeCall) throws(Stop) -> [UInt8] {
+    private static func zeros(_ count: Int64, _ value: Int64, _ call: NativeCall) throws(Unwind) -> [UInt8] {
         guard count > 0 else { return [] }
         try call.run.check(items: Int(count), call.position)
         try call.run.reserve(Int(count), call.position)

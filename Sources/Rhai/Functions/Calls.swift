@@ -4,7 +4,7 @@ extension Frame {
     func run(
         _ function: ScriptFunction, _ module: ScriptModule, _ arguments: [ScriptValue], captured: [ScriptValue] = [],
         this: inout ScriptValue?, named: ScriptScope? = nil, _ position: ScriptPosition
-    ) throws(Stop) -> ScriptValue {
+    ) throws(Unwind) -> ScriptValue {
         try run.step(position)
         guard run.callLevel < run.limits.callLevels else {
             throw run.fail(.stackOverflow, "Stack overflow", limit: \.callLevels, position)
@@ -36,7 +36,7 @@ extension Frame {
     func call(
         _ pointer: FunctionPointer, _ arguments: [ScriptValue], this: inout ScriptValue?, isConstant: Bool = false,
         _ position: ScriptPosition
-    ) throws(Stop) -> ScriptValue {
+    ) throws(Unwind) -> ScriptValue {
         try run.descend(position)
         let arguments = pointer.curried + arguments
         if let function = pointer.function, function.parameterCount == arguments.count {
@@ -52,7 +52,7 @@ extension Frame {
     }
 
     /// `name(arguments)`, with arguments that are copies.
-    func callFunction(_ name: String, _ arguments: [ScriptValue], _ position: ScriptPosition) throws(Stop) -> ScriptValue {
+    func callFunction(_ name: String, _ arguments: [ScriptValue], _ position: ScriptPosition) throws(Unwind) -> ScriptValue {
         if let function = module.functions[FunctionKey(name: name, parameterCount: arguments.count)] {
             var this: ScriptValue?
             return try run(function, module, arguments, this: &this, position)
@@ -63,19 +63,19 @@ extension Frame {
         throw notFound(name, arguments, position)
     }
 
-    func callWithoutArguments(_ name: String, _ position: ScriptPosition) throws(Stop) -> ScriptValue {
+    func callWithoutArguments(_ name: String, _ position: ScriptPosition) throws(Unwind) -> ScriptValue {
         if let function = NativeFunctions.withoutArguments[name] {
             do {
                 return try function(NativeCall(name: name, frame: self, position: position))
             } catch {
-                throw run.place(error as? Stop ?? .failure, at: position)
+                throw run.place(error as? Unwind ?? .failure, at: position)
             }
         }
         if let result = try callOfEnvironment(name, [], position) { return result }
         throw notFound(name, [], position)
     }
 
-    func notFound(_ name: String, _ arguments: [ScriptValue], _ position: ScriptPosition) -> Stop {
+    func notFound(_ name: String, _ arguments: [ScriptValue], _ position: ScriptPosition) -> Unwind {
         let stop = run.functionNotFound("\(name) (\(arguments.map(\.signatureName).joined(separator: ", ")))", position)
         return advise(stop, name, arguments)
     }
@@ -83,7 +83,7 @@ extension Frame {
     /// Calls a built-in or host function. Returns nil if none matches.
     func callNative(
         _ name: String, on subject: inout ScriptValue, isConstant: Bool, _ others: [ScriptValue], _ position: ScriptPosition
-    ) throws(Stop) -> ScriptValue? {
+    ) throws(Unwind) -> ScriptValue? {
         try run.step(position)
         if let function = NativeFunctions.find(name, subject, others) {
             if function.changes, isConstant {
@@ -97,7 +97,7 @@ extension Frame {
                 if function.changes { try run.check(subject, position) }
                 return result
             } catch {
-                throw run.place(error as? Stop ?? .failure, at: position)
+                throw run.place(error as? Unwind ?? .failure, at: position)
             }
         }
         if case .object(let object, _) = subject {
@@ -113,7 +113,7 @@ extension Frame {
         return try callOfEnvironment(name, [subject] + others, position)
     }
 
-    private func callOfEnvironment(_ name: String, _ arguments: [ScriptValue], _ position: ScriptPosition) throws(Stop) -> ScriptValue? {
+    private func callOfEnvironment(_ name: String, _ arguments: [ScriptValue], _ position: ScriptPosition) throws(Unwind) -> ScriptValue? {
         guard let function = run.environment.functions[name] else { return nil }
         let result: ScriptValue?
         do {
@@ -128,9 +128,9 @@ extension Frame {
     /// `target.name(arguments)`.
     func callMethod(
         _ name: String, on target: inout ScriptValue, isConstant: Bool, _ arguments: [ScriptValue], _ position: ScriptPosition
-    ) throws(Stop) -> ScriptValue {
+    ) throws(Unwind) -> ScriptValue {
         if case .shared(let shared) = target {
-            return try shared.change(run) { (value: inout ScriptValue, isConstant: Bool) throws(Stop) -> ScriptValue in
+            return try shared.change(run) { (value: inout ScriptValue, isConstant: Bool) throws(Unwind) -> ScriptValue in
                 try self.callMethod(name, on: &value, isConstant: isConstant, arguments, position)
             }
         }
@@ -176,7 +176,7 @@ extension Frame {
     /// `function.call(arguments)`, and `value.call(function, arguments)`, which makes the value its `this`.
     private func callPointer(
         of target: inout ScriptValue, isConstant: Bool, _ arguments: [ScriptValue], _ position: ScriptPosition
-    ) throws(Stop) -> ScriptValue {
+    ) throws(Unwind) -> ScriptValue {
         if case .function(let pointer) = target {
             var this: ScriptValue?
             return try call(pointer, arguments, this: &this, position)
@@ -201,7 +201,7 @@ extension NativeCall {
     /// `this`. `place` is the item's position among the arguments, or nil if it is always `this`.
     func apply(
         _ pointer: FunctionPointer, to item: inout ScriptValue, _ arguments: [ScriptValue] = [], extra: [ScriptValue] = [], place: Int? = 0
-    ) throws(Stop) -> ScriptValue {
+    ) throws(Unwind) -> ScriptValue {
         try run.step(position)
         run.callLevel += 1
         defer { run.callLevel -= 1 }
@@ -223,7 +223,7 @@ extension NativeCall {
         }
     }
 
-    private func method(_ pointer: FunctionPointer, on item: inout ScriptValue, _ arguments: [ScriptValue]) throws(Stop) -> ScriptValue {
+    private func method(_ pointer: FunctionPointer, on item: inout ScriptValue, _ arguments: [ScriptValue]) throws(Unwind) -> ScriptValue {
         var this: ScriptValue? = item
         item = .unit
         defer { item = this ?? .unit }
@@ -233,7 +233,7 @@ extension NativeCall {
     /// A built-in function that is given by name receives the item as its first argument.
     private func applyByName(
         _ pointer: FunctionPointer, to item: inout ScriptValue, _ arguments: [ScriptValue], withItem: [ScriptValue]
-    ) throws(Stop) -> ScriptValue {
+    ) throws(Unwind) -> ScriptValue {
         do {
             return try method(pointer, on: &item, arguments)
         } catch .failure where run.failure.cause == .functionNotFound && run.failure.calls.isEmpty {

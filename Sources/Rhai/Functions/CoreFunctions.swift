@@ -81,7 +81,7 @@ extension NativeFunctions {
         },
     ]
 
-    private static func parse(_ text: String, radix: Int, _ call: NativeCall) throws(Stop) -> Int64 {
+    private static func parse(_ text: String, radix: Int, _ call: NativeCall) throws(Unwind) -> Int64 {
         let trimmed = text.trimmed()
         if let value = Int64(trimmed, radix: radix) { return value }
         let digits = trimmed.drop { $0 == "-" || $0 == "+" }

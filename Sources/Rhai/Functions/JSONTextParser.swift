@@ -2,13 +2,13 @@
 /// database rows, which must never be evaluated as code.
 struct JSONTextParser {
     private let bytes: [UInt8]
-    private let run: Run
+    private let run: ScriptRun
     /// Where the script calls `parse_json`.
     private let position: ScriptPosition
     private var offset = 0
 
     /// Integers that fit 64 bits stay integers, `null` is `()`, and the last of several equal keys counts.
-    static func parse(_ text: String, _ run: Run, _ position: ScriptPosition) throws(Stop) -> ScriptValue {
+    static func parse(_ text: String, _ run: ScriptRun, _ position: ScriptPosition) throws(Unwind) -> ScriptValue {
         var parser = JSONTextParser(bytes: Array(text.utf8), run: run, position: position)
         let value = try parser.value(depth: 0)
         parser.skipSpace()
@@ -38,7 +38,7 @@ struct JSONTextParser {
     }
 
     /// Scripts can catch it, so that one bad row need not stop a template.
-    private func malformed(_ reason: String, limit: String? = nil) -> Stop {
+    private func malformed(_ reason: String, limit: String? = nil) -> Unwind {
         run.failure = ScriptError(.parsing, "Malformed JSON at byte \(offset + 1): \(reason)", position)
         (run.failure.isAboutData, run.failure.limit) = (true, limit)
         return .failure
@@ -46,7 +46,7 @@ struct JSONTextParser {
 
     // MARK: Values
 
-    private mutating func value(depth: Int) throws(Stop) -> ScriptValue {
+    private mutating func value(depth: Int) throws(Unwind) -> ScriptValue {
         try run.step(position)
         skipSpace()
         guard next == UInt8(ascii: "{") || next == UInt8(ascii: "[") else { return try run.admitted(try scalar(), position) }
@@ -58,7 +58,7 @@ struct JSONTextParser {
         return try run.admitted(isObject ? try object(depth: depth + 1) : try array(depth: depth + 1), position)
     }
 
-    private mutating func scalar() throws(Stop) -> ScriptValue {
+    private mutating func scalar() throws(Unwind) -> ScriptValue {
         if take("\"") { return .string(try string()) }
         if let next, next == UInt8(ascii: "-") || next &- 0x30 < 10 { return try number() }
         if take(word: "true") { return .bool(true) }
@@ -67,7 +67,7 @@ struct JSONTextParser {
         throw malformed("expected a value")
     }
 
-    private mutating func array(depth: Int) throws(Stop) -> ScriptValue {
+    private mutating func array(depth: Int) throws(Unwind) -> ScriptValue {
         var items: [ScriptValue] = []
         if takeAfterSpace("]") { return .array(items) }
         let unfinished = MemoryCharge(run.budget)
@@ -80,7 +80,7 @@ struct JSONTextParser {
         return .array(items)
     }
 
-    private mutating func object(depth: Int) throws(Stop) -> ScriptValue {
+    private mutating func object(depth: Int) throws(Unwind) -> ScriptValue {
         var map = ScriptMap()
         if takeAfterSpace("}") { return .map(map) }
         let unfinished = MemoryCharge(run.budget)
@@ -98,7 +98,7 @@ struct JSONTextParser {
 
     // MARK: Numbers
 
-    private mutating func number() throws(Stop) -> ScriptValue {
+    private mutating func number() throws(Unwind) -> ScriptValue {
         let start = offset
         _ = take("-")
         if !take("0") { try digits() }
@@ -113,7 +113,7 @@ struct JSONTextParser {
         return .float(real)
     }
 
-    private mutating func digits() throws(Stop) {
+    private mutating func digits() throws(Unwind) {
         let start = offset
         while let next, next &- 0x30 < 10 { offset += 1 }
         guard offset > start else { throw malformed("expected a digit") }
@@ -122,7 +122,7 @@ struct JSONTextParser {
     // MARK: Strings
 
     /// Reads from after the opening quote.
-    private mutating func string() throws(Stop) -> String {
+    private mutating func string() throws(Unwind) -> String {
         var text: [UInt8] = []
         while !take("\"") {
             guard let byte = next else { throw malformed("expected '\"' to end the string") }
@@ -138,7 +138,7 @@ struct JSONTextParser {
     ]
 
     /// An unpaired surrogate is valid JSON but not a character, and becomes U+FFFD.
-    private mutating func escaped() throws(Stop) -> Unicode.Scalar {
+    private mutating func escaped() throws(Unwind) -> Unicode.Scalar {
         for escape in Self.escapes where take(escape.sign) { return escape.meaning }
         guard take("u") else { throw malformed("unknown escape sequence") }
         var code = try codeUnit()
@@ -150,7 +150,7 @@ struct JSONTextParser {
         return Unicode.Scalar(code) ?? "\u{fffd}"
     }
 
-    private mutating func codeUnit() throws(Stop) -> UInt32 {
+    private mutating func codeUnit() throws(Unwind) -> UInt32 {
         var code: UInt32 = 0
         for _ in 0..<4 {
             guard let next, next < 0x80, let digit = Character(Unicode.Scalar(next)).hexDigitValue else {

@@ -64,7 +64,7 @@ extension NativeFunctions {
 
     private static func divide(
         _ map: ScriptMap, _ pointer: FunctionPointer, _ call: NativeCall
-    ) throws(Stop) -> (chosen: ScriptMap, others: ScriptMap) {
+    ) throws(Unwind) -> (chosen: ScriptMap, others: ScriptMap) {
         var parts = (chosen: ScriptMap(), others: ScriptMap())
         for (key, value) in map.items {
             var item = value

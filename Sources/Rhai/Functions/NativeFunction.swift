@@ -49,9 +49,9 @@ struct NativeCall {
     let frame: Frame
     let position: ScriptPosition
 
-    var run: Run { frame.run }
+    var run: ScriptRun { frame.run }
 
-    func fail(_ kind: ScriptError.Kind, _ text: String) -> Stop { run.fail(kind, text, position) }
+    func fail(_ kind: ScriptError.Kind, _ text: String) -> Unwind { run.fail(kind, text, position) }
 }
 
 /// One overload of a built-in function. Its first argument is the receiver, as in `text.len()`.

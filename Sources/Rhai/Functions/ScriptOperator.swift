@@ -40,7 +40,7 @@ enum ScriptOperator: String {
     }
 
     /// Applies the operator. Integers and floats can be mixed; other types must match.
-    func apply(_ left: ScriptValue, _ right: ScriptValue, _ run: Run, _ position: ScriptPosition) throws(Stop) -> ScriptValue {
+    func apply(_ left: ScriptValue, _ right: ScriptValue, _ run: ScriptRun, _ position: ScriptPosition) throws(Unwind) -> ScriptValue {
         switch (left, right) {
         case (.int(let left), .int(let right)): return try integers(left, right, run, position)
         case (.float(let left), .float(let right)): if let result = floats(left, right) { return result }
@@ -55,7 +55,7 @@ enum ScriptOperator: String {
         throw run.functionNotFound("\(rawValue) (\(left.signatureName), \(right.signatureName))", position)
     }
 
-    private func integers(_ left: Int64, _ right: Int64, _ run: Run, _ position: ScriptPosition) throws(Stop) -> ScriptValue {
+    private func integers(_ left: Int64, _ right: Int64, _ run: ScriptRun, _ position: ScriptPosition) throws(Unwind) -> ScriptValue {
         let result: (partialValue: Int64, overflow: Bool)
         let name: String
         switch self {

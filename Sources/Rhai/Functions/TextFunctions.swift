@@ -167,7 +167,7 @@ extension NativeFunctions {
         },
     ]
 
-    private static func pieces(_ text: String, _ separator: String, _ most: Int64, _ call: NativeCall) throws(Stop) -> [ScriptValue] {
+    private static func pieces(_ text: String, _ separator: String, _ most: Int64, _ call: NativeCall) throws(Unwind) -> [ScriptValue] {
         let places = text.isEmpty ? [] : text.occurrences(of: separator, limit: min(Int(max(1, most) - 1), call.run.itemCapacity))
         try call.run.reserve(items: places.count + 1, call.position)
         return text.pieces(between: places).map { .string($0) }

@@ -4,7 +4,7 @@ struct Assignment {
     let operation: ScriptOperator?
     let position: ScriptPosition
 
-    func apply(_ new: ScriptValue, to place: inout ScriptValue, _ run: Run) throws(Stop) {
+    func apply(_ new: ScriptValue, to place: inout ScriptValue, _ run: ScriptRun) throws(Unwind) {
         guard let operation else {
             place = new
             return
@@ -12,14 +12,14 @@ struct Assignment {
         if operation == .add {
             switch place {
             case .array:
-                _ = try place.changeArray { (items: inout [ScriptValue]) throws(Stop) in
+                _ = try place.changeArray { (items: inout [ScriptValue]) throws(Unwind) in
                     if case .array(let more, _) = new { items += more } else { items.append(new) }
                 }
                 run.budget.update(&place, holding: new.depth)
                 return try run.check(place, position)
             case .string:
                 let addition = if case .blob(let bytes, _) = new { String(decoding: bytes, as: UTF8.self) } else { new.text }
-                _ = try place.changeText { (text: inout String) throws(Stop) in text += addition }
+                _ = try place.changeText { (text: inout String) throws(Unwind) in text += addition }
                 run.budget.admit(&place)
                 return try run.check(place, position)
             case .blob(var bytes, _):
@@ -39,8 +39,8 @@ struct Assignment {
     }
 }
 
-extension Run {
-    func assignmentToConstant(_ name: String, _ position: ScriptPosition) -> Stop {
+extension ScriptRun {
+    func assignmentToConstant(_ name: String, _ position: ScriptPosition) -> Unwind {
         fail(.assignmentToConstant, "Cannot modify constant \(name)", position, details: [("variable", .text(name))])
     }
 }
@@ -66,7 +66,7 @@ final class AssignmentNode: ScriptNode {
         place = target as? any PlaceNode
     }
 
-    func value(_ frame: Frame) throws(Stop) -> ScriptValue {
+    func value(_ frame: Frame) throws(Unwind) -> ScriptValue {
         let new = try new.value(frame)
         if let chain {
             try chain.assign(new, assignment, frame)
@@ -83,7 +83,7 @@ final class AssignmentNode: ScriptNode {
             }
         }
         guard let place else { return .unit }
-        return try place.change(frame) { (value: inout ScriptValue, isConstant: Bool) throws(Stop) -> ScriptValue in
+        return try place.change(frame) { (value: inout ScriptValue, isConstant: Bool) throws(Unwind) -> ScriptValue in
             guard !isConstant else { throw frame.run.assignmentToConstant(place.name, place.position) }
             try self.assignment.apply(new, to: &value, frame.run)
             return .unit
@@ -119,7 +119,7 @@ final class DeclarationNode: ScriptNode {
         self.position = position
     }
 
-    func value(_ frame: Frame) throws(Stop) -> ScriptValue {
+    func value(_ frame: Frame) throws(Unwind) -> ScriptValue {
         let limit = frame.run.limits.variables
         if limit > 0, ordinal >= limit {
             throw frame.run.fail(.tooManyVariables, "Too many variables defined", limit: \.variables, position)
@@ -144,7 +144,7 @@ final class ExportNode: ScriptNode {
         self.position = position
     }
 
-    func value(_ frame: Frame) throws(Stop) -> ScriptValue {
+    func value(_ frame: Frame) throws(Unwind) -> ScriptValue {
         if let local = variable as? LocalNode {
             frame.exported.append((alias, local.slot))
         } else {
@@ -166,7 +166,7 @@ final class ImportNode: ScriptNode {
         self.position = position
     }
 
-    func value(_ frame: Frame) throws(Stop) -> ScriptValue {
+    func value(_ frame: Frame) throws(Unwind) -> ScriptValue {
         let run = frame.run
         if run.limits.modules > 0, run.modulesLoaded >= run.limits.modules {
             throw run.fail(.tooManyModules, "Too many modules imported", limit: \.modules, position)

@@ -26,11 +26,11 @@ final class CallNode: ScriptNode {
         self.position = position
     }
 
-    func value(_ frame: Frame) throws(Stop) -> ScriptValue {
+    func value(_ frame: Frame) throws(Unwind) -> ScriptValue {
         if let function {
             let values = try values(frame, from: 0)
             var this: ScriptValue?
-            let scope = try visible.map { places throws(Stop) in try ScriptScope(places, frame) }
+            let scope = try visible.map { places throws(Unwind) in try ScriptScope(places, frame) }
             return try frame.run(function, frame.module, values, this: &this, named: scope, position)
         }
         if !path.isEmpty { return try qualified(frame) }
@@ -38,7 +38,7 @@ final class CallNode: ScriptNode {
         // A built-in function may modify a variable that is its first argument.
         if let subject, subject.isOpen(frame) {
             let others = try values(frame, from: 1)
-            return try subject.change(frame) { (value: inout ScriptValue, _: Bool) throws(Stop) -> ScriptValue in
+            return try subject.change(frame) { (value: inout ScriptValue, _: Bool) throws(Unwind) -> ScriptValue in
                 if let result = try frame.callNative(self.name, on: &value, isConstant: false, others, self.position) { return result }
                 throw frame.notFound(self.name, [value] + others, self.position)
             }
@@ -46,14 +46,14 @@ final class CallNode: ScriptNode {
         return try frame.callFunction(name, try values(frame, from: 0), position)
     }
 
-    private func values(_ frame: Frame, from first: Int) throws(Stop) -> [ScriptValue] {
+    private func values(_ frame: Frame, from first: Int) throws(Unwind) -> [ScriptValue] {
         var values: [ScriptValue] = []
         values.reserveCapacity(arguments.count)
         for argument in arguments[first...] { values.append(try argument.value(frame)) }
         return values
     }
 
-    private func qualified(_ frame: Frame) throws(Stop) -> ScriptValue {
+    private func qualified(_ frame: Frame) throws(Unwind) -> ScriptValue {
         let values = try values(frame, from: 0)
         let whole = path.joined(separator: "::")
         guard let module = frame.find(path) else {
@@ -69,7 +69,7 @@ final class CallNode: ScriptNode {
 
 extension ScriptScope {
     /// Creates a scope in which the given variables can be looked up by name.
-    convenience init(_ places: [any PlaceNode], _ frame: Frame) throws(Stop) {
+    convenience init(_ places: [any PlaceNode], _ frame: Frame) throws(Unwind) {
         self.init()
         for variable in frame.named?.variables ?? [] { add(variable.name, variable.value) }
         for place in places { add(place.name, try place.share(frame)) }
@@ -91,7 +91,7 @@ final class KeywordNode: ScriptNode {
         self.position = position
     }
 
-    func value(_ frame: Frame) throws(Stop) -> ScriptValue {
+    func value(_ frame: Frame) throws(Unwind) -> ScriptValue {
         var values: [ScriptValue] = []
         for argument in arguments { values.append(try argument.value(frame)) }
         switch (name, values.count) {
@@ -129,12 +129,12 @@ final class KeywordNode: ScriptNode {
         }
     }
 
-    private func text(_ value: ScriptValue, _ index: Int, _ frame: Frame) throws(Stop) -> String {
+    private func text(_ value: ScriptValue, _ index: Int, _ frame: Frame) throws(Unwind) -> String {
         guard case .string(let text, _) = value else { throw frame.run.mismatch(value.typeName, "string", arguments[index].start) }
         return text
     }
 
-    private func pointer(_ value: ScriptValue, _ frame: Frame) throws(Stop) -> ScriptValue {
+    private func pointer(_ value: ScriptValue, _ frame: Frame) throws(Unwind) -> ScriptValue {
         let name = try text(value, 0, frame)
         if ReservedWords.isFunctionName(name) {
             return .function(FunctionPointer(name: name, function: frame.module.functionNames[name], module: frame.module))
@@ -146,7 +146,7 @@ final class KeywordNode: ScriptNode {
         throw frame.run.functionNotFound(name, arguments[0].start)
     }
 
-    private func isDefined(_ values: [ScriptValue], _ frame: Frame) throws(Stop) -> ScriptValue {
+    private func isDefined(_ values: [ScriptValue], _ frame: Frame) throws(Unwind) -> ScriptValue {
         let type = values.count == 3 ? try text(values[0], 0, frame) : nil
         let name = try text(values[values.count - 2], values.count - 2, frame)
         guard case .int(let count) = values.last! else { throw frame.run.mismatch(values.last!.typeName, "i64", position) }
@@ -154,12 +154,12 @@ final class KeywordNode: ScriptNode {
     }
 
     /// Runs a text as a part of the script: it sees the variables around it, and what it declares stays.
-    private func evaluate(_ text: String, _ frame: Frame) throws(Stop) -> ScriptValue {
+    private func evaluate(_ text: String, _ frame: Frame) throws(Unwind) -> ScriptValue {
         let scope = try ScriptScope(visible, frame)
         let count = scope.count
         let memoryCharge = try frame.run.memoryCharge(forSource: text, position)
         defer { withExtendedLifetime(memoryCharge) {} }
-        do throws(Stop) {
+        do throws(Unwind) {
             let value = try frame.run.loader.evaluate(text, in: frame, named: scope)
             let outer = frame.named ?? ScriptScope()
             for variable in scope.variables[count...] {

@@ -32,10 +32,10 @@ final class ChainNode: ScriptNode {
         hasArguments = steps.contains { if case .property = $0.kind { false } else { true } }
     }
 
-    func value(_ frame: Frame) throws(Stop) -> ScriptValue {
+    func value(_ frame: Frame) throws(Unwind) -> ScriptValue {
         let arguments = try arguments(frame)
         if hasMethods, let place {
-            return try place.change(frame) { (value: inout ScriptValue, isConstant: Bool) throws(Stop) -> ScriptValue in
+            return try place.change(frame) { (value: inout ScriptValue, isConstant: Bool) throws(Unwind) -> ScriptValue in
                 try self.follow(&value, 0, isConstant, arguments, frame)
             }
         }
@@ -44,7 +44,7 @@ final class ChainNode: ScriptNode {
     }
 
     /// Evaluates the arguments of all steps from left to right, before anything is accessed.
-    private func arguments(_ frame: Frame) throws(Stop) -> [[ScriptValue]] {
+    private func arguments(_ frame: Frame) throws(Unwind) -> [[ScriptValue]] {
         guard hasArguments else { return [] }
         var arguments: [[ScriptValue]] = []
         arguments.reserveCapacity(steps.count)
@@ -63,7 +63,7 @@ final class ChainNode: ScriptNode {
 
     private func follow(
         _ value: inout ScriptValue, _ index: Int, _ isConstant: Bool, _ arguments: [[ScriptValue]], _ frame: Frame
-    ) throws(Stop) -> ScriptValue {
+    ) throws(Unwind) -> ScriptValue {
         guard index < steps.count else { return value }
         let step = steps[index]
         try frame.run.descend(step.position)
@@ -77,15 +77,15 @@ final class ChainNode: ScriptNode {
         }
         let isLast = index + 1 == steps.count
         return try enter(&value, step, arguments.isEmpty ? nil : arguments[index].first, frame, reads: isLast || !hasMethods) {
-            (inner: inout ScriptValue) throws(Stop) -> ScriptValue in try self.follow(&inner, index + 1, isConstant, arguments, frame)
+            (inner: inout ScriptValue) throws(Unwind) -> ScriptValue in try self.follow(&inner, index + 1, isConstant, arguments, frame)
         }
     }
 
     /// Accesses a property or element in place. A copy suffices if it is only read.
     private func enter(
         _ value: inout ScriptValue, _ step: Step, _ argument: ScriptValue?, _ frame: Frame, reads: Bool,
-        _ body: (inout ScriptValue) throws(Stop) -> ScriptValue
-    ) throws(Stop) -> ScriptValue {
+        _ body: (inout ScriptValue) throws(Unwind) -> ScriptValue
+    ) throws(Unwind) -> ScriptValue {
         if case .property(let name) = step.kind {
             guard case .map(let map, _) = value else {
                 var found = try property(name, of: value, step, frame)
@@ -127,24 +127,24 @@ final class ChainNode: ScriptNode {
     }
 
     private func change(
-        _ place: Int, of value: inout ScriptValue, _ run: Run, _ body: (inout ScriptValue) throws(Stop) -> ScriptValue
-    ) throws(Stop) -> ScriptValue {
+        _ place: Int, of value: inout ScriptValue, _ run: ScriptRun, _ body: (inout ScriptValue) throws(Unwind) -> ScriptValue
+    ) throws(Unwind) -> ScriptValue {
         var depth = 0
         defer { run.budget.update(&value, holding: depth) }
-        return try value.changeArray { (items: inout [ScriptValue]) throws(Stop) -> ScriptValue in
+        return try value.changeArray { (items: inout [ScriptValue]) throws(Unwind) -> ScriptValue in
             defer { depth = items[place].depth }
             return try body(&items[place])
         } ?? .unit
     }
 
     private func change(
-        _ key: String, of value: inout ScriptValue, _ run: Run, _ body: (inout ScriptValue) throws(Stop) -> ScriptValue
-    ) throws(Stop) -> ScriptValue {
+        _ key: String, of value: inout ScriptValue, _ run: ScriptRun, _ body: (inout ScriptValue) throws(Unwind) -> ScriptValue
+    ) throws(Unwind) -> ScriptValue {
         var result = ScriptValue.unit
         var depth = 0
         defer { run.budget.update(&value, holding: depth) }
-        let isThere = try value.changeMap { (map: inout ScriptMap) throws(Stop) -> Bool in
-            try map.change(key) { (inner: inout ScriptValue) throws(Stop) in
+        let isThere = try value.changeMap { (map: inout ScriptMap) throws(Unwind) -> Bool in
+            try map.change(key) { (inner: inout ScriptValue) throws(Unwind) in
                 defer { depth = inner.depth }
                 result = try body(&inner)
             }
@@ -154,7 +154,7 @@ final class ChainNode: ScriptNode {
         return try body(&missing)
     }
 
-    private func property(_ name: String, of object: any ScriptObject, _ position: ScriptPosition, _ frame: Frame) throws(Stop)
+    private func property(_ name: String, of object: any ScriptObject, _ position: ScriptPosition, _ frame: Frame) throws(Unwind)
         -> ScriptValue?
     {
         let found: ScriptValue?
@@ -167,14 +167,14 @@ final class ChainNode: ScriptNode {
         return try frame.run.admitted(found, position)
     }
 
-    private func property(_ name: String, of value: ScriptValue, _ step: Step, _ frame: Frame) throws(Stop) -> ScriptValue {
+    private func property(_ name: String, of value: ScriptValue, _ step: Step, _ frame: Frame) throws(Unwind) -> ScriptValue {
         if case .object(let object, _) = value, let found = try property(name, of: object, step.sign, frame) { return found }
         if let function = NativeFunctions.property(name, value) {
             var value = value
             do {
                 return try function.body(&value, [], NativeCall(name: name, frame: frame, position: step.position))
             } catch {
-                throw frame.run.place(error as? Stop ?? .failure, at: step.position)
+                throw frame.run.place(error as? Unwind ?? .failure, at: step.position)
             }
         }
         let text = "Unknown property '\(name)' - a getter is not registered for type '\(value.typeName)'"
@@ -182,10 +182,10 @@ final class ChainNode: ScriptNode {
     }
 
     /// `a.b[c] = value`, or another assignment. Everything on the left has been looked up by now, from left to right.
-    func assign(_ new: ScriptValue, _ operation: Assignment, _ frame: Frame) throws(Stop) {
+    func assign(_ new: ScriptValue, _ operation: Assignment, _ frame: Frame) throws(Unwind) {
         let arguments = try arguments(frame)
         guard let place else { return }
-        _ = try place.change(frame) { (value: inout ScriptValue, isConstant: Bool) throws(Stop) -> ScriptValue in
+        _ = try place.change(frame) { (value: inout ScriptValue, isConstant: Bool) throws(Unwind) -> ScriptValue in
             try self.assign(new, operation, &value, 0, isConstant ? place.name : nil, arguments, frame)
             return .unit
         }
@@ -194,19 +194,19 @@ final class ChainNode: ScriptNode {
     private func assign(
         _ new: ScriptValue, _ operation: Assignment, _ value: inout ScriptValue, _ index: Int, _ constant: String?,
         _ arguments: [[ScriptValue]], _ frame: Frame
-    ) throws(Stop) {
+    ) throws(Unwind) {
         let step = steps[index]
         try frame.run.descend(step.position)
         if step.isOptional, value.isUnit { return }
         let argument = arguments.isEmpty ? nil : arguments[index].first
         guard index + 1 == steps.count else {
-            _ = try enter(&value, step, argument, frame, reads: false) { (inner: inout ScriptValue) throws(Stop) -> ScriptValue in
+            _ = try enter(&value, step, argument, frame, reads: false) { (inner: inout ScriptValue) throws(Unwind) -> ScriptValue in
                 try self.assign(new, operation, &inner, index + 1, constant, arguments, frame)
                 return .unit
             }
             return
         }
-        func replace(_ place: inout ScriptValue) throws(Stop) {
+        func replace(_ place: inout ScriptValue) throws(Unwind) {
             if let constant { throw frame.run.assignmentToConstant(constant, root.start) }
             try operation.apply(new, to: &place, frame.run)
         }
@@ -214,7 +214,7 @@ final class ChainNode: ScriptNode {
             if case .property(let name) = step.kind { name } else if case .string(let name, _)? = argument { name } else { nil }
         if case .map = value, let key {
             var depth = 0
-            _ = try value.changeMap { (map: inout ScriptMap) throws(Stop) in
+            _ = try value.changeMap { (map: inout ScriptMap) throws(Unwind) in
                 var place = map[key] ?? .unit
                 if operation.operation != nil { map[key] = .unit }
                 try replace(&place)
@@ -233,7 +233,7 @@ final class ChainNode: ScriptNode {
             guard let place = offset(index, in: items.count) else {
                 throw frame.run.outOfBounds(.arrayBounds, index, items.count, step.position)
             }
-            _ = try change(place, of: &value, frame.run) { (item: inout ScriptValue) throws(Stop) -> ScriptValue in
+            _ = try change(place, of: &value, frame.run) { (item: inout ScriptValue) throws(Unwind) -> ScriptValue in
                 try replace(&item)
                 return .unit
             }

@@ -13,7 +13,7 @@ struct Element {
         self.part = part
     }
 
-    init(of whole: ScriptValue, _ index: ScriptValue, _ run: Run, _ step: ChainNode.Step) throws(Stop) {
+    init(of whole: ScriptValue, _ index: ScriptValue, _ run: ScriptRun, _ step: ChainNode.Step) throws(Unwind) {
         switch (whole, index) {
         case (.string(let text, _), .int(let index)):
             let characters = Array(text.unicodeScalars)
@@ -52,7 +52,7 @@ struct Element {
         return start..<max(start, end)
     }
 
-    private static func field(_ range: ScriptRange, _ run: Run, _ position: ScriptPosition) throws(Stop) -> Range<Int> {
+    private static func field(_ range: ScriptRange, _ run: ScriptRun, _ position: ScriptPosition) throws(Unwind) -> Range<Int> {
         let end = range.end == .max ? 64 : range.isClosed ? range.end + 1 : range.end
         for index in [range.start, end] where !(0...64).contains(index) || (index == 64 && index == range.start) {
             throw run.outOfBounds(.bitFieldBounds, index == end && range.isClosed ? index - 1 : index, 64, position)
@@ -73,7 +73,7 @@ struct Element {
     }
 
     /// Writes the element back into its container. The value must have the same type.
-    func store(in whole: inout ScriptValue, _ run: Run, _ position: ScriptPosition) throws(Stop) {
+    func store(in whole: inout ScriptValue, _ run: ScriptRun, _ position: ScriptPosition) throws(Unwind) {
         switch (kind, whole, value) {
         case (.character, .string(let text, _), .character(let new)):
             var characters = Array(text.unicodeScalars)

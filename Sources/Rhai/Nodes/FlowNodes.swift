@@ -1,5 +1,5 @@
 extension ScriptNode {
-    func condition(_ frame: Frame) throws(Stop) -> Bool {
+    func condition(_ frame: Frame) throws(Unwind) -> Bool {
         let value = try value(frame)
         if case .bool(let condition) = value { return condition }
         throw frame.advise(frame.run.mismatch(value.typeName, "bool", position), value, .bool(true))
@@ -19,7 +19,7 @@ final class BlockNode: ScriptNode {
         self.position = position
     }
 
-    func value(_ frame: Frame) throws(Stop) -> ScriptValue {
+    func value(_ frame: Frame) throws(Unwind) -> ScriptValue {
         guard makesNames else { return try run(frame) }
         let (names, imports, modules) = (frame.named?.count ?? 0, frame.imports.count, frame.module.imports.count)
         defer {
@@ -31,7 +31,7 @@ final class BlockNode: ScriptNode {
     }
 
     /// Runs the statements without closing the scope, so that a script's variables remain afterwards.
-    func run(_ frame: Frame) throws(Stop) -> ScriptValue {
+    func run(_ frame: Frame) throws(Unwind) -> ScriptValue {
         var value = ScriptValue.unit
         for statement in statements {
             try frame.run.step(statement.start)
@@ -55,7 +55,7 @@ final class IfNode: ScriptNode {
         self.position = position
     }
 
-    func value(_ frame: Frame) throws(Stop) -> ScriptValue {
+    func value(_ frame: Frame) throws(Unwind) -> ScriptValue {
         if try condition.condition(frame) { return try body.value(frame) }
         return try alternative?.value(frame) ?? .unit
     }
@@ -78,7 +78,7 @@ final class LoopNode: ScriptNode {
         self.position = position
     }
 
-    func value(_ frame: Frame) throws(Stop) -> ScriptValue {
+    func value(_ frame: Frame) throws(Unwind) -> ScriptValue {
         var isFirst = isTestedLast
         while true {
             if !isFirst, let condition, try condition.condition(frame) != goesOn { return .unit }
@@ -114,7 +114,7 @@ final class ForNode: ScriptNode {
         self.position = position
     }
 
-    func value(_ frame: Frame) throws(Stop) -> ScriptValue {
+    func value(_ frame: Frame) throws(Unwind) -> ScriptValue {
         let run = frame.run
         if run.limits.variables > 0, ordinal >= run.limits.variables {
             throw run.fail(.tooManyVariables, "Too many variables defined", limit: \.variables, position)
@@ -140,7 +140,7 @@ final class ForNode: ScriptNode {
         return .unit
     }
 
-    private func begin(_ value: ScriptValue, _ run: Run) throws(Stop) -> ScriptIterator? {
+    private func begin(_ value: ScriptValue, _ run: ScriptRun) throws(Unwind) -> ScriptIterator? {
         do {
             return try ScriptIterator(value)
         } catch {
@@ -148,7 +148,7 @@ final class ForNode: ScriptNode {
         }
     }
 
-    private func next(_ iterator: inout ScriptIterator, _ run: Run) throws(Stop) -> ScriptValue? {
+    private func next(_ iterator: inout ScriptIterator, _ run: ScriptRun) throws(Unwind) -> ScriptValue? {
         do {
             return try iterator.next()
         } catch {
@@ -175,7 +175,7 @@ final class JumpNode: ScriptNode {
         self.position = position
     }
 
-    func value(_ frame: Frame) throws(Stop) -> ScriptValue {
+    func value(_ frame: Frame) throws(Unwind) -> ScriptValue {
         let value = try carried?.value(frame) ?? .unit
         frame.run.carried = value
         switch kind {
@@ -204,7 +204,7 @@ final class TryNode: ScriptNode {
         self.position = position
     }
 
-    func value(_ frame: Frame) throws(Stop) -> ScriptValue {
+    func value(_ frame: Frame) throws(Unwind) -> ScriptValue {
         let run = frame.run
         do {
             _ = try body.value(frame)

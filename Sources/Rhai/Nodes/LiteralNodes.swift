@@ -8,7 +8,7 @@ final class ConstantNode: ScriptNode {
         self.position = position
     }
 
-    func value(_ frame: Frame) throws(Stop) -> ScriptValue { constant }
+    func value(_ frame: Frame) throws(Unwind) -> ScriptValue { constant }
 }
 
 /// A backtick string with `${}` interpolations.
@@ -21,7 +21,7 @@ final class InterpolationNode: ScriptNode {
         self.position = position
     }
 
-    func value(_ frame: Frame) throws(Stop) -> ScriptValue {
+    func value(_ frame: Frame) throws(Unwind) -> ScriptValue {
         var text = ""
         for part in parts {
             let value = try part.value(frame)
@@ -43,7 +43,7 @@ final class ArrayNode: ScriptNode {
         self.position = position
     }
 
-    func value(_ frame: Frame) throws(Stop) -> ScriptValue {
+    func value(_ frame: Frame) throws(Unwind) -> ScriptValue {
         var values: [ScriptValue] = []
         values.reserveCapacity(items.count)
         for item in items { values.append(try item.value(frame)) }
@@ -61,7 +61,7 @@ final class MapNode: ScriptNode {
         self.position = position
     }
 
-    func value(_ frame: Frame) throws(Stop) -> ScriptValue {
+    func value(_ frame: Frame) throws(Unwind) -> ScriptValue {
         var map = ScriptMap()
         for item in items { map[item.key] = try item.value.value(frame) }
         return try frame.run.admitted(.map(map), position)
@@ -80,7 +80,7 @@ final class ClosureNode: ScriptNode {
         self.position = position
     }
 
-    func value(_ frame: Frame) throws(Stop) -> ScriptValue {
+    func value(_ frame: Frame) throws(Unwind) -> ScriptValue {
         var captured: [ScriptValue] = []
         for capture in captures { captured.append(.shared(frame.run.budget.captures.add(try capture.place.share(frame)))) }
         let pointer = FunctionPointer(name: function.name, function: function, module: frame.module, captured: captured)

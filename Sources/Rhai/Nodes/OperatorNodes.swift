@@ -12,7 +12,7 @@ final class BinaryNode: ScriptNode {
         self.position = position
     }
 
-    func value(_ frame: Frame) throws(Stop) -> ScriptValue {
+    func value(_ frame: Frame) throws(Unwind) -> ScriptValue {
         let left = try left.value(frame)
         let right = try right.value(frame)
         // A fast path for integers.
@@ -52,7 +52,7 @@ final class UnaryNode: ScriptNode {
         self.position = position
     }
 
-    func value(_ frame: Frame) throws(Stop) -> ScriptValue {
+    func value(_ frame: Frame) throws(Unwind) -> ScriptValue {
         let value = try operand.value(frame)
         switch (sign, value) {
         case (.not, .bool(let value)): return .bool(!value)
@@ -81,7 +81,7 @@ final class LogicNode: ScriptNode {
         self.position = position
     }
 
-    func value(_ frame: Frame) throws(Stop) -> ScriptValue {
+    func value(_ frame: Frame) throws(Unwind) -> ScriptValue {
         for operand in operands where try operand.condition(frame) != isAnd { return .bool(!isAnd) }
         return .bool(isAnd)
     }
@@ -98,7 +98,7 @@ final class CoalesceNode: ScriptNode {
         self.position = position
     }
 
-    func value(_ frame: Frame) throws(Stop) -> ScriptValue {
+    func value(_ frame: Frame) throws(Unwind) -> ScriptValue {
         var value = ScriptValue.unit
         for operand in operands {
             value = try operand.value(frame)
@@ -126,7 +126,7 @@ final class ContainsNode: ScriptNode {
         self.position = position
     }
 
-    func value(_ frame: Frame) throws(Stop) -> ScriptValue {
+    func value(_ frame: Frame) throws(Unwind) -> ScriptValue {
         let container = try container.value(frame)
         let found = try frame.callFunction("contains", [container, try item.value(frame)], position)
         guard isNegated else { return found }

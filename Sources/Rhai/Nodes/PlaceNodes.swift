@@ -2,15 +2,15 @@
 protocol PlaceNode: ScriptNode {
     var name: String { get }
     /// Modifies the value in place, with exclusive access.
-    func change(_ frame: Frame, _ body: (inout ScriptValue, _ isConstant: Bool) throws(Stop) -> ScriptValue) throws(Stop) -> ScriptValue
+    func change(_ frame: Frame, _ body: (inout ScriptValue, _ isConstant: Bool) throws(Unwind) -> ScriptValue) throws(Unwind) -> ScriptValue
     /// Converts the variable into one that is shared with a closure.
-    func share(_ frame: Frame) throws(Stop) -> SharedValue
+    func share(_ frame: Frame) throws(Unwind) -> SharedValue
     /// True if functions may modify it in place, which excludes constants and captured variables.
     func isOpen(_ frame: Frame) -> Bool
 }
 
 extension SharedValue {
-    func change(_ run: Run, _ body: (inout ScriptValue, Bool) throws(Stop) -> ScriptValue) throws(Stop) -> ScriptValue {
+    func change(_ run: ScriptRun, _ body: (inout ScriptValue, Bool) throws(Unwind) -> ScriptValue) throws(Unwind) -> ScriptValue {
         guard !isInUse else { throw run.dataRace() }
         isInUse = true
         var taken = value
@@ -22,7 +22,7 @@ extension SharedValue {
         return try body(&taken, isConstant)
     }
 
-    func read(_ run: Run) throws(Stop) -> ScriptValue {
+    func read(_ run: ScriptRun) throws(Unwind) -> ScriptValue {
         guard !isInUse else { throw run.dataRace() }
         return value
     }
@@ -42,13 +42,13 @@ final class LocalNode: PlaceNode {
         self.position = position
     }
 
-    func value(_ frame: Frame) throws(Stop) -> ScriptValue {
+    func value(_ frame: Frame) throws(Unwind) -> ScriptValue {
         let value = frame.slots[slot]
         if case .shared(let shared) = value { return try shared.read(frame.run) }
         return value
     }
 
-    func change(_ frame: Frame, _ body: (inout ScriptValue, Bool) throws(Stop) -> ScriptValue) throws(Stop) -> ScriptValue {
+    func change(_ frame: Frame, _ body: (inout ScriptValue, Bool) throws(Unwind) -> ScriptValue) throws(Unwind) -> ScriptValue {
         if case .shared(let shared) = frame.slots[slot] { return try shared.change(frame.run, body) }
         var taken = ScriptValue.unit
         swap(&taken, &frame.slots[slot])
@@ -61,7 +61,7 @@ final class LocalNode: PlaceNode {
         return !isConstant
     }
 
-    func share(_ frame: Frame) throws(Stop) -> SharedValue {
+    func share(_ frame: Frame) throws(Unwind) -> SharedValue {
         if case .shared(let shared) = frame.slots[slot] { return shared }
         let shared = SharedValue(frame.slots[slot], isConstant: isConstant)
         frame.slots[slot] = .shared(shared)
@@ -86,15 +86,15 @@ final class CapturedNode: PlaceNode {
         return shared
     }
 
-    func value(_ frame: Frame) throws(Stop) -> ScriptValue { try shared(frame).read(frame.run) }
+    func value(_ frame: Frame) throws(Unwind) -> ScriptValue { try shared(frame).read(frame.run) }
 
-    func change(_ frame: Frame, _ body: (inout ScriptValue, Bool) throws(Stop) -> ScriptValue) throws(Stop) -> ScriptValue {
+    func change(_ frame: Frame, _ body: (inout ScriptValue, Bool) throws(Unwind) -> ScriptValue) throws(Unwind) -> ScriptValue {
         try shared(frame).change(frame.run, body)
     }
 
     func isOpen(_ frame: Frame) -> Bool { false }
 
-    func share(_ frame: Frame) throws(Stop) -> SharedValue { shared(frame) }
+    func share(_ frame: Frame) throws(Unwind) -> SharedValue { shared(frame) }
 }
 
 /// A name that is resolved at run time: a function, a variable from the host, or one created by `eval`.
@@ -107,25 +107,25 @@ final class NamedNode: PlaceNode {
         self.position = position
     }
 
-    func value(_ frame: Frame) throws(Stop) -> ScriptValue {
+    func value(_ frame: Frame) throws(Unwind) -> ScriptValue {
         if let function = frame.module.functionNames[name] {
             return try frame.run.admitted(.function(FunctionPointer(name: name, function: function, module: frame.module)), position)
         }
         return try find(frame).read(frame.run)
     }
 
-    private func find(_ frame: Frame) throws(Stop) -> SharedValue {
+    private func find(_ frame: Frame) throws(Unwind) -> SharedValue {
         if let found = frame.named?.find(name) { return found }
         throw frame.run.fail(.variableNotFound, "Variable not found: \(name)", position, details: [("variable", .text(name))])
     }
 
-    func change(_ frame: Frame, _ body: (inout ScriptValue, Bool) throws(Stop) -> ScriptValue) throws(Stop) -> ScriptValue {
+    func change(_ frame: Frame, _ body: (inout ScriptValue, Bool) throws(Unwind) -> ScriptValue) throws(Unwind) -> ScriptValue {
         try find(frame).change(frame.run, body)
     }
 
     func isOpen(_ frame: Frame) -> Bool { frame.named?.find(name)?.isConstant == false && frame.module.functionNames[name] == nil }
 
-    func share(_ frame: Frame) throws(Stop) -> SharedValue { try find(frame) }
+    func share(_ frame: Frame) throws(Unwind) -> SharedValue { try find(frame) }
 }
 
 /// The receiver of a method, `this`. Modifications are visible to the caller.
@@ -135,14 +135,14 @@ final class ThisNode: PlaceNode {
 
     init(_ position: ScriptPosition) { self.position = position }
 
-    private func unbound(_ frame: Frame) -> Stop { frame.run.fail(.unboundThis, "'this' not bound", position) }
+    private func unbound(_ frame: Frame) -> Unwind { frame.run.fail(.unboundThis, "'this' not bound", position) }
 
-    func value(_ frame: Frame) throws(Stop) -> ScriptValue {
+    func value(_ frame: Frame) throws(Unwind) -> ScriptValue {
         guard let this = frame.this else { throw unbound(frame) }
         return this.flat
     }
 
-    func change(_ frame: Frame, _ body: (inout ScriptValue, Bool) throws(Stop) -> ScriptValue) throws(Stop) -> ScriptValue {
+    func change(_ frame: Frame, _ body: (inout ScriptValue, Bool) throws(Unwind) -> ScriptValue) throws(Unwind) -> ScriptValue {
         guard var taken = frame.this else { throw unbound(frame) }
         if case .shared(let shared) = taken { return try shared.change(frame.run, body) }
         frame.this = .unit
@@ -155,7 +155,7 @@ final class ThisNode: PlaceNode {
         return frame.this != nil
     }
 
-    func share(_ frame: Frame) throws(Stop) -> SharedValue {
+    func share(_ frame: Frame) throws(Unwind) -> SharedValue {
         guard let this = frame.this else { throw unbound(frame) }
         if case .shared(let shared) = this { return shared }
         let shared = SharedValue(this)
@@ -179,7 +179,7 @@ final class QualifiedNode: PlaceNode {
         self.position = position
     }
 
-    func value(_ frame: Frame) throws(Stop) -> ScriptValue {
+    func value(_ frame: Frame) throws(Unwind) -> ScriptValue {
         let whole = path.joined(separator: "::")
         let found: ScriptValue?
         if let module = frame.find(path) {
@@ -194,14 +194,14 @@ final class QualifiedNode: PlaceNode {
         throw frame.run.fail(.variableNotFound, "Variable not found: \(variable)", start, details: [("variable", .text(variable))])
     }
 
-    func change(_ frame: Frame, _ body: (inout ScriptValue, Bool) throws(Stop) -> ScriptValue) throws(Stop) -> ScriptValue {
+    func change(_ frame: Frame, _ body: (inout ScriptValue, Bool) throws(Unwind) -> ScriptValue) throws(Unwind) -> ScriptValue {
         var copy = try value(frame)
         return try body(&copy, true)
     }
 
     func isOpen(_ frame: Frame) -> Bool { false }
 
-    func share(_ frame: Frame) throws(Stop) -> SharedValue { SharedValue(try value(frame), isConstant: true) }
+    func share(_ frame: Frame) throws(Unwind) -> SharedValue { SharedValue(try value(frame), isConstant: true) }
 }
 
 extension Frame {

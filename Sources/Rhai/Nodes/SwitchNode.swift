@@ -19,7 +19,7 @@ final class SwitchNode: ScriptNode {
     }
 
     /// Exact values are matched before ranges. No value is converted, but ranges also match floats.
-    func value(_ frame: Frame) throws(Stop) -> ScriptValue {
+    func value(_ frame: Frame) throws(Unwind) -> ScriptValue {
         let subject = try subject.value(frame)
         if subject.isObject, let first = cases.first?.values.first { frame.remark(subject, first, position) }
         for candidate in cases where candidate.values.contains(where: { $0.isSame(as: subject) }) {

@@ -13,7 +13,7 @@ final class WriteNode: ScriptNode {
         self.position = position
     }
 
-    func value(_ frame: Frame) throws(Stop) -> ScriptValue {
+    func value(_ frame: Frame) throws(Unwind) -> ScriptValue {
         let value = try written.value(frame)
         let target = try writer.value(frame)
         guard case .object(let object, _) = target, let writer = object as? ScriptWriter else {

@@ -152,7 +152,7 @@ struct ClockTables {
     }
 
     func delete(_ table: Table, rowid: Int64, _ bytes: [UInt8], _ key: Range<Int>) throws(StoreError) {
-        try makeWay(for: table, rowid: rowid, bytes, key)
+        try flushIfOverlaid(for: table, rowid: rowid, bytes, key)
         let statement = try table.statements(.deleteClock)
         try bindKey(statement, table, rowid: rowid, bytes, key)
         try statement.run()
@@ -169,7 +169,7 @@ struct ClockTables {
         return true
     }
 
-    private func makeWay(for table: Table, rowid: Int64, _ bytes: [UInt8], _ key: Range<Int>) throws(StoreError) {
+    private func flushIfOverlaid(for table: Table, rowid: Int64, _ bytes: [UInt8], _ key: Range<Int>) throws(StoreError) {
         if isOverlaid(table, rowid: rowid, bytes, key) { try flushOverlay() }
     }
 

@@ -5,7 +5,7 @@ struct JSONBEncoder: ~Copyable {
     /// The text uses syntax that only JSON5 allows.
     private(set) var isJSON5 = false
     /// The zero-based offset of the syntax error. For trailing content it is the last punctuation seen, as in SQLite.
-    private(set) var faultPlace = 0
+    private(set) var errorOffset = 0
 
     private let text: UnsafeRawBufferPointer
     private var place = 0
@@ -32,7 +32,7 @@ struct JSONBEncoder: ~Copyable {
     }
 
     private mutating func fail(at fault: Int) -> Found {
-        faultPlace = fault
+        errorOffset = fault
         return .fault
     }
 
@@ -42,7 +42,7 @@ struct JSONBEncoder: ~Copyable {
         switch Unicode.Scalar(byte) {
         case "\0": return .mark(0)
         case "]", "}", ",", ":":
-            faultPlace = place
+            errorOffset = place
             place += 1
             return .mark(byte)
         case "[": return try container(.array)
@@ -95,7 +95,7 @@ struct JSONBEncoder: ~Copyable {
             return byte
         }
         if case .mark(let mark) = try next(), mark.equals(",") || mark == closing { return mark }
-        faultPlace = before
+        errorOffset = before
         return nil
     }
 

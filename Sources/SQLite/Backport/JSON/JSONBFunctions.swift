@@ -118,7 +118,7 @@ enum JSONBFunctions {
         guard let text = try UnsafeRawBufferPointer.text(of: value) else { return }
         var encoder = JSONBEncoder(text, into: SQLBytes(for: call))
         if try encoder.encode() { return sqlite3_result_int(call, 0) }
-        sqlite3_result_int64(call, Int64(1 + text.prefix(encoder.faultPlace).count { $0 & 0xC0 != 0x80 }))
+        sqlite3_result_int64(call, Int64(1 + text.prefix(encoder.errorOffset).count { $0 & 0xC0 != 0x80 }))
     }
 
     // MARK: Calling the built-in functions

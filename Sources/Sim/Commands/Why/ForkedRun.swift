@@ -25,7 +25,7 @@ struct FailingRun {
 extension Simulation {
     /// The cost model: the bytes of traffic and the written rows that cost as much as one event, and the events that cost as much as
     /// starting a node.
-    private static let bytesOfEvent: UInt64 = 200
+    private static let bytesPerEvent: UInt64 = 200
     private static let rowsOfEvent = 2
     private static let eventsOfStart = 200
 
@@ -44,7 +44,7 @@ extension Simulation {
     }
 
     /// The cost of a run after this many steps, in the unit of `WhyCommand.budget`.
-    func work(steps: Int) -> Int { steps + Int(referee.metrics.deliveredBytes / Self.bytesOfEvent) + Self.eventsOfStart * hosts.count }
+    func work(steps: Int) -> Int { steps + Int(referee.metrics.deliveredBytes / Self.bytesPerEvent) + Self.eventsOfStart * hosts.count }
 
     /// The cost of the rows that the running stores have written. It counts against the budget, but never causes a run to be rejected.
     var workOfStores: Int { hosts.reduce(0) { $0 + Int($1.process?.store?.writtenRows ?? 0) } / Self.rowsOfEvent }
@@ -112,7 +112,7 @@ struct ForkedRun: Hashable {
         let stored = simulation.workOfStores
         func spent() -> Int { simulation.work(steps: done) + max(0, simulation.workOfStores - stored) }
         if kind == .shaken { simulation.transport.network.reseed(Random(seed: number)) }
-        if kind == .omitting || kind == .shaken { done += goOn(with: simulation) }
+        if kind == .omitting || kind == .shaken { done += resume(with: simulation) }
         if kind != .same {
             simulation.branch(number)
             // Only after the fork, because on a simulated disk even a check consumes random numbers.
@@ -141,7 +141,7 @@ struct ForkedRun: Hashable {
     }
 
     /// - Returns: the number of steps processed.
-    private func goOn(with simulation: Simulation) -> Int {
+    private func resume(with simulation: Simulation) -> Int {
         var done = 0
         while let time = simulation.timeline.heap.firstTime, time <= until.nanoseconds, let pending = simulation.nextEvent() {
             if kind == .omitting, done == 0, let node = simulation.node(at: pending) {

@@ -3,7 +3,7 @@ import PatinaJSON
 import PatinaProtocol
 
 /// One category of cluster problems for the status output, with the affected hosts and advice.
-struct Attention: Sendable {
+struct ProblemGroup: Sendable {
     /// The maximum number of items listed per category. The rest are only counted.
     static let itemLimit = 20
 
@@ -25,28 +25,28 @@ struct Attention: Sendable {
     let items: [Item]
 
     /// The most urgent first; empty if the cluster is healthy.
-    static func all(_ hosts: [OverviewHost]) -> [Attention] {
+    static func all(_ hosts: [OverviewHost]) -> [ProblemGroup] {
         let present = hosts.filter(\.member.state.isPresent)
-        func reported(_ kind: HealthProblem.Kind) -> Attention {
+        func reported(_ kind: HealthProblem.Kind) -> ProblemGroup {
             let items = present.flatMap { host in
                 host.healthProblems.filter { $0.kind == kind }.map { Item(host: host, since: $0.since, text: $0.text) }
             }
-            return Attention(
+            return ProblemGroup(
                 kind: kind.rawValue, title: title(of: kind), health: kind == .cutOff ? .critical : .warning,
                 items: items.filter(\.host.report.isSelf) + items.filter { !$0.host.report.isSelf })
         }
         func latestFirst(_ hosts: [OverviewHost]) -> [Item] {
             hosts.map { Item(host: $0, since: $0.report.member.since) }.sorted { $0.since ?? 0 > $1.since ?? 0 }
         }
-        let down = Attention(
+        let down = ProblemGroup(
             kind: "down", title: "Down", health: .critical,
             advice: "Check that the machine and the agent are running (`systemctl status patina`), and that UDP reaches its address. "
                 + "It catches up automatically when it returns.", items: latestFirst(hosts.filter(\.isDown)))
-        let suspect = Attention(
+        let suspect = ProblemGroup(
             kind: "suspect", title: "Not responding",
             advice: "It is declared down unless it responds within a few seconds. If this happens often, check its load and packet loss.",
             items: latestFirst(hosts.filter { $0.member.state == .suspect }))
-        let unheard = Attention(
+        let unheard = ProblemGroup(
             kind: "unheard", title: "Not seen since this agent started",
             advice: "This host was a member before the agent restarted. If it should be running, check its agent and that UDP reaches "
                 + "its address. If it was removed, no action is needed: it is forgotten after two days.",
@@ -55,13 +55,13 @@ struct Attention: Sendable {
         return ([reported(.cutOff), down, behind(present), suspect, unheard] + others).filter { !$0.items.isEmpty }
     }
 
-    private static func behind(_ hosts: [OverviewHost]) -> Attention {
+    private static func behind(_ hosts: [OverviewHost]) -> ProblemGroup {
         let items = hosts.filter(\.isBehind).map { host -> Item in
             let healthProblem = host.healthProblems.first { $0.kind == .behind }
             return Item(host: host, since: healthProblem?.since, text: healthProblem?.text)
         }
         func lag(_ item: Item) -> Duration { item.host.report.condition?.behind ?? .zero }
-        return Attention(
+        return ProblemGroup(
             kind: HealthProblem.Kind.behind.rawValue, title: title(of: .behind),
             advice: "Its data is stale: route readers elsewhere until it has caught up, which is automatic. If its backlog does not "
                 + "shrink, check its disk, load and network.",

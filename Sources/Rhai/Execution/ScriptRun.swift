@@ -1,8 +1,8 @@
-/// Why the evaluation of a script unwinds. Any payload is stored in the `Run`, so that throwing does not allocate.
-enum Stop: Error {
-    /// The error is in `Run.failure`.
+/// Why the evaluation of a script unwinds. Any payload is stored in the `ScriptRun`, so that throwing does not allocate.
+enum Unwind: Error {
+    /// The error is in `ScriptRun.failure`.
     case failure
-    /// The value of these cases is in `Run.carried`.
+    /// The value of these cases is in `ScriptRun.carried`.
     case exitLoop
     case returned
     case exited
@@ -10,7 +10,7 @@ enum Stop: Error {
 }
 
 /// The state of one execution of a script: its resource usage, its environment and any pending error.
-public final class Run {
+public final class ScriptRun {
     let limits: ScriptLimits
     let environment: ScriptEnvironment
     let budget: ScriptBudget
@@ -35,7 +35,7 @@ public final class Run {
     }
 
     /// Counts a step.
-    func step(_ position: ScriptPosition, _ count: Int = 1) throws(Stop) {
+    func step(_ position: ScriptPosition, _ count: Int = 1) throws(Unwind) {
         operations &+= count
         if limits.operations > 0, operations > limits.operations {
             throw fail(.tooManyOperations, "Too many operations", limit: \.operations, position)
@@ -45,7 +45,7 @@ public final class Run {
 
     func fail(
         _ kind: ScriptError.Kind, _ text: String, _ position: ScriptPosition = .none, details: [(String, ScriptError.Detail)] = []
-    ) -> Stop {
+    ) -> Unwind {
         // This error may be a consequence of an exceeded budget.
         if let limit = budget.exceeded { return fail(limit, position) }
         failure = ScriptError(kind, text, position, details: details)
@@ -53,23 +53,23 @@ public final class Run {
     }
 
     /// Fails with an error from the host.
-    func fail(_ fault: ScriptHostError, _ position: ScriptPosition) -> Stop {
+    func fail(_ fault: ScriptHostError, _ position: ScriptPosition) -> Unwind {
         carried = .string(fault.text)
         budget.admit(&carried)
         return fail(.runtime, "Runtime error: \(fault.text)", position)
     }
 
-    func mismatch(_ actual: String, _ requested: String, _ position: ScriptPosition) -> Stop {
+    func mismatch(_ actual: String, _ requested: String, _ position: ScriptPosition) -> Unwind {
         fail(
             .mismatchedType, "Data type incorrect: \(actual) (expecting \(requested))", position,
             details: [("requested", .text(requested)), ("actual", .text(actual))])
     }
 
-    func functionNotFound(_ signature: String, _ position: ScriptPosition) -> Stop {
+    func functionNotFound(_ signature: String, _ position: ScriptPosition) -> Unwind {
         fail(.functionNotFound, "Function not found: \(signature)", position, details: [("function", .text(signature))])
     }
 
-    func dataRace(_ place: String = "") -> Stop {
+    func dataRace(_ place: String = "") -> Unwind {
         fail(.dataRace, "Data race detected\(place.isEmpty ? "" : " on \(place)")", details: [("variable", .text(place))])
     }
 
@@ -84,7 +84,7 @@ public final class Run {
     func capture(_ value: ScriptValue) -> SharedValue { budget.captures.add(SharedValue(value)) }
 
     /// Sets the position of a failure that has none.
-    func place(_ stop: Stop, at position: ScriptPosition) -> Stop {
+    func place(_ stop: Unwind, at position: ScriptPosition) -> Unwind {
         if stop == .failure, !failure.position.isKnown { failure.position = position }
         return stop
     }
@@ -92,7 +92,7 @@ public final class Run {
 
 /// The activation record of a function: its variables, `this`, and its module.
 final class Frame {
-    let run: Run
+    let run: ScriptRun
     let module: ScriptModule
     var slots: [ScriptValue]
     /// The variables that a closure captured.
@@ -107,8 +107,10 @@ final class Frame {
     /// True for the top level of the script.
     var isOutermost = false
 
-    init(run: Run, module: ScriptModule, slotCount: Int, captured: [ScriptValue] = [], this: ScriptValue? = nil, named: ScriptScope? = nil)
-    {
+    init(
+        run: ScriptRun, module: ScriptModule, slotCount: Int, captured: [ScriptValue] = [], this: ScriptValue? = nil,
+        named: ScriptScope? = nil
+    ) {
         self.run = run
         self.module = module
         self.captured = captured

@@ -7,7 +7,8 @@ import Testing
 
 @Suite struct ApplicationTests {
     private static let prefix = "patina sim run scenarios/"
-    private static let lines = ((try? FileAccess.read(ScenarioLibrary.root + "../docs/guides/case-studies.md")) ?? "").split(separator: "\n")
+    private static let lines = ((try? FileAccess.read(ScenarioLibrary.root + "../docs/guides/case-studies.md")) ?? "")
+        .split(separator: "\n")
     /// Each without its beginning, and what it is said to find.
     private static let commands: [(String, String)] = zip(lines, lines.dropFirst()).filter { $0.0.hasPrefix(prefix) }.map {
         (String($0.0.dropFirst(prefix.count)), String($0.1.dropFirst(2)))

@@ -110,7 +110,7 @@ def test_first_cluster(workspace: Workspace) -> None:
         check("invite that address" in second.run("patina", "init", "renew", text=invitation, expect=1).stderr, "another host's is taken")
         second.run("patina", "init", "renew", text=first.shell("patina init invite 10.0.0.2"))
         check(second.shell("cat /etc/patina/server_cert.pem") != before, "the certificate is the old one")
-        check("reloaded the gossip certificates" in second.run("patina", "reload", mixed=True).stdout, "the agent has not taken the new certificate")
+        check("reloaded the gossip certificates" in second.run("patina", "reload", mixed=True).stdout, "the certificate is not loaded")
 
         # Where Corrosion's configuration is, commands read that as they always have.
         second.write("/etc/corrosion/config.toml", LONE)

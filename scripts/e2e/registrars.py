@@ -35,7 +35,7 @@ def test_py_consul(workspace: Workspace) -> None:
     for query, least in (("a/key", 0), ("a/key?index=1&wait=500ms", 480), ("a/key?recurse=", 0), ("?recurse=", 0),
                          ("a?keys&separator=/", 0)):
         status, headers, content, milliseconds = recorded.ask(agent.consul_port, {"path": f"/v1/kv/{query}"}, {})
-        check_equal((status, headers.get("x-consul-index"), "Patina has no key-value store" in content), (404, "1", True), f"{query}: {content}")
+        check_equal((status, headers.get("x-consul-index"), "no key-value store" in content), (404, "1", True), f"{query}: {content}")
         check(milliseconds >= least, f"a missing key is waited for: {milliseconds} ms")
 
 

@@ -24,7 +24,8 @@ def rows(first: int, last: int) -> str:
 def check_told(member: Member, kind: str, words: str, viewer: Member | None = None) -> None:
     """The agent names a trouble, and the page and `patina status` show it at `viewer`, or else at the first host."""
     viewer = viewer or member.cluster.first
-    wait_until(lambda: any(words in line for line in member.logged("health problem: ", kind)), PATIENCE, f"{member.name} logs {words!r}", 0.1)
+    wait_until(lambda: any(words in line for line in member.logged("health problem: ", kind)), PATIENCE,
+               f"{member.name} logs {words!r}", 0.1)
     problems = member.get("/v1/status")["problems"]
     check(any(words in problem for problem in problems), f"problems of {member.name}: {problems}")
 
@@ -86,7 +87,8 @@ def test_a_certificate_runs_out(workspace: Workspace) -> None:
         check_alerts(cluster, "PatinaCertificate", last)
         last.certify(cluster.first.host.address)
         last.cli("reload")
-        wait_until(lambda: f"does not name {last.host.address}" in str(last.logged("health problem: ", "certificate")), PATIENCE, "it objects")
+        wait_until(lambda: f"does not name {last.host.address}" in str(last.logged("health problem: ", "certificate")), PATIENCE,
+                   "it objects")
         last.certify(last.host.address)
         old, authority = workspace.directory / "old", cluster.network.shared / "ca_cert.pem"
         old.mkdir()
@@ -147,7 +149,8 @@ def test_a_host_is_cut_off(workspace: Workspace) -> None:
         for source, target in ways:
             source.shell(f"ip neighbour replace {target.address} lladdr 02:00:00:00:00:99 dev eth0")
         check_told(last, "cut_off", "no other member responds", viewer=last)
-        wait_until(lambda: "host-3 has been down since" in str(first.logged("health problem: ", "cut_off")), PATIENCE, "the others log it", 0.1)
+        wait_until(lambda: "host-3 has been down since" in str(first.logged("health problem: ", "cut_off")), PATIENCE,
+                   "the others log it", 0.1)
         check("host-3 has been down since" in str(first.get("/v1/status")["problems"]), "the others name it")
         down = [item["name"] for each in first.get("/v1/cluster")["attention"] if each["kind"] == "down" for item in each["items"]]
         check_equal(down, ["host-3"], "who is down, on the page of another host")

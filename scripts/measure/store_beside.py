@@ -25,7 +25,8 @@ def link(previous: str, program: pathlib.Path) -> None:
         ["swiftc", "-O", "-wmo", "-parse-as-library", "-module-name", "StoreBenchmark", "-swift-version", "6", "-static-stdlib",
          "-I", release / "Modules", *(word for path in maps for word in ("-Xcc", f"-fmodule-map-file={path}")),
          *sorted((ROOT / "Benchmarks/Sources/StoreBenchmark").glob("*.swift")),
-         *(path for module in ("Core", "Protocol", "JSON", "SQLite", "Schema", "Store") for path in sorted((release / f"Patina{module}.build").glob("*.o"))),
+         *(path for module in ("Core", "Protocol", "JSON", "SQLite", "Schema", "Store")
+           for path in sorted((release / f"Patina{module}.build").glob("*.o"))),
          "-lsqlite3", "-lm", "-o", program], check=True)
 
 

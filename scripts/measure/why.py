@@ -2,8 +2,8 @@
 """Measures how often `patina sim why` names the event in which a mutant did its misdeed, and prints the tables of results/why.md.
 
 A case is a mutant in a scenario that names it, with the first seed that fails, and holds without the mutant. An event is *right* when
-a sound cluster in the same state would have come out of it otherwise (Sources/Sim/Commands/MutantGroundTruth.swift). Another process is asked
-that, after `why` has answered.
+a sound cluster in the same state would have come out of it otherwise (Sources/Sim/Commands/MutantGroundTruth.swift). Another process
+is asked that, after `why` has answered.
 """
 
 import argparse

@@ -87,7 +87,7 @@ def test_no_agent(connect: Connect) -> None:
 def test_token(workspace: Any, connect: Connect) -> None:
     agent = Agent(workspace, "guarded", lines='[api.authz]\nbearer-token = "secret"').start()
     assert connect(agent, token="secret").health().members == 1
-    with pytest.raises(RequestFailed, match="wants a token"):
+    with pytest.raises(RequestFailed, match="requires a valid token"):
         connect(agent).health()
 
 

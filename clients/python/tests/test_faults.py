@@ -315,7 +315,7 @@ def test_a_table_that_is_not_there_is_no_loss(common: Any, stage: Stage, connect
     ids=["text", "named", "list"],
 )
 def test_half_a_character_is_refused_by_name(params: Any, name: str) -> None:
-    with Client("http://agent") as client, pytest.raises(ValueError, match=f"parameter {name}: half a character"):
+    with Client("http://agent") as client, pytest.raises(ValueError, match=f"parameter {name}: a lone surrogate"):
         client.query("SELECT 1", params)
 
 

@@ -164,15 +164,15 @@ def test_simulations(suite: Suite) -> None:
     for name, words in {
         "fails[a/b]": r"far.toml fails with seed 4: at-rest empty \(every like counts\)\n.*clicked = \d+",
         "expected_other": "expected to fail 'no such rule', and no seed does",
-        "expected_in_vain": "expected to fail a check, and holds with all 2 seeds",
+        "expected_in_vain": "expected to fail a check, but passes with all 2 seeds",
         "misspelt": "nodse.*nodes",
         "missing": r"no scenario \S+/tests/missing.toml and no \S+/missing.toml",
         "no_seeds": "seeds must be a number above 0",
         "fails_of_a_list": "fails must be True, or a part",
         "no_place": "cannot create the reports directory.*--patina-reports",
         "never_happens": "in none of 2 seeds: .*malformed-input",
-        "nothing_judged": "no check could be (judged|evaluated)",
-        "part_judged": "UserWarning: part.toml holds, but 2 of 2 seeds say nothing of .*p99",
+        "nothing_judged": "no check could be evaluated",
+        "part_judged": "UserWarning: part.toml passes, but 2 of 2 seeds did not evaluate .*p99",
     }.items():
         assert re.search(words, cases[name].problem), name
     assert "tests/test_it.py::test_holds: near.toml: 3 of 3 seeds" in suite.output

@@ -94,7 +94,7 @@ class RowReader(Generic[T]):
 
     def finish(self) -> None:
         if not self._is_whole:
-            raise ConnectionFailed("the answer broke off, and rows are missing: query again")
+            raise ConnectionFailed("the response was cut off, so rows are missing: run the query again")
 
     def _made(self, rows: list[Any]) -> Iterator[list[T]]:
         if self._make and self._maker is not as_dicts:
@@ -127,5 +127,5 @@ def only(rows: list[T], request: Request) -> T:
     """The one of the first rows."""
     if len(rows) != 1:
         found = "more than one row" if rows else "no row"
-        raise NotOneRow(f"{found}, where exactly one must be: {(request.body or b'').decode():.200}")
+        raise NotOneRow(f"{found}, but exactly one was expected: {(request.body or b'').decode():.200}")
     return rows[0]

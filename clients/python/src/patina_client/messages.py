@@ -175,7 +175,7 @@ def failure(status: int, body: bytes, code: str | None = None) -> RequestFailed:
             reason, is_agents = body[:2000].decode(errors="replace").strip(), False
     text = reason or "no reason was given"
     if status == 401:
-        text = "the agent wants a token, and not this one: pass that of its api.authorization"
+        text = "the agent requires a valid token: pass the one in its api.authorization, or a named token"
     if status in (502, 503, 504):
         error: RequestFailed = Unavailable(f"{text} (status {status}): try again later, or at another agent", status)
     else:

@@ -42,7 +42,7 @@ def _as_breaks(silence: float | None) -> Iterator[None]:
         yield
     except httpx.PoolTimeout as error:
         text = (
-            "all connections of the transport are taken, one by each stream: raise its limits, or pass verify= or a unix: URL in its place"
+            "streams are using all connections of the transport: raise its limits, or pass verify= or a unix: URL instead"
         )
         raise Break(text, was_sent=False, is_final=True) from error
     except httpx.UnsupportedProtocol as error:

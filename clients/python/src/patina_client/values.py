@@ -144,13 +144,13 @@ def _one_of_several(each: Statement, adapters: Adapters) -> Checked:
 
 def _sql(sql: str) -> str:
     if not isinstance(sql, str):
-        raise TypeError(f"a statement is a text, not {type(sql).__name__}")
+        raise TypeError(f"a statement must be a string, not {type(sql).__name__}")
     return sql if sql.isascii() else _whole_characters("the statement", sql)
 
 
 def _name(name: str) -> str:
     if not isinstance(name, str):
-        raise TypeError(f"parameter {name!r}: names are texts; pass a list for parameters with numbers")
+        raise TypeError(f"parameter {name!r}: names must be strings; pass a list for numbered parameters")
     _whole_characters(f"the name of parameter {name!r}", name)
     return name if name.startswith((":", "@", "$")) else f":{name}"
 
@@ -159,8 +159,8 @@ def _whole_characters(what: str, text: str) -> str:
     try:
         text.encode()
     except UnicodeEncodeError as error:
-        advice = "pass bytes, such as os.fsencode() makes of the name of a file"
-        raise ValueError(f"{what}: half a character, or a byte that is none, at index {error.start}; {advice}") from None
+        advice = "pass bytes instead, for example from os.fsencode() for a file name"
+        raise ValueError(f"{what}: a lone surrogate or an undecodable byte at index {error.start}; {advice}") from None
     return text
 
 

@@ -62,7 +62,7 @@ class Simulation:
             raise error
         if not failure:
             for line in _unjudged(swarm):
-                warnings.warn(f"{self.file.name} holds, but {line}", stacklevel=3)
+                warnings.warn(f"{self.file.name} passes, but {line}", stacklevel=3)
         return outcome
 
     def _swarm(self, *more: str) -> tuple[dict[str, Any], str]:
@@ -96,13 +96,13 @@ class Simulation:
             lines += [f"It was expected to {expected}, and no seed does."] if self.fails else []
             return lines + ([] if outcome.report else said.splitlines()) + self._commands(failure.seed, outcome)
         if self.fails:
-            return [f"{name} was expected to {expected}, and holds with all {outcome.runs} seeds from {swarm['from']}"]
+            return [f"{name} was expected to {expected}, but passes with all {outcome.runs} seeds from {swarm['from']}"]
         # A single replayed seed need not cover what a whole swarm must.
         if not swarm["covered"] and self.item.config.getoption("patina_seed") is None:
             missed = ", ".join(each["check"] for each in swarm["coverage"] if not each["seeds"])
             return [f"{name} requires this to happen, but it happens in none of {outcome.runs} seeds: {missed}"]
         if not run["checks"] or swarm.get("runs_unjudged") == outcome.runs:
-            return [f"{name} shows nothing: no check could be judged with any seed", *(f"  {line}" for line in _unjudged(swarm))]
+            return [f"{name} is inconclusive: no check could be evaluated with any seed", *(f"  {line}" for line in _unjudged(swarm))]
         return []
 
     def _commands(self, seed: int, outcome: Outcome) -> list[str]:
@@ -133,7 +133,7 @@ def _failures(swarm: dict[str, Any]) -> list[Failure]:
 def _unjudged(swarm: dict[str, Any]) -> list[str]:
     """The checks that could not judge at least half of the seeds. With random faults, a few runs that never settle are normal."""
     return [
-        f"{each['seeds']} of {swarm['runs']} seeds say nothing of {each['check']}; seed {each['seed']}: {each['detail']}"
+        f"{each['seeds']} of {swarm['runs']} seeds did not evaluate {each['check']}; seed {each['seed']}: {each['detail']}"
         for each in swarm.get("unjudged", [])
         if 2 * each["seeds"] >= swarm["runs"]
     ]

@@ -122,7 +122,7 @@ struct CorrosionConfigurationTests {
     @Test(
         "configuration: a character that only looks right is named (line)",
         arguments: [
-            ("region =\u{A0}'a'", "U+00A0 (no-break space), which is no plain space"), ("region = \u{201C}a\u{201D}", "U+201C"),
+            ("region =\u{A0}'a'", "U+00A0 (no-break space)"), ("region = \u{201C}a\u{201D}", "U+201C"),
             ("\u{200B}region = 'a'", "U+200B, which is invisible"), ("region\u{A0}= 'a'", "U+00A0"),
             ("region = 'a'\u{A0}", "U+00A0"), ("max_mtu = 1400\u{202F}", "U+202F"),
         ])

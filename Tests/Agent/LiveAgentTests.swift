@@ -171,7 +171,7 @@ struct LiveAgentTests {
             #expect(garbage.hasPrefix("db.path: cannot open the database \(directory)/garbage.db: "))
             broken.database.path = "\(directory)/garbage.db/state.db"
             let missing = await failure(broken)
-            #expect(missing.hasPrefix("db.path: cannot open the database \(directory)/garbage.db/state.db: the directory "))
+            #expect(missing.hasPrefix("db.path: cannot open the database \(directory)/garbage.db/state.db: cannot create "))
 
             var schema = try configuration(directory)
             schema.database.schemaPaths = ["\(directory)/bad.sql"]

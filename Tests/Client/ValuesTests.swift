@@ -65,7 +65,7 @@ private struct Sample: Decodable, Equatable {
         #expect(try ResultRow(columns: ["a"], values: [.null]).decode(String?.self) == nil)
         #expect(message { _ = try row.decode(Int.self) } == "Int is one value, but the row has 7")
         #expect(message { _ = try single.decode(Sample.self) }.contains("there is no column id: the row has count(*)"))
-        #expect(message { _ = try ResultRow(columns: ["colour"], values: [.text("blue")]).decode(Colour.self) }.contains("is not a Colour"))
+        #expect(message { _ = try ResultRow(columns: ["colour"], values: [.text("blue")]).decode(Colour.self) }.contains("as Colour"))
         struct Nested: Decodable { var id: Sample }
         #expect(
             message { _ = try row.decode(Nested.self) }

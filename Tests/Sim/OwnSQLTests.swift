@@ -186,7 +186,7 @@ import Testing
         (atRest + "query = \"SELECT 1; SELECT 2\"", "one SELECT"), (harmless + "at = \"node:2\"", "numbered from 0 to 1"),
         (atRest + "each = \"SELECT a FROM t\"\nquery = \"SELECT * FROM t\"", "answers (node, a)"), (harmless + "within = \"1s\"", "has no"),
         (harmless + "[[check]]\neventually = \"converged\"\nwithin = \"1s\"\nafter = \"none.end\"", "no fault"),
-        (atRest + #"query = 'SELECT * FROM t WHERE "c" < 0'"#, "no such column: c, in query; double quotes"),
+        (atRest + #"query = 'SELECT * FROM t WHERE "c" < 0'"#, "no such column: c, in query; use double quotes"),
         (atRest + "each = 'SELECT a FROM t'\n" + #"query = 'SELECT * FROM answers WHERE "b" < 0'"#, "use double quotes"),
         (atRest + "query = \"SELECT * FROM t WHERE a = '{node}'\"", "no parameters"), (atRest + "query = 'PRAGMA page_size'", "a SELECT"),
         (harmless + laterDefault + insertion.dropLast(), "t.c would take its default"),

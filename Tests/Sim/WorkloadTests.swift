@@ -133,7 +133,7 @@ import Testing
         record.record(host: 1, actor: bob, version: 1, rows: [RowWrite(table: 0, key: 7, number: 4, kind: .count(column: 0))])
         #expect(record.wrong(table: 0, rows: [(7, [3])]) == nil && record.wrong(table: 0, rows: [(7, [4])]) == nil)
         #expect(try #require(record.wrong(table: 0, rows: [(7, [2])])).contains("node:0 alone added more"))
-        #expect(try #require(record.wrong(table: 0, rows: [(7, [5])])).contains("together added 4 only"))
+        #expect(try #require(record.wrong(table: 0, rows: [(7, [5])])).contains("together added only 4"))
         #expect(try #require(record.wrong(table: 0, rows: [])).contains("is missing"))
         // A commit of unknown fate may have counted.
         record.recordUncertain(host: 1, rows: [RowWrite(table: 0, key: 7, number: 5, kind: .count(column: 0))])

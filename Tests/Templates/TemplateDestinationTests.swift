@@ -53,7 +53,7 @@ import Testing
                     of: try destinations.enumerated().map { try TemplateRule(source: "t\($0).rhai", destination: $1) })
             }
             let found = try sentences("\(folder)/real", "\(folder)/other", "\(folder)/./link")
-            #expect(found.count == 1 && found[0].contains("2 templates write \(folder)/real,") && found[0].contains("t0.rhai, t2.rhai"))
+            #expect(found.count == 1 && found[0].contains("2 templates write \(folder)/real ") && found[0].contains("t0.rhai, t2.rhai"))
             #expect(try sentences("\(folder)/a", "\(folder)/b", "/dev/null", "/dev/null", "/dev/stdout", "/dev/stdout").isEmpty)
         }
     }

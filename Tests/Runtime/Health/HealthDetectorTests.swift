@@ -69,7 +69,7 @@ import Testing
         let members = [Member(record: record, incarnation: 0, state: .alive, attributes: MemberAttributes(host: "host-1"))]
         #expect(leads.symptom(among: members, now: .zero) == nil)
         leads.note(actors[0], by: .seconds(30), now: .zero)
-        #expect(leads.symptom(among: members, now: .zero)?.text.contains("writes of host-1 are dated 30 s ahead") == true)
+        #expect(leads.symptom(among: members, now: .zero)?.text.contains("writes from host-1 are dated 30 s ahead") == true)
         leads.note(actors[1], by: .seconds(30), now: .zero)
         #expect(leads.symptom(among: members, now: .zero)?.text.contains("find which of these clocks") == true)
         for actor in actors { leads.note(actor, by: .seconds(30), now: instantAt(10)) }

@@ -292,7 +292,7 @@ struct AdminSocketTests {
                 var codes: [ErrorCode?] = []
                 for text in ["garbage", #"{"Dialect":"patina"}"#, "garbage", #"{"Dialect":"corrosion"}"#, "garbage"] {
                     try connection.send(Array(text.utf8))
-                    guard let frame = try connection.receive() else { break }
+                    let frame = try #require(try connection.receive())
                     if case .failure(_, let code) = try AdminResponse(json: frame) { codes.append(code) }
                 }
                 return codes

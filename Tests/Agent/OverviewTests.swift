@@ -85,7 +85,7 @@ import Testing
             return StatusText(view, width: nil, showsAll: false).lines.filter { $0.contains("snapshot") }
         }
         #expect(told() == [])
-        status.copy = IncomingSnapshot(sender: Address(ipv4: 0x0A00_0002, port: 4_001), databaseBytes: 4 << 30, bytes: 300 << 20)
+        status.copy = SnapshotDownload(sender: Address(ipv4: 0x0A00_0002, port: 4_001), databaseBytes: 4 << 30, bytes: 300 << 20)
         #expect(told() == ["This host is receiving a snapshot from host-2: 300 MiB so far, of a database of 4.0 GiB."])
         status.copy?.isInstalling = true
         #expect(told() == ["This host is installing a snapshot from host-2 (300 MiB). Local transactions wait until that is done."])

@@ -54,8 +54,10 @@ import Testing
     @Test("help: subcommands are listed under their titles, except with clap's rules")
     func sections() throws {
         func help(_ style: ParsingStyle) throws -> String {
-            guard case .show(let text) = try Sectioned.parse(["--help"], columns: 80, style: style) else { return "" }
-            return text
+            switch try Sectioned.parse(["--help"], columns: 80, style: style) {
+            case .show(let text): text
+            case .run: "no help"
+            }
         }
         let (start, reset) = ("  start                   Start.\n", "  reset                   Reset.\n")
         #expect(try help(.own).contains("SUBCOMMANDS:\n\n Daily:\n\(start)\n Rare:\n\(reset)"))

@@ -188,7 +188,7 @@ private final class TableClient: TableSink, @unchecked Sendable {
         // While it looked for them, and not only when they became a result.
         #expect("\(try #require(clients[1].refusal))".contains("too much memory"))
         // What was refused takes nothing any more, and was refused for now alone: the other had not been a result yet.
-        #expect(clients[1].refusal.map { if case .unavailable = $0 { true } else { false } } == true)
+        #expect(clients[1].refusal.map { if case .overloaded = $0 { true } else { false } } == true)
         _ = node.follow("SELECT count(*) + \(2) FROM docs")
         #expect(node.follow("SELECT id FROM docs").refusal == nil)
     }
@@ -215,7 +215,7 @@ private final class TableClient: TableSink, @unchecked Sendable {
         node.subscriptions.finish(runs[0].number, first, took: .seconds(1))
         node.subscriptions.turn()
         #expect("\(try #require(clients[1].refusal))".contains("ask for fewer rows"))
-        #expect(clients[0].refusal.map { if case .unavailable = $0 { true } else { false } } == true)
+        #expect(clients[0].refusal.map { if case .overloaded = $0 { true } else { false } } == true)
     }
 
     @Test("table updates: an older transaction that commits in the middle of the first turn does not end the stream")

@@ -44,7 +44,7 @@ import Testing
             try node.write("DELETE FROM big WHERE id = 1")
             _ = node.subscriptions.subscribe(again, refused)
             node.subscriptions.turn()
-            #expect(refused.refusal.map { if case .unavailable = $0 { true } else { false } } == true)
+            #expect(refused.refusal.map { if case .overloaded = $0 { true } else { false } } == true)
             #expect(node.subscriptions.spareBytes > 0)
         }
         try listen(again, first)

@@ -79,7 +79,7 @@ enum DependencyLaw {
             ("Sources/HTTP/A.swift", "PatinaRuntime"), ("Sources/Access/A.swift", "PatinaIO"), ("Sources/Agent/A.swift", "PatinaSim"),
             ("Sources/Agent/A.swift", "PatinaCommandLine"), ("Sources/CommandLine/A.swift", "PatinaIO"),
             ("Sources/Live/A.swift", "PatinaRuntime"), ("Sources/Client/A.swift", "PatinaStore"), ("Sources/Client/A.swift", "PatinaAgent"),
-            ("Sources/patina/A.swift", "CSQLite"), ("Sources/patina/A.swift", "Foundation"),
+            ("Sources/patina/A.swift", "PatinaWeb"), ("Sources/patina/A.swift", "Foundation"),
         ])
     func forbiddenImport(path: String, module: String) {
         let samples = ["import \(module)", "@preconcurrency public import struct \(module).Thing", "  private import \(module)"]

@@ -39,7 +39,7 @@ public struct TelemetrySnapshot: Hashable, Sendable {
     /// Versions, rows and templates that are skipped because they crashed the agent.
     package var quarantined = 0
     /// Nil unless the node is receiving a snapshot transfer.
-    package var copy: IncomingSnapshot?
+    package var copy: SnapshotDownload?
     /// The current health problems of this host, with their kind and age. Unlike `problems`, they are debounced.
     package var healthProblems: [HealthProblem] = []
 

@@ -93,7 +93,7 @@ struct ClusterOverview: Sendable {
         .members(("key", .string(certificate.key)), ("path", .string(certificate.path)), ("ends", .integer(certificate.end &* 1_000)))
     }
 
-    private static func describe(_ copy: IncomingSnapshot) -> JSONValue {
+    private static func describe(_ copy: SnapshotDownload) -> JSONValue {
         .members(
             ("from", .string(copy.sender.description)), ("bytes", .unsigned(copy.bytes)), ("database_bytes", .unsigned(copy.databaseBytes)),
             ("installing", .boolean(copy.isInstalling)))

@@ -1,5 +1,4 @@
 import PatinaAccess
-import PatinaCore
 import PatinaJSON
 import PatinaProtocol
 import PatinaStore

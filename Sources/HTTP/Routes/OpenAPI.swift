@@ -1,4 +1,3 @@
-import PatinaCore
 import PatinaProtocol
 import PatinaWeb
 

@@ -1,4 +1,3 @@
-import PatinaCore
 import PatinaJSON
 import PatinaProtocol
 import PatinaWeb

@@ -8,7 +8,7 @@ struct SnapshotMonitor {
     static let pause = Duration.seconds(10)
 
     /// The snapshot that the node is receiving.
-    private(set) var progress: IncomingSnapshot?
+    private(set) var progress: SnapshotDownload?
     private var loggedAt = Instant.zero
 
     mutating func observe(_ notification: SnapshotNotification, now: Instant, _ logger: Logger) {
@@ -20,7 +20,7 @@ struct SnapshotMonitor {
                     "discarding the partial snapshot: \(reason)",
                     metadata: ["from": "\(progress.sender)", "bytes": "\(progress.bytes)"])
             }
-            (progress, loggedAt) = (IncomingSnapshot(sender: sender, databaseBytes: databaseBytes, bytes: offset), now)
+            (progress, loggedAt) = (SnapshotDownload(sender: sender, databaseBytes: databaseBytes, bytes: offset), now)
             logger.info(
                 offset == 0 ? "receiving a snapshot" : "resuming the snapshot transfer",
                 metadata: ["from": "\(sender)", "database_bytes": "\(databaseBytes)", "offset": "\(offset)"])

@@ -45,7 +45,7 @@ import Testing
         var jumps = ClockJumpDetector()
         return readings.map { boot, wall in
             let reading = ClockJumpDetector.Reading(wall: wall * 1_000_000, boot: boot * 1_000_000)
-            return jumps.update(with: reading, settings, now: .zero + .milliseconds(boot)).map { String($0.text.prefix { $0 != ":" }) }
+            return jumps.update(with: reading, settings, now: .zero + .milliseconds(boot)).map { String($0.text.prefix { $0 != ";" }) }
         }
     }
 

@@ -6,7 +6,7 @@ import PatinaStore
 struct LifecycleObligations {
     /// The last observed state of a process.
     private struct Seen {
-        let processRun: ProcessRun
+        let processRun: HostProcess
         let identity: ActorID
         /// The generation at start, as far as the store recorded it. A generation raised for a region change is not persisted immediately.
         let generation: UInt64
@@ -44,15 +44,15 @@ struct LifecycleObligations {
     }
 
     private mutating func follow(_ host: Host, at step: Int) -> LivenessViolation? {
-        if var last = seen[host.index], last.end == nil, !host.isUp || last.processRun != ProcessRun(host) {
+        if var last = seen[host.index], last.end == nil, !host.isUp || last.processRun != HostProcess(host) {
             last.end = step
             seen[host.index] = last
         }
         guard let ledger = host.ledger, let generation = host.process?.node.configuration.generation else { return nil }
         let last = seen[host.index]
-        if last?.processRun != ProcessRun(host) {
+        if last?.processRun != HostProcess(host) {
             seen[host.index] = Seen(
-                processRun: ProcessRun(host), identity: host.identity, generation: min(generation, host.generation ?? .max))
+                processRun: HostProcess(host), identity: host.identity, generation: min(generation, host.generation ?? .max))
         }
         seen[host.index]?.head = ledger.head(of: host.identity)
         guard let last, let end = last.end else { return nil }

@@ -39,7 +39,7 @@ struct LivenessViolation: Equatable {
 }
 
 /// Identifies one process run of a simulated machine.
-struct ProcessRun: Hashable {
+struct HostProcess: Hashable {
     let host: Int
     let number: Int
 

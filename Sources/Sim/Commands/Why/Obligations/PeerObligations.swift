@@ -5,10 +5,10 @@ import PatinaSimScenario
 /// Checks what a node must do for its peers in the same step in which it receives or sends a message.
 struct PeerObligations {
     /// Sync sessions that each process has opened.
-    private var opened: [ProcessRun: UInt64] = [:]
+    private var opened: [HostProcess: UInt64] = [:]
 
     mutating func violation(in ioLog: NodeIOLog) -> String? {
-        for case (let host, .openSession) in ioLog.effects { opened[ProcessRun(host), default: 0] += 1 }
+        for case (let host, .openSession) in ioLog.effects { opened[HostProcess(host), default: 0] += 1 }
         // A node with a different major wire version correctly ignores all messages.
         for (host, event) in ioLog.events where host.isUp && host.wire != .otherMajor {
             if let words = violation(of: host, given: event, effects: ioLog.effects.filter { $0.host === host }.map(\.effect)) {
@@ -19,7 +19,7 @@ struct PeerObligations {
     }
 
     private func violation(of host: Host, given event: Event, effects: [Effect]) -> String? {
-        if host.process?.node.nextSession ?? 0 > opened[ProcessRun(host)] ?? 0 {
+        if host.process?.node.nextSession ?? 0 > opened[HostProcess(host)] ?? 0 {
             return "is waiting in a sync session that it never opened"
         }
         let sent = effects.compactMap(\.sentBytes).map(ObservedMessage.init)

@@ -5,7 +5,7 @@ import PatinaStore
 /// Checks that a store's responses to sync and audit requests are consistent with its rows.
 struct ResponseObligations {
     private struct Question: Hashable {
-        let processRun: ProcessRun
+        let processRun: HostProcess
         let token: StoreToken
     }
 
@@ -14,10 +14,10 @@ struct ResponseObligations {
     mutating func violation(in ioLog: NodeIOLog) -> String? {
         for case (let host, .store(let operation, let token)) in ioLog.effects {
             let task = StoreTask(operation)
-            if task.kind == .read || task.kind == .audit { asked[Question(processRun: ProcessRun(host), token: token)] = task }
+            if task.kind == .read || task.kind == .audit { asked[Question(processRun: HostProcess(host), token: token)] = task }
         }
         for case (let host, .stored(let token, let result)) in ioLog.events {
-            guard let task = asked.removeValue(forKey: Question(processRun: ProcessRun(host), token: token)) else { continue }
+            guard let task = asked.removeValue(forKey: Question(processRun: HostProcess(host), token: token)) else { continue }
             let words: String?
             switch (task, StoreReply(result, answering: task.kind)) {
             case (.audit(let step), .audit(let outcome)): words = host.look { StoredRows(reader: $0).violation(in: outcome, to: step) }

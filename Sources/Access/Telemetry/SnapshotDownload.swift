@@ -1,7 +1,7 @@
 import PatinaProtocol
 
 /// The progress of a snapshot transfer that this node is receiving (`docs/internals/snapshot-transfer.md`).
-package struct IncomingSnapshot: Hashable, Sendable {
+package struct SnapshotDownload: Hashable, Sendable {
     package let sender: Address
     /// The size of the sender's database. Indexes are not transferred, so the snapshot is usually smaller; its size is not known in
     /// advance.

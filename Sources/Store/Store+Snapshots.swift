@@ -82,7 +82,7 @@ extension Store {
         } else {
             try run()
         }
-        (keyLists, tombstones) = (KeyListCollector(), TombstoneCollector())
+        (keyLists, tombstones) = (KeyListCollector(), TombstoneCollector(openedAt: tombstones.openedAt))
         catchUp.begin(options)
         // The changes must be returned even if this fails. The next merge reads the pauses again.
         if catalog.hasPauses { try? replica.readPauses() }

@@ -1,6 +1,7 @@
 import Glibc
 import PatinaAgent
 import PatinaCommandLine
+import PatinaIO
 import PatinaJSON
 import PatinaLogging
 import PatinaProtocol
@@ -96,6 +97,9 @@ extension GlobalOptions {
     /// The path of the admin socket: from `--admin-path`, or else from the configuration.
     func adminSocket() throws -> String {
         if let adminPath { return adminPath }
+        guard Dialect.current == .corrosion || !Files.isDirectory(configurationPath) else {
+            throw Failure("\(configurationPath) is a folder: pass the agent's configuration file to --config")
+        }
         let path: String
         do { path = try AgentConfiguration.adminSocket(file: configurationPath) } catch {
             throw Failure("\(error); or name the agent's socket with --admin-path")

@@ -175,7 +175,7 @@ extension Failure {
         switch error {
         case .refused(let request, 401, _):
             self.init(
-                "\(request): 401, the agent requires a token. Pass one with --token-file or \(Environment.tokenVariable); the "
+                "\(request): 401, the agent demands a token. Pass a valid one with --token-file or \(Environment.tokenVariable); the "
                     + "token in api.authorization is sent only to the agent of that configuration. If the agent uses named tokens, "
                     + "create one with `patina token create`")
         case .refused(_, _, let reason) where !reason.isEmpty:

@@ -142,7 +142,7 @@ struct SimMutants: ParsableCommand {
     /// - Parameter cells: one row of the result table.
     private static func sentence(_ cells: [String]) -> String {
         let (seed, found) = (cells[cells.count - 2], cells[cells.count - 1])
-        let end = UInt64(seed) == nil ? "SURVIVES, \(seed) seeds fails" : "dies at seed \(seed) of \(found)"
+        let end = UInt64(seed) == nil ? "SURVIVED: \(seed) seeds failed" : "detected at seed \(seed) by \(found)"
         return VisibleText.escaped("\(cells[0]) in \(cells[1]): \(end)")
     }
 }

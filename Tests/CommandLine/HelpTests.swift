@@ -23,8 +23,7 @@ import Testing
 
                 OPTIONS:
                   --generate-completion-script <bash|zsh|fish>
-                                          Print a script that completes command lines in this
-                                          shell.
+                                          Print a completion script for this shell.
                   --version               Show the version.
                   -h, --help              Show help information.
 

@@ -164,7 +164,7 @@ struct DestructiveSchemaTests {
             throws: StoreError.schema(
                 file: "s.sql", line: 2,
                 message: "won't drop table without the destructive flag set (table: 't'): "
-                    + "to lose its data here, reload with --allow-destructive or set db.allow_destructive_schema")
+                    + "to delete its data on this node, reload with --allow-destructive or set db.allow_destructive_schema")
         ) {
             try store.applySchema([SchemaFile(path: "s.sql", text: "\nDROP TABLE IF EXISTS t")])
         }

@@ -173,7 +173,7 @@ final class RightsTests {
         #expect(ask("SELECT * FROM seen") == "error: no such table: seen")
         #expect(
             run("DELETE FROM mine WHERE id = 5")
-                == "forbidden: the statement fires a trigger that does what the token \(token.rights.name) may not")
+                == "forbidden: the statement fires a trigger that needs rights which the token \(token.rights.name) lacks")
         let wider = Self.bearer(read: ["mine", "secret", "seen"], write: ["mine"])
         #expect(ask("SELECT * FROM seen", by: wider) == "secret 1")
         #expect(run("DELETE FROM mine", by: wider) == "error: no")

@@ -57,7 +57,7 @@ struct SchemaTests {
             (
                 "CREATE TABLE t (id TEXT NOT NULL PRIMARY KEY, w)",
                 "won't remove column without the destructive flag set (table: 't', column: 'v'): "
-                    + "to lose its data here, reload with --allow-destructive or set db.allow_destructive_schema"
+                    + "to delete its data on this node, reload with --allow-destructive or set db.allow_destructive_schema"
             ),
             (
                 "CREATE TABLE t (id TEXT NOT NULL PRIMARY KEY, v TEXT, w)",

@@ -200,7 +200,7 @@ def test_streams(workspace):
     check("patina is currently running" in running, f"refusal while running: {running}")
     agent.terminate()
     gone = piped(agent, "backup", "--from-agent", "-", expect=1).stderr.decode()
-    check("cannot connect to the agent" in gone, f"no agent: {gone}")
+    check("no agent answers" in gone, f"no agent: {gone}")
     whole = streams["file"]
     changed = whole[:-5_000] + bytes([whole[-5_000] ^ 1]) + whole[-4_999:]
     for what, wrong in {

@@ -136,7 +136,7 @@ def test_refusals(workspace: Workspace) -> None:
         refused("/hidden/patina init cluster 10.0.0.1", "install /hidden/patina /usr/local/bin/patina")
         refused("patina init join", "there is no invitation")
         host.write("/etc/patina/server_key.pem", "of somebody")
-        refused("patina init cluster 10.0.0.1", "server_key.pem exists already")
+        refused("patina init cluster 10.0.0.1", "server_key.pem already exists")
         # This one fails late, when the certificates are written.
         host.shell("mv /etc/patina/server_key.pem /etc/patina/schema; useradd --system patina")
         refused("patina init cluster 10.0.0.1", "cannot make /etc/patina/schema")

@@ -134,14 +134,14 @@ def test_status(workspace: Workspace) -> None:
     table = shown(*patina, "cluster", "members")
     check(re.search(rf"\ncedar +down +\d+ s +127.0.0.1:{cedar.gossip_port} +syd.*\n  last heard \d+ s ago", table), table)
     check(max(map(len, (words + table).splitlines())) <= 80, f"too wide:\n{words}{table}")
-    check(any("cedar is down" in line for line in ash.client().request("GET", "/v1/status").json["problems"]), "the problems")
+    check(any("cedar has been down" in line for line in ash.client().request("GET", "/v1/status").json["problems"]), "the problems")
     check_equal([sorted(member) for member in ash.members()], [["id", "rtts", "state"]] * 2, "what a pipe gets")
     for command in (["cluster", "members"], ["status"]):
         rows = list(csv.reader(io.StringIO(ash.cli(*command, "--csv").stdout)))
         check_equal((rows[0][:8], len(rows)), (["id", "name", "region", "address", "state", "since", "rtt_ms", "self"], 4), "CSV")
     ash.kill()
     said = ash.cli("status", "--check", expect=1).stderr
-    check("cannot connect to the agent" in said and "starting" not in said, f"without an agent: {said}")
+    check("no agent answers" in said and "starting" not in said, f"without an agent: {said}")
 
 
 def test_status_of_an_agent_that_cannot_answer(workspace: Workspace) -> None:
@@ -175,7 +175,7 @@ def test_page(workspace: Workspace) -> None:
     with contextlib.closing(proxy), contextlib.closing(ash.client()) as follower:
         follower.connection.request("POST", "/v1/subscriptions", '"SELECT id, node FROM rows"', {"content-type": "application/json"})
         with opened(workspace, f"http://127.0.0.1:{port}/db/") as page:
-            sees(page, "a[href=cluster]", "cluster")
+            sees(page, "a[href=cluster]", "Cluster")
             page.value("setTimeout(() => document.querySelector('a[href=cluster]').click())")
             sees(page, "#verdict", "All is well")
             sees(page, "#regions", r"(?s)ams.*ash.*birch.*syd.*cedar")

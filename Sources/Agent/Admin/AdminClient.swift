@@ -24,7 +24,8 @@ public struct AdminClient: Sendable {
 
         public var description: String {
             switch self {
-            case .unreachable(let path, let reason): "cannot connect to the agent's admin socket \(path): \(reason)"
+            case .unreachable(let path, let reason):
+                "no agent answers on the admin socket \(path): \(reason); check that the agent is running with this configuration"
             case .refused(let message): message
             case .broken(let reason): "no valid response from the admin socket: \(reason)"
             }

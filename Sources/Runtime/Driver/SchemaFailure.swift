@@ -22,7 +22,7 @@ struct SchemaFailure: Sendable {
         let pointer = "see the agent's log for the reason"
         return switch error {
         case .refusedSchema: String(error.description.prefix { $0 != "\n" })
-        case .schema(let file, let line, _): "\(file):\(line): the database rejects this definition; \(pointer)"
+        case .schema(let file, let line, _): "\(file):\(line): this definition cannot be applied; \(pointer)"
         default: error.isPassing ? error.description : pointer
         }
     }

@@ -36,7 +36,7 @@ struct NodeObservation {
                 + "gossip.member_id differs from this node's"
         }
         return "no other member responds, although gossip.bootstrap or the previous run lists some: local writes are not replicated "
-            + "until one does"
+            + "until one does; check gossip.bootstrap, UDP connectivity, and the log for certificate errors"
     }
 
     /// The problem text for deferred versions, which mostly lack a table or column; nil if there are none.

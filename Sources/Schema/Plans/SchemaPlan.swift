@@ -116,8 +116,8 @@ package struct SchemaPlan {
         }
         guard allowDestructive else {
             throw error(
-                "won't drop table without the destructive flag set (table: '\(dropped.name)'): to lose its data here, \(TableChange.advice)"
-            )
+                "won't drop table without the destructive flag set (table: '\(dropped.name)'): "
+                    + "to delete its data on this node, \(TableChange.advice)")
         }
         if !droppedTables.contains(name) { droppedTables.append(name) }
     }

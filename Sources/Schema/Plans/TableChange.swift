@@ -35,7 +35,7 @@ package struct TableChange {
                 guard column.kind != .ordinary || allowDestructive else {
                     throw table.error(
                         "won't remove column without the destructive flag set (table: '\(declared.name)', column: '\(column.name)'): "
-                            + "to lose its data here, \(Self.advice)")
+                            + "to delete its data on this node, \(Self.advice)")
                 }
                 dropped.append(column.name)
                 continue

@@ -15,11 +15,13 @@ struct TombstonePass {
 /// The position of a pass is kept in memory only, so an interrupted pass starts over.
 struct TombstoneCollector {
     /// When a store with tombstone rules was opened, in nanoseconds since 1970.
-    var openedAt: Int64 = 0
+    var openedAt: Int64
     /// Nil between two passes.
     private var currentPass: TombstonePass?
     /// How many versions were missing when the last pass began; `UInt64.max` when none was.
     private var missingVersions = UInt64.max
+
+    init(openedAt: Int64 = 0) { self.openedAt = openedAt }
 
     /// Examines the next few tombstones, and removes the expired ones. Returns false at the end of a pass.
     mutating func step(_ backlog: MergeBacklog, _ catchUp: CatchUpRecord, _ owner: some TransactionOwner) throws(StoreError) -> Bool {

@@ -87,7 +87,7 @@ def test_a_certificate_runs_out(workspace: Workspace) -> None:
         check_alerts(cluster, "PatinaCertificate", last)
         last.certify(cluster.first.host.address)
         last.cli("reload")
-        wait_until(lambda: f"does not name {last.host.address}" in str(last.logged("health problem: ", "certificate")), PATIENCE,
+        wait_until(lambda: f"advertised address {last.host.address}" in str(last.logged("health problem: ", "certificate")), PATIENCE,
                    "it objects")
         last.certify(last.host.address)
         old, authority = workspace.directory / "old", cluster.network.shared / "ca_cert.pem"

@@ -96,7 +96,7 @@ def test_a_certificate_runs_out(workspace: Workspace) -> None:
         good, ending = authority.read_text(), (old / "ca_cert.pem").read_text()
         authority.write_text(ending)
         last.cli("reload")
-        check("(gossip.tls.ca_file) ends at" in str(last.get("/v1/status")["problems"]), "an authority that ends is not named")
+        check("(gossip.tls.ca_file) expires at" in str(last.get("/v1/status")["problems"]), "an authority that ends is not named")
         authority.write_text(ending + good)
         last.cli("reload")
         check_over(last, "certificate")

@@ -128,10 +128,10 @@ extension ClusterPage {
 
         #regions table { table-layout: fixed; min-width: 60rem; }
         #regions td, #regions th[scope=row] { overflow: hidden; text-overflow: ellipsis; }
-        #regions thead th:nth-child(1) { width: 20%; }
+        #regions thead th:nth-child(1) { width: 16%; }
         #regions thead th:nth-child(2) { width: 12%; }
-        #regions thead th:nth-child(7) { width: 11%; }
-        #regions thead th:nth-child(8) { width: 17%; }
+        #regions thead th:nth-child(7) { width: 16%; }
+        #regions thead th:nth-child(8) { width: 16%; }
         .region th { padding: 0 !important; background: var(--soft); }
         .region button { display: flex; align-items: center; gap: .3rem .7rem; width: 100%; padding: .55rem 1.15rem; outline-offset: -2px; }
         .region button::before {
@@ -139,7 +139,7 @@ extension ClusterPage {
         }
         .region button::before { rotate: -45deg; }
         .region button[aria-expanded=true]::before { rotate: 45deg; translate: 0 -2px; }
-        .region .name { font-weight: 600; flex: 0 0 calc(20% - 1.8rem); overflow: hidden; text-overflow: ellipsis; }
+        .region .name { font-weight: 600; flex: 0 0 calc(16% - 1.8rem); overflow: hidden; text-overflow: ellipsis; }
         .region .tally { font-weight: 400; }
         .strip { display: flex; flex-wrap: wrap; justify-content: end; gap: 2px; margin-left: auto; }
         .strip .mark { margin: 0; width: .55rem; height: .55rem; }

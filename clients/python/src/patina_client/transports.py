@@ -41,9 +41,7 @@ def _as_breaks(silence: float | None) -> Iterator[None]:
     try:
         yield
     except httpx.PoolTimeout as error:
-        text = (
-            "streams are using all connections of the transport: raise its limits, or pass verify= or a unix: URL instead"
-        )
+        text = "streams use all connections of the transport: raise its limits, or pass verify= or a unix: URL instead"
         raise Break(text, was_sent=False, is_final=True) from error
     except httpx.UnsupportedProtocol as error:
         raise Break(f"cannot connect ({error})", was_sent=False, is_final=True) from error

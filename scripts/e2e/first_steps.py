@@ -139,7 +139,7 @@ def test_refusals(workspace: Workspace) -> None:
         refused("patina init cluster 10.0.0.1", "server_key.pem already exists")
         # This one fails late, when the certificates are written.
         host.shell("mv /etc/patina/server_key.pem /etc/patina/schema; useradd --system patina")
-        refused("patina init cluster 10.0.0.1", "cannot make /etc/patina/schema")
+        refused("patina init cluster 10.0.0.1", "cannot create /etc/patina/schema")
         host.shell("rm /etc/patina/schema; mkdir /var/lib/patina; patina init cluster 10.0.0.9 --listen 10.0.0.1")
         check_equal(rights(host, "/var/lib/patina"), ["patina 755"], "an empty folder for the database")
         check('external_addr = "10.0.0.9:4001"' in host.shell("cat /etc/patina/config.toml"), "others are not told the outer address")

@@ -183,7 +183,7 @@ import Testing
             let isInPlace =
                 switch frame {
                 case .greeting: !isGreeted
-                case .request, .snapshot(.ask): isGreeted
+                case .request, .examine, .snapshot(.ask): isGreeted
                 default: false
                 }
             let harness = isGreeted ? greeted() : SyncHarness(ledger: ledger())

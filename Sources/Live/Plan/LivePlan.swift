@@ -73,7 +73,9 @@ struct LivePlan: Sendable {
     }
 
     /// A network model that makes the same random choices as the simulator's.
-    func makeNetwork() -> Network { Network(scenario: scenario, random: Random(seed: seed).fork("link")) }
+    func makeNetwork() -> Network {
+        Network(scenario: scenario, random: Random(seed: seed).fork("link"), nodeLinks: NodeLinks(scenario: scenario, settings: settings))
+    }
 
     private static func validateScenario(_ scenario: Scenario) throws(LiveError) {
         let file = scenario.file

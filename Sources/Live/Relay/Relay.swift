@@ -176,8 +176,11 @@ final class Relay: @unchecked Sendable {
         let scenario = Instant.zero + (began - zero)
         strike(until: scenario)
         if network.isCut(from: from, to: to) { return count { $0.cut += 1 } }
+        // The scenario's clock stands still until the run begins, so the queues would never drain.
+        let departure = self.zero == nil ? scenario : network.queueDatagram(arrival.count, from: from, to: to, at: scenario)
+        guard let departure else { return count { $0.queueFull += 1 } }
         let bytes = Array(UnsafeRawBufferPointer(rebasing: buffer[..<arrival.count]))
-        switch network.sendDatagram(bytes.count, from: from, to: to, at: scenario) {
+        switch network.sendDatagram(bytes.count, from: from, to: to, at: departure) {
         case .delivered(let at): hold(bytes, from, to, until: zero + (at - .zero))
         case .deliveredTwice(let first, let second):
             count { $0.doubled += 1 }

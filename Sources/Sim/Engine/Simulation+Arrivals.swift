@@ -12,7 +12,8 @@ extension Simulation {
 
     func messageArrives(_ message: SimulatorEvent.Message) {
         let host = hosts[message.to]
-        guard host.processID == message.toProcessID, host.isUp else {
+        let wasReset = transport.isPaced && transport.connections[message.connection].epoch != message.epoch
+        guard host.processID == message.toProcessID, host.isUp, !wasReset else {
             referee.metrics.messagesLost += 1
             return
         }

@@ -81,6 +81,7 @@ extension Simulation {
         case .clientReads(let transaction): transaction.node
         case .message(let message): message.to
         case .messageRetry(let message): message.from
+        case .sendQueueReady(_, let from, _): from
         case .sessionItem(let arrival):
             transport.sessions.holds(arrival.session, serial: arrival.serial)
                 ? transport.sessions[arrival.session].ends[1 - arrival.direction].host : nil

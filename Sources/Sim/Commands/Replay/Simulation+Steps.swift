@@ -56,6 +56,7 @@ extension Simulation {
         case .sessionItem(let arrival): "session \(arrival.serial): delivers \(arrival.item.words), direction \(arrival.direction)"
         case .sessionRetry(_, let serial, let direction, let attempt):
             "session \(serial): direction \(direction) tries again, attempt \(attempt)"
+        case .sendQueueReady(let connection, let from, _): "node \(from): connection \(connection) can send its next packet"
         case .transportEvent(let host, _, let event): "node \(host): \(event)"
         case .connectionExpires(let connection, _): "connection \(connection) expires"
         case .storeFinishes(let host, _, let operation, let token): "node \(host): store finishes \(operation.words), token \(token.number)"
@@ -89,7 +90,7 @@ extension Simulation {
         case .hostStarts(let host), .hostResumes(let host), .timer(let host, _, _), .transportEvent(let host, _, _),
             .storeFinishes(let host, _, _, _), .storeBreaks(let host, _, _), .subscriptionTurn(let host, _),
             .transactionFinishes(let host, _), .schemaWork(let host, _), .storeMaintains(let host, _), .checkpoint(let host, _),
-            .resolvesClone(let host, _, _), .reportsHealth(let host, _):
+            .resolvesClone(let host, _, _), .reportsHealth(let host, _), .sendQueueReady(_, let host, _):
             host == node
         case .datagram(let from, let to, _): from == node || to == node
         case .message(let message), .messageRetry(let message): message.from == node || message.to == node

@@ -16,6 +16,8 @@ package enum SimulatorEvent {
     case sessionItem(SessionArrival)
     /// Retries the unsent items of a session.
     case sessionRetry(session: Int, serial: UInt64, direction: Int, attempt: Int)
+    /// One direction of a connection can send its next packet.
+    case sendQueueReady(connection: Int, from: Int, ticket: UInt64)
     /// The transport reports `sessionLost` or `peerLost` to a process.
     case transportEvent(host: Int, processID: Int, Event)
     /// The idle timeout of a connection whose peer has crashed.

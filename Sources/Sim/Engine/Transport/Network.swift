@@ -30,6 +30,8 @@ package struct Network {
     private var freed: [(at: Instant, disturbance: LinkDisturbance)] = []
     /// The effects that network faults have had on traffic.
     private(set) var marks = FaultEffects()
+    /// Nil unless the scenario limits the links of nodes.
+    private(set) var nodeLinks: NodeLinks?
 
     private struct ModelKey: Hashable {
         let rule: Int
@@ -37,7 +39,8 @@ package struct Network {
         let toRegion: Int
     }
 
-    package init(scenario: Scenario, random: Random) {
+    package init(scenario: Scenario, random: Random, nodeLinks: NodeLinks? = nil) {
+        self.nodeLinks = nodeLinks
         topology = scenario.topology
         placement = scenario.topology.placement
         rules = scenario.links
@@ -93,13 +96,17 @@ package struct Network {
 
     // MARK: Disturbances
 
-    mutating func disturb(_ disturbance: LinkDisturbance, firing: Int) { disturbances.append((firing, disturbance)) }
+    mutating func disturb(_ disturbance: LinkDisturbance, firing: Int) {
+        disturbances.append((firing, disturbance))
+        nodeLinks?.apply(disturbances.map(\.disturbance))
+    }
 
     mutating func calm(firing: Int, at now: Instant) {
         for (number, disturbance) in disturbances where number == firing {
             if case .clog = disturbance.change { freed.append((now, disturbance)) }
         }
         disturbances.removeAll { $0.firing == firing }
+        nodeLinks?.apply(disturbances.map(\.disturbance))
     }
 
     private func isClogged(from: Int, to: Int) -> Bool {
@@ -188,6 +195,38 @@ package struct Network {
         }
         return arrival
     }
+
+    // MARK: The links of nodes
+
+    /// Passes a datagram through the sender's uplink and the receiver's downlink. Returns when it can go on to `sendDatagram`, or nil if a
+    /// queue is full.
+    package mutating func queueDatagram(_ bytes: Int, from: Int, to: Int, at now: Instant) -> Instant? {
+        guard nodeLinks != nil else { return now }
+        markNodeBandwidth(from: from, to: to, datagrams: 1)
+        return nodeLinks?.queueDatagram(bytes, from: from, to: to, at: now)
+    }
+
+    /// Occupies the same links with a packet of a connection.
+    mutating func queuePacket(_ bytes: Int, from: Int, to: Int, at now: Instant) {
+        markNodeBandwidth(from: from, to: to, datagrams: 0)
+        nodeLinks?.queuePacket(bytes, from: from, to: to, at: now)
+    }
+
+    private mutating func markNodeBandwidth(from: Int, to: Int, datagrams: UInt64) {
+        for (firing, disturbance) in disturbances {
+            if case .nodeBandwidth = disturbance.change, disturbance.touches(from: from, to: to) { marks.mark(firing, datagrams: datagrams) }
+        }
+    }
+
+    /// True if any bandwidth limit applies to the path.
+    mutating func isLimited(from: Int, to: Int) -> Bool {
+        if nodeLinks?.isLimited(from: from, to: to) == true { return true }
+        let link = link(from: from, to: to)
+        return disturbed(models[Int(links[link].model)], from: from, to: to).bandwidth != nil
+    }
+
+    /// When the link between two hosts has transmitted its queued transfers.
+    mutating func idleTime(from: Int, to: Int) -> Instant { links[link(from: from, to: to)].state.transfersDone }
 
     // MARK: What partitions did
 

@@ -75,6 +75,8 @@ package struct Session {
         var isClosed = false
         /// Items that this end could not send yet.
         var outbox: [SessionItem] = []
+        /// The bytes of the first item that a `SendQueue` has already sent.
+        var sentBytes = 0
         /// True if a retry of the outbox is scheduled.
         var isRetrying = false
         /// The arrival time of the last item sent. Later items must not overtake it.

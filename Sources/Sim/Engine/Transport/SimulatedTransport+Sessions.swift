@@ -35,6 +35,7 @@ extension SimulatedTransport {
         // Drop unsent items. If the opening is among them, the peer never sees the session.
         let outbox = sessions[own.session].ends[own.end].outbox
         sessions[own.session].ends[own.end].outbox = []
+        sessions[own.session].ends[own.end].sentBytes = 0
         if case .open? = outbox.first {
             closeEnd(1, of: own.session, notifiesPeer: false)
             _ = removeIfOver(own.session)
@@ -45,6 +46,7 @@ extension SimulatedTransport {
 
     private func send(_ item: SessionItem, on place: Int, from end: Int) {
         sessions[place].ends[end].outbox.append(item)
+        if isPaced { return enqueue(session: place, direction: end) }
         if !sessions[place].ends[end].isRetrying { pump(place, serial: sessions[place].serial, direction: end, attempt: 0) }
     }
 

@@ -6,13 +6,19 @@ import PatinaSimScenario
 ///
 /// It decides whether and when something arrives, and schedules that arrival on the timeline. The model has a handshake of one round
 /// trip and turns packet loss into delay. Data waits behind a partition until the idle timeout, and data in flight is lost when a process
-/// ends. There is no congestion or flow control. See `docs/internals/determinism.md`.
+/// ends. There is no congestion or flow control. If the scenario limits the links of nodes, reliable data waits in a `SendQueue` and is
+/// sent packet by packet. Otherwise each write is one transfer. See `docs/internals/determinism.md`.
 package final class SimulatedTransport {
     @exclusivity(unchecked) package var network: Network
     @exclusivity(unchecked) package var sessions = SessionTable()
     @exclusivity(unchecked) var connections: [SimulatedConnection] = []
     @exclusivity(unchecked) private var refusals = Refusals()
     @exclusivity(unchecked) private var coldConnections = ColdConnections()
+    /// True if reliable data is sent packet by packet.
+    let isPaced: Bool
+    /// The queues of the connections that are sending. Never iterated.
+    var sendQueues: [Int: SendQueue] = [:]
+    var lastTicket: UInt64 = 0
     /// Seeds the positions at which session bytes are split.
     @exclusivity(unchecked) private(set) var cutSeed: UInt64
     /// Disables the backoff after a refused handshake, for the mutant `retry-at-once`.
@@ -25,7 +31,9 @@ package final class SimulatedTransport {
 
     /// - Parameter root: the run's root random stream.
     init(scenario: Scenario, hosts: [Host], timeline: Timeline, referee: Referee, root: Random) {
-        network = Network(scenario: scenario, random: root.fork("link"))
+        let nodeLinks = NodeLinks(scenario: scenario, settings: hosts.map(\.settings))
+        network = Network(scenario: scenario, random: root.fork("link"), nodeLinks: nodeLinks)
+        isPaced = nodeLinks != nil
         var cuts = root.fork("session cuts")
         cutSeed = cuts.next()
         (self.hosts, self.timeline, self.referee) = (hosts, timeline, referee)
@@ -50,6 +58,7 @@ package final class SimulatedTransport {
         let silence = clock.now + host.settings.machine.idleTimeout
         for connection in host.connections {
             connections[connection].blockedSince = nil
+            if isPaced { dropSendQueue(of: connection, from: host.index) }
             guard connections[connection].isEstablished else { continue }
             timeline.heap.push(.connectionExpires(connection: connection, epoch: connections[connection].epoch), at: silence.nanoseconds)
         }
@@ -69,7 +78,14 @@ package final class SimulatedTransport {
             recordSent(bytes, .datagram, from: host.index, to: to, arrival: nil)
             return
         }
-        let departure = departure(from: host, to: to)
+        var departure = departure(from: host, to: to)
+        if isPaced, let ready = departure {
+            guard let passed = network.queueDatagram(bytes.count, from: host.index, to: to, at: clock.now) else {
+                referee.metrics.datagramsQueueFull += 1
+                return recordSent(bytes, .datagram, from: host.index, to: to, arrival: nil)
+            }
+            departure = max(ready, passed)
+        }
         switch departure.map({ network.sendDatagram(bytes.count, from: host.index, to: to, at: $0, isReceiverUp: hosts[to].isUp) }) ?? .lost
         {
         case .delivered(let arrival):
@@ -119,6 +135,7 @@ package final class SimulatedTransport {
             referee.metrics.messagesLost += 1
             return
         }
+        if isPaced { return enqueue(message) }
         switch attempt(bytes: message.bytes.count, on: message.connection, from: host, to: message.to, attempt: message.attempt) {
         case .arrives(let at, let processID):
             message.toProcessID = processID
@@ -158,7 +175,7 @@ package final class SimulatedTransport {
     }
 
     /// Tries to send bytes over a connection, performing the handshake first if necessary.
-    func attempt(bytes: Int, on index: Int, from host: Host, to: Int, attempt: Int) -> Attempt {
+    func attempt(bytes: Int, on index: Int, from host: Host, to: Int, attempt: Int, notBefore: Instant = .zero) -> Attempt {
         let peer = hosts[to]
         let now = clock.now
         // The earliest retry after a refused handshake.
@@ -175,7 +192,7 @@ package final class SimulatedTransport {
             }
             if !connections[index].isEstablished { establish(index, from: host, to: peer) }
             if let departure = departure(from: host, to: to),
-                let arrival = network.transfer(bytes, from: host.index, to: to, at: max(departure, connections[index].readyAt))
+                let arrival = network.transfer(bytes, from: host.index, to: to, at: max(max(departure, notBefore), connections[index].readyAt))
             {
                 connections[index].blockedSince = nil
                 return .arrives(arrival + host.transportTime(), processID: peer.processID)
@@ -235,6 +252,7 @@ package final class SimulatedTransport {
         connections[index].isEstablished = false
         connections[index].blockedSince = nil
         connections[index].sessions = []
+        if isPaced { for host in [connection.left, connection.right] { dropSendQueue(of: index, from: host) } }
         coldConnections.lose(between: hosts[connection.left], and: hosts[connection.right])
         referee.metrics.connectionsLost += 1
         for place in connection.sessions {

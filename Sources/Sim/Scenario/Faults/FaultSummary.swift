@@ -214,7 +214,7 @@ extension LinkDisturbance.Change {
         case .bursts(let bursts): bursts.goodToBad == 0 || bursts.loss == 0
         case .reorder(let share, let delay): share == 0 || delay == .zero
         case .latency(let added): added.upperBound == .zero
-        case .bandwidth, .clog, .narrow: false
+        case .bandwidth, .nodeBandwidth, .clog, .narrow: false
         }
     }
 }

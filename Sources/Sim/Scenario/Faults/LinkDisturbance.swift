@@ -9,6 +9,8 @@ package struct LinkDisturbance: Sendable {
         case reorder(UInt32, delay: Duration)
         case corrupt(UInt32)
         case bandwidth(UInt64, queueBytes: Int)
+        /// Limits the uplink or downlink that all connections of a node share.
+        case nodeBandwidth(UInt64)
         case latency(ClosedRange<Duration>)
         /// Holds all traffic until the given time, or forever if nil, without losing any.
         case clog(until: Instant?)
@@ -47,6 +49,8 @@ package struct LinkDisturbance: Sendable {
         case .latency(let added): added.upperBound > .zero
         case .clog: true
         case .narrow(let limit, _): bytes > limit
+        // `Network` records the effect when the datagram passes the node's link.
+        case .nodeBandwidth: false
         case .reorder, .bandwidth: nil
         }
     }
@@ -66,7 +70,7 @@ package struct LinkDisturbance: Sendable {
             model.queueBytes = min(model.queueBytes, queueBytes)
         case .latency(let added):
             model.addedLatency = (model.addedLatency.lowerBound + added.lowerBound)...(model.addedLatency.upperBound + added.upperBound)
-        case .clog, .narrow: break
+        case .clog, .narrow, .nodeBandwidth: break
         }
     }
 

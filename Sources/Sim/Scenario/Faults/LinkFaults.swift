@@ -2,6 +2,8 @@ import PatinaProtocol
 
 /// The fault kinds that degrade network links.
 extension FaultKind {
+    package static let nodeBandwidth = "node-bandwidth"
+
     /// Link faults. They add to the impairments in the `[[link]]` rules.
     package static let links: [FaultKind] = [
         link("loss", "datagrams are lost", keys: [FaultKey("share", .share, nil, "the percentage of datagrams affected")]) {
@@ -42,6 +44,10 @@ extension FaultKind {
                     "the number of bytes that can queue before datagrams are dropped"),
             ]
         ) { .bandwidth($0.bandwidth("rate"), queueBytes: $0.bytes("queue")) },
+        link(
+            nodeBandwidth, "the uplink and downlink that all connections of a node share are limited",
+            keys: [FaultKey("rate", .bandwidth, nil, "such as `\"1Mbit/s\"`")]
+        ) { .nodeBandwidth($0.bandwidth("rate")) },
         link("latency", "latency increases", keys: [FaultKey("added", .durations, nil, "chosen at random for each datagram and transfer")])
         {
             .latency($0.durations("added"))
@@ -98,6 +104,19 @@ extension FaultKind {
             return planning.whole(
                 LinkAction(disturbance: LinkDisturbance(nodes: nodes, direction: direction, change: change(planning))))
         }
+    }
+}
+
+extension Scenario {
+    /// True if a setting or a fault limits the uplink or downlink of any node.
+    package var limitsNodeLinks: Bool {
+        func isLimited(_ settings: NodeSettings) -> Bool { settings.machine.uplink != nil || settings.machine.downlink != nil }
+        return isLimited(node) || faults.contains { $0.kind == FaultKind.nodeBandwidth }
+            || nodeOverrides.contains { override in
+                var settings = node
+                override.apply(to: &settings)
+                return isLimited(settings)
+            }
     }
 }
 

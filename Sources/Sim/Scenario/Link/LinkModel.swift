@@ -102,7 +102,7 @@ public struct LinkState: Sendable {
     /// When the queued datagrams finish transmitting.
     fileprivate var datagramsDone: Instant = .zero
     /// When the queued transfers finish transmitting.
-    fileprivate var transfersDone: Instant = .zero
+    package fileprivate(set) var transfersDone: Instant = .zero
     /// True during a burst of losses.
     fileprivate var isBad = false
 
@@ -207,7 +207,7 @@ extension LinkModel {
     }
 
     /// The time to transmit `bytes` at `bandwidth` bits per second.
-    private static func time(_ bytes: Int, at bandwidth: UInt64) -> Duration {
+    package static func time(_ bytes: Int, at bandwidth: UInt64) -> Duration {
         let product = (UInt64(bytes) * 8).multipliedFullWidth(by: 1_000_000_000)
         guard product.high < bandwidth else { return .seconds(3_600) }
         return .nanoseconds(Int64(clamping: bandwidth.dividingFullWidth(product).quotient))

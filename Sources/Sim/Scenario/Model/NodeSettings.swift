@@ -56,6 +56,11 @@ public struct NodeSettings: Hashable, Sendable {
         public var connectTimeout: Duration = .seconds(5)
         /// If true, only connections used by broadcast stay open, and datagrams also wait for handshakes.
         package var isCold = false
+        /// The bits per second that all connections of the machine share in each direction; nil means unlimited.
+        package var uplink: UInt64?
+        package var downlink: UInt64?
+        /// The number of bytes that can queue at each of the two before datagrams are dropped.
+        package var linkQueueBytes = 64 * 1_024
 
         public init() {}
 
@@ -99,7 +104,7 @@ struct NodeKey: Sendable {
     let text: @Sendable (NodeSettings) -> String
 
     /// All keys, in the order of the canonical form.
-    static let all: [NodeKey] = membership + broadcast + sync + limits + machine
+    static let all: [NodeKey] = membership + broadcast + sync + limits + machine + network
 
     private static let copyKey = "sync.copy_above"
     private static let conditionsKey = "swim.conditions"
@@ -108,6 +113,7 @@ struct NodeKey: Sendable {
     /// The canonical form omits newer keys unless they are set, so that existing scenarios keep their hashes.
     func isPrinted(of settings: NodeSettings) -> Bool {
         if name == Self.conditionsKey { return settings.machine.reportsHealth }
+        if name.hasPrefix("network.") { return text(settings) != text(NodeSettings()) }
         if name == Self.coldKey { return settings.machine.isCold }
         return name != Self.copyKey || settings.machine.copies || settings.sync.copyBytes == 0
     }
@@ -224,6 +230,12 @@ struct NodeKey: Sendable {
         flag(coldKey, \.machine.isCold),
     ]
 
+    private static let network: [NodeKey] = [
+        bandwidth("network.uplink", \.machine.uplink),
+        bandwidth("network.downlink", \.machine.downlink),
+        bytes("network.queue", \.machine.linkQueueBytes, 4_096...1_073_741_824),
+    ]
+
     private typealias Path<Setting> = WritableKeyPath<NodeSettings, Setting> & Sendable
 
     private static func flag(_ name: String, _ path: Path<Bool>) -> NodeKey {
@@ -243,6 +255,16 @@ struct NodeKey: Sendable {
             return true
         } text: {
             "\"\(Quantity.print($0[keyPath: path]))\""
+        }
+    }
+
+    private static func bandwidth(_ name: String, _ path: Path<UInt64?>) -> NodeKey {
+        NodeKey(name: name, example: "a bandwidth like \"2Mbit/s\", or \"unlimited\"") { value, settings in
+            guard case .string(let text) = value, text == "unlimited" || Quantity.bandwidth(text) != nil else { return false }
+            settings[keyPath: path] = Quantity.bandwidth(text)
+            return true
+        } text: {
+            "\"\($0[keyPath: path].map { Quantity.print(bandwidth: $0) } ?? "unlimited")\""
         }
     }
 
@@ -309,7 +331,7 @@ struct NodeKey: Sendable {
                 try read(entry.value, at: inner, prefix: name + ".", in: source, into: &settings, written: &written)
             } else {
                 // At the top level, suggest group names as well as keys.
-                let groups = ["swim", "broadcast", "sync", "limits", "disk", "clock", "cpu", "transport", "where"]
+                let groups = ["swim", "broadcast", "sync", "limits", "disk", "clock", "cpu", "transport", "network", "where"]
                 let near = Spelling.nearest(to: name, among: all.map(\.name) + (prefix.isEmpty ? groups : []))
                 throw source.error(at: inner, "unknown key \"\(name)\" in [node]", suggestion: near)
             }

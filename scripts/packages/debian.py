@@ -30,7 +30,7 @@ COMPLETIONS = {
 class Edition(NamedTuple):
     """The packages of one build for one release of Debian."""
 
-    # What the program says of itself: 0.2.0.
+    # What the program says of itself: 0.3.0.
     program_version: str
     # Seconds since 1970. Every commit is a release, so its time is what makes one package newer than another.
     time: int

@@ -159,7 +159,8 @@ public final class Simulation {
         case .sessionItem(let arrival): transport.sessionItemArrives(arrival) { deliver($0, to: $1) }
         case .sessionRetry(let session, let serial, let direction, let attempt):
             transport.pump(session, serial: serial, direction: direction, attempt: attempt)
-        case .sendQueueReady(let connection, let from, let ticket): transport.sendQueueReady(connection: connection, from: from, ticket: ticket)
+        case .sendQueueReady(let connection, let from, let ticket):
+            transport.sendQueueReady(connection: connection, from: from, ticket: ticket)
         case .transportEvent(let host, let processID, let event): transportEventArrives(event, at: hosts[host], processID: processID)
         case .connectionExpires(let connection, let epoch):
             if transport.connections[connection].epoch == epoch { transport.lose(connection, initiator: nil) }

@@ -214,7 +214,9 @@ package struct Network {
 
     private mutating func markNodeBandwidth(from: Int, to: Int, datagrams: UInt64) {
         for (firing, disturbance) in disturbances {
-            if case .nodeBandwidth = disturbance.change, disturbance.touches(from: from, to: to) { marks.mark(firing, datagrams: datagrams) }
+            if case .nodeBandwidth = disturbance.change, disturbance.touches(from: from, to: to) {
+                marks.mark(firing, datagrams: datagrams)
+            }
         }
     }
 

@@ -44,7 +44,10 @@ package struct NodeLinks {
     package init?(scenario: Scenario, settings: @autoclosure () -> [NodeSettings]) {
         guard scenario.limitsNodeLinks else { return nil }
         nodes = settings().map(\.machine).map { machine in
-            (Line(rate: machine.uplink, queueBytes: machine.linkQueueBytes), Line(rate: machine.downlink, queueBytes: machine.linkQueueBytes))
+            (
+                Line(rate: machine.uplink, queueBytes: machine.linkQueueBytes),
+                Line(rate: machine.downlink, queueBytes: machine.linkQueueBytes)
+            )
         }
     }
 

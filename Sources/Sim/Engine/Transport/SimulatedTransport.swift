@@ -192,7 +192,8 @@ package final class SimulatedTransport {
             }
             if !connections[index].isEstablished { establish(index, from: host, to: peer) }
             if let departure = departure(from: host, to: to),
-                let arrival = network.transfer(bytes, from: host.index, to: to, at: max(max(departure, notBefore), connections[index].readyAt))
+                let arrival = network.transfer(
+                    bytes, from: host.index, to: to, at: max(max(departure, notBefore), connections[index].readyAt))
             {
                 connections[index].blockedSince = nil
                 return .arrives(arrival + host.transportTime(), processID: peer.processID)

@@ -159,6 +159,10 @@ test-callers: release ## Play Coolify, Uncloud and others that install and call 
 test-scale: release ## Run scenarios/scale and sweep the size of a cluster; writes results/scale.md (over an hour; the largest takes 18 GiB; OPTIONS="--help")
 	python3 scripts/scale/run.py --patina $(RELEASE) $(OPTIONS)
 
+.PHONY: test-networks
+test-networks: deps release ## Run scenarios/networks with 20 seeds each and its swarm with 1,000, and print their figures (OPTIONS="--live")
+	python3 scripts/networks/run.py --patina $(RELEASE) $(OPTIONS)
+
 .PHONY: measure-why
 measure-why: release ## Ask `patina sim why` about every mutant, and print the tables of results/why.md (ONLY="cell-dropped foreign-hand"; OPTIONS="--help")
 	python3 scripts/measure/why.py --patina $(RELEASE) $(OPTIONS) $(ONLY)

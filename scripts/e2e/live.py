@@ -328,6 +328,27 @@ def test_own_sql(workspace: Workspace) -> None:
             check(rule["valid"] is False and "invariant is violated" in rule["detail"], f"{name}: {rule}")
 
 
+def test_thin_uplink(workspace: Workspace) -> None:
+    """The relay limits the uplink that a node's connections share, a large value arrives despite a reset, and progress is measured."""
+    scenario = workspace.directory / "thin.toml"
+    scenario.write_text("""
+        format = 1
+        name = "live-thin"
+        about = "A value of 1 MB leaves a node with an uplink of 4 Mbit/s, whose connections are reset meanwhile."
+        run = { duration = "14s", warmup = "2s", drain = "9s" }
+        topology = { nodes = 3 }
+        node.where = [{ select = "node:0", network.uplink = "4Mbit/s" }]
+        workload = [{ kind = "sql", once = "2s", at = "node:0", sql = "INSERT INTO items (id, payload) VALUES (1, zeroblob(1000000))" }]
+        fault = [{ kind = "connection-reset", select = "node:0", at = "3s" }]
+        check = [
+            { always = "no-acked-write-lost" },
+            { metric = "propagation.p50_ms", at_least = 2000 },
+            { metric = "sync.stalled_bytes", at_least = 1, at_most = 3000000 },
+        ]
+        """)
+    live(workspace, str(scenario), *WIDE, expect=0)
+
+
 def test_every_rule(workspace: Workspace) -> None:
     """Each kind of rule objects on agents, too."""
     checks = json.loads(live(workspace, "scenarios/negative/rule-of-every-kind.toml", "--json", *WIDE, expect=None).stdout)["checks"]

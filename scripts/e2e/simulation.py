@@ -148,6 +148,11 @@ def test_scenarios(workspace):
 test_scenarios.seconds = 1800
 
 
+def test_thin_swarm(workspace):
+    """A few seeds of the swarm of thin links pass. `make test-networks` runs a thousand."""
+    run([workspace.patina, "sim", "swarm", "scenarios/networks/swarm-thin.toml", "--seeds", "10"], cwd=workspace.root, expect=0, timeout=50)
+
+
 def must_fail(workspace, scenario):
     """The checks that a scenario must fail without a mutant."""
     return set() if mutants(workspace, scenario) else set(failing(workspace, scenario))

@@ -118,6 +118,12 @@ struct CheckEntry {
                 CheckEntry(check: "sometimes = …", summary: "any value of `never`: it happens with at least one of the scenario's seeds"),
                 CheckEntry(check: "metric = …", summary: "a metric of the report is within the bounds `at_least` and `at_most`"),
                 CheckEntry(
+                    check: "metric = \"sync.stalled_bytes\"",
+                    summary: "no node receives more than `at_most` bytes of sync data without lasting progress"),
+                CheckEntry(
+                    check: "metric = \"sync.stalled_ms\"",
+                    summary: "no node receives sync data for more than `at_most` milliseconds without lasting progress"),
+                CheckEntry(
                     check: "always = \"empty\"", summary: "`query` returns no rows on any live node, after every change on that node"),
                 CheckEntry(
                     check: "eventually = \"empty\"", summary: "`query` returns no rows on any live node at some point in the window"),

@@ -6,6 +6,7 @@ import PatinaStore
 extension Simulation {
     /// Schedules a store operation. Writes are serialised, and reads run concurrently.
     func startStore(_ task: StoreTask, _ token: StoreToken, at host: Host) {
+        referee.progress?.submitted(task, at: host.index, now: clock.now)
         let done: Instant
         switch task {
         case .apply, .saveMembers: done = write(at: host)

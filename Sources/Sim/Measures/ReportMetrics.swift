@@ -4,7 +4,7 @@ import PatinaProtocol
 package enum ReportMetrics {
     package static let all: [MetricDefinition<RunMetrics>] =
         latencies + (NodeCounters.broadcastMetrics + NodeCounters.trafficMetrics + NodeCounters.syncMetrics).map { $0.of(\.nodes) }
-        + copies + audit + network + NodeCounters.limitMetrics.map { $0.of(\.nodes) } + workload
+        + stalls + copies + audit + network + NodeCounters.limitMetrics.map { $0.of(\.nodes) } + workload
 
     package static let names = all.map(\.name)
 
@@ -68,6 +68,16 @@ package enum ReportMetrics {
                 Double($0.downDeclarations)
             }
         ]
+
+    package static let stalls: [MetricDefinition<RunMetrics>] = [
+        MetricDefinition(
+            "sync.stalled_bytes", "the most sync data that a node received without lasting progress; reported only if checked", unit: .bytes
+        ) { $0.stall.map { Double($0.bytes) } },
+        MetricDefinition(
+            "sync.stalled_ms", "the longest time that a node received sync data without lasting progress; reported only if checked",
+            unit: .milliseconds
+        ) { $0.stall.map { Double($0.duration.nanoseconds / 1_000_000) } },
+    ]
 
     private static let copies: [MetricDefinition<RunMetrics>] = [
         MetricDefinition("copies.made", "snapshots that nodes began to create for peers") { Double($0.copies.made) },

@@ -1,5 +1,14 @@
 import PatinaProtocol
 
+/// A period in which a node received sync data without storing it.
+package struct SyncStall {
+    package var bytes: Int
+    /// The time during which the data was arriving.
+    package var duration: Duration
+
+    package init(bytes: Int = 0, duration: Duration = .zero) { (self.bytes, self.duration) = (bytes, duration) }
+}
+
 /// The counters and histograms that are updated during a run. `ReportMetrics` gives them their names in the report.
 package struct RunMetrics {
     // Network.
@@ -33,6 +42,8 @@ package struct RunMetrics {
     package var mergedWhilePaused: UInt64 = 0
     /// The counts of snapshot transfers, by outcome.
     package var copies = (made: 0, installed: 0, resumed: 0, declined: 0, abandoned: 0)
+    /// The largest and the longest stall of any node; nil if the scenario does not check them.
+    package var stall: SyncStall?
     /// The sum of all nodes' measurements.
     package private(set) var nodes = NodeCounters()
     /// How often each chaos point fired.

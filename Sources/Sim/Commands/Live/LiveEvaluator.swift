@@ -179,6 +179,7 @@ package final class LiveEvaluator: ClusterView {
             switch effect {
             case .notify(let notice): noticed(notice, at: agent, delayedBy: delay)
             case .measure(let measurement) where now >= .zero: referee.measured(measurement, at: agent, in: self)
+            case .store(let operation, _): referee.progress?.submitted(StoreTask(operation), at: agent.index, now: now)
             default: break
             }
         }

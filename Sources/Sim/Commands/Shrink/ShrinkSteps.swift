@@ -141,6 +141,8 @@ enum ShrinkStep: String, CaseIterable {
             Self.changed(scenario) { $0.node.sync = SyncConfiguration() },
             Self.changed(scenario) { $0.node.limits = Limits() },
             Self.changed(scenario) { $0.node.machine = NodeSettings.Machine() },
-        ].compactMap(\.self)
+            Self.changed(scenario) { $0.node.machine.uplink = nil },
+            Self.changed(scenario) { $0.node.machine.downlink = nil },
+        ].compactMap(\.self) + Self.removals(scenario, \.nodeOverrides)
     }
 }

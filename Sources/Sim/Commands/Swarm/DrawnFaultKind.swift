@@ -19,6 +19,9 @@ struct DrawnFaultKind: Sendable {
         "power-loss", "torn-write", "disk-error", "disk-full", "slow-disk", "wipe", "clone", "restore-backup",
     ])
 
+    /// Only for scenarios that already limit the links of nodes, because it changes how all reliable data is sent.
+    static let nodeLinks = kinds([FaultKind.nodeBandwidth])
+
     private static func kinds(_ names: [String]) -> [DrawnFaultKind] {
         FaultKind.all.filter { names.contains($0.name) }.map { DrawnFaultKind(name: $0.name, keys: $0.keys, lasts: $0.lasts) }
     }

@@ -80,7 +80,13 @@ struct SwarmDraw {
         if case .between(let low, let high) = variation.range {
             return SwarmRange.draw(from: low, to: high, like: value, using: &random) ?? value
         }
-        return SwarmRange.scale(value, by: SwarmRange.factor(in: SwarmRange.factors(of: variation.range), using: &random))
+        let factor = SwarmRange.factor(in: SwarmRange.factors(of: variation.range), using: &random)
+        // Factors have never applied to the bandwidth of a `[[link]]`, and existing files must keep their draws.
+        if path.hasPrefix(".node."), case .string(let text) = value, let bandwidth = Quantity.bandwidth(text) {
+            let (product, overflow) = bandwidth.multipliedReportingOverflow(by: UInt64(factor))
+            return overflow ? value : .string(Quantity.print(bandwidth: max(1, product / 1_000)))
+        }
+        return SwarmRange.scale(value, by: factor)
     }
 
     /// Varies a fault from the file. One in four is removed, unless something refers to it. The others get a different duration and period.
@@ -105,7 +111,8 @@ struct SwarmDraw {
         guard settings.faults != nil, case .table(var entries) = document else { return document }
         var added: [DocumentValue] = []
         let breaksDisks = scenario.node.machine.synchronous == .full && !scenario.sharesVersions
-        for kind in DrawnFaultKind.all + (breaksDisks ? DrawnFaultKind.disks : []) { addOccurrences(of: kind, to: &added) }
+        let kinds = DrawnFaultKind.all + (breaksDisks ? DrawnFaultKind.disks : [])
+        for kind in kinds + (scenario.limitsNodeLinks ? DrawnFaultKind.nodeLinks : []) { addOccurrences(of: kind, to: &added) }
         guard !added.isEmpty else { return document }
         if let place = entries.firstIndex(where: { $0.key == "fault" }), case .array(let present) = entries[place].value {
             entries[place].value = .array(present + added)
@@ -171,6 +178,11 @@ enum SwarmRange {
         }
         if let low = Quantity.bytes(low), let high = Quantity.bytes(high), low <= high {
             return .string(Quantity.print(bytes: low + random.below(high - low + 1)))
+        }
+        if let low = Quantity.bandwidth(low), let high = Quantity.bandwidth(high), low <= high {
+            // A uniform draw would almost never produce a thin link.
+            let bits = UInt64(factor(in: Int(low)...Int(high), using: &random))
+            return .string(Quantity.print(bandwidth: max(low, bits / 1_000 * 1_000)))
         }
         return nil
     }

@@ -112,8 +112,8 @@ struct SwarmSpace {
         case .chaos: return random.chance(partsPerMillion: settings.chaos?.sites ?? 0) ? 1 : 0
         case .often: return 0
         case .fault(let name):
-            guard let kind = DrawnFaultKind.all.first(where: { $0.name == name }) ?? DrawnFaultKind.disks.first(where: { $0.name == name })
-            else { return 0 }
+            let kinds = DrawnFaultKind.all + DrawnFaultKind.disks + DrawnFaultKind.nodeLinks
+            guard let kind = kinds.first(where: { $0.name == name }) else { return 0 }
             var strikes: [DocumentValue] = []
             drawing { [random] _ in random }.addOccurrences(of: kind, to: &strikes)
             return strikes.count

@@ -17,6 +17,8 @@ package final class Referee {
     var preloadedVersions: UInt64 = 0
     /// Nil unless the scenario checks `no-duplicate-apply`, because it costs a second ledger per node.
     @exclusivity(unchecked) private var applications: AppliedOnce?
+    /// Nil unless the scenario checks for stalled transfers.
+    package let progress: SyncProgress?
     private let placement: [Int]
     private var departures = Departures()
     private var incarnations = Incarnations()
@@ -42,6 +44,7 @@ package final class Referee {
         self.faults = faults
         placement = scenario.topology.placement
         applications = scenario.checks.contains(.always(.noDuplicateApply)) ? AppliedOnce() : nil
+        progress = SyncProgress(scenario: scenario)
         metrics = RunMetrics(nodes: scenario.topology.nodes)
         acknowledged = AcknowledgedWrites(tables: scenario.tables)
         checks = CheckTracker(checks: scenario.checks, faults: faults, end: .zero + scenario.duration)
@@ -226,6 +229,7 @@ package final class Referee {
         case .synced(_, let chunks, _) where chunks > 0: occurred(.syncRepair, at: node, in: cluster, ", \(chunks) chunks")
         case .dropped(let bound): occurred(.limitReached, at: node, in: cluster, ", \(bound)")
         case .skipped(let kind): occurred(.laterKindSkipped, at: node, in: cluster, ", \(kind)")
+        case .received(.sync, let bytes): progress?.received(bytes: bytes, at: node.index)
         case .synced, .sent, .received, .duplicate, .delivered, .probed, .foreignCluster, .announced, .graftSent, .leftToSync,
             .syncRefused, .chaos:
             break
@@ -282,6 +286,8 @@ package final class Referee {
     package func checkNextNode<Cluster: ClusterView>(at cluster: Cluster) -> Cluster.Observed {
         let node = cluster.observed[evaluations % cluster.observed.count]
         evaluations += 1
+        progress?.sample(cluster)
+        metrics.stall = progress?.longest
         checkState(of: node, in: cluster)
         return node
     }

@@ -329,7 +329,7 @@ def test_own_sql(workspace: Workspace) -> None:
 
 
 def test_thin_uplink(workspace: Workspace) -> None:
-    """The relay limits the uplink that a node's connections share, a large value arrives despite a reset, and progress is measured."""
+    """The relay limits the uplink that a node's connections share, a large value arrives despite a reset, and no transfer stalls."""
     scenario = workspace.directory / "thin.toml"
     scenario.write_text("""
         format = 1
@@ -343,7 +343,7 @@ def test_thin_uplink(workspace: Workspace) -> None:
         check = [
             { always = "no-acked-write-lost" },
             { metric = "propagation.p50_ms", at_least = 2000 },
-            { metric = "sync.stalled_bytes", at_least = 1, at_most = 3000000 },
+            { metric = "sync.stalled_bytes", at_most = 2000000 },
         ]
         """)
     live(workspace, str(scenario), *WIDE, expect=0)

@@ -19,7 +19,7 @@ CATCH_UP_MS = 20_000_000 * 8 / 1_000
 
 def report(patina: str, engine: str, name: str, *options: str) -> dict[str, Any]:
     """The report of one run, whether or not its checks pass."""
-    command = [patina, engine, "run", str(FOLDER / f"{name}.toml"), "--json", *options]
+    command = [patina, engine, "run", f"scenarios/{name}.toml", "--json", *options]
     done = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
     if not done.stdout:
         sys.exit(f"{' '.join(command)} exits {done.returncode}: {done.stderr}")
@@ -45,7 +45,7 @@ def show(figure: str, measured: str, aim: str, *, is_met: bool) -> None:
 
 
 def show_catch_up(patina: str, seeds: int) -> None:
-    runs = [each["metrics"] for each in reports(patina, "thin-catch-up", seeds)]
+    runs = [each["metrics"] for each in reports(patina, "networks/thin-catch-up", seeds)]
     worst = max(float("inf") if each["catch_up.unfinished"] else each["catch_up.max_ms"] / CATCH_UP_MS for each in runs)
     show("Catch-up over 1 Mbit/s, as a multiple of bytes / bandwidth", f"{worst:.2f}", "1.5", is_met=worst <= 1.5)
 
@@ -53,7 +53,7 @@ def show_catch_up(patina: str, seeds: int) -> None:
 def show_slow_peer(patina: str, seeds: int) -> None:
     def p99(*options: str) -> float:
         # Only the check has the latency between the two healthy nodes. Its detail begins with the value.
-        checks = [each["checks"][0] for each in reports(patina, "beside-a-slow-peer", seeds, *options)]
+        checks = [each["checks"][0] for each in reports(patina, "networks/beside-a-slow-peer", seeds, *options)]
         return max(float(check["detail"].split()[0]) for check in checks)
 
     slow, undisturbed = p99(), p99("--set", "node.where.0.network.uplink=10Gbit/s")
@@ -61,12 +61,13 @@ def show_slow_peer(patina: str, seeds: int) -> None:
 
 
 def show_realistic(patina: str, seeds: int) -> None:
-    worst = max(each["metrics"]["coverage.p99_ms"] for each in reports(patina, "realistic-propagation", seeds))
+    worst = max(each["metrics"]["coverage.p99_ms"] for each in reports(patina, "scale/realistic-propagation", seeds))
     show("p99 to the last node under loss, crashes and load", f"{worst:.0f} ms", "250 ms", is_met=worst <= 250)
 
 
 def show_accuracy(patina: str) -> None:
-    simulated, live = (report(patina, engine, "shared-uplink")["metrics"]["propagation.max_ms"] / 1_000 for engine in ("sim", "live"))
+    runs = (report(patina, engine, "networks/shared-uplink") for engine in ("sim", "live"))
+    simulated, live = (each["metrics"]["propagation.max_ms"] / 1_000 for each in runs)
     measured = f"{simulated:.1f} s against {live:.1f} s"
     is_met = abs(simulated - live) < live / 4
     show("20 MB from 40 Mbit/s to three peers, simulated against live (one run)", measured, "within 25%", is_met=is_met)
@@ -74,7 +75,7 @@ def show_accuracy(patina: str) -> None:
 
 def live_passes(patina: str) -> bool:
     # The link's delay is seconds here, so the relay's timing cannot decide the result.
-    value = report(patina, "live", "thin-catch-up", "--delay-error", "1000")
+    value = report(patina, "live", "networks/thin-catch-up", "--delay-error", "1000")
     print(f"{'ok' if value['valid'] else 'FAILED':7}thin-catch-up on real agents")
     for check in value["checks"]:
         print(f"       {check['name']}: {check['detail']}")

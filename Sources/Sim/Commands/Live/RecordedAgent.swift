@@ -29,6 +29,7 @@ package final class RecordedAgent: ObservedNode {
     /// A recording has only the node's ledger, not the store's.
     package var believedLedger: VersionLedger? { process?.ledger }
     package var status: NodeStatus? { process?.status }
+    package var unstoredBytes: Int { process?.unstoredBytes ?? 0 }
     package var limits: Limits { process?.limits ?? Limits() }
     package var members: [Member] { process?.members ?? [] }
     package var aliveMembers: [MemberRecord] { members.filter(\.state.isPresent).map(\.record) }

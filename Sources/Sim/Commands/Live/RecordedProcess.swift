@@ -44,6 +44,7 @@ final class RecordedProcess {
     var generation: UInt64 { replay.header.configuration.generation }
     var limits: Limits { replay.header.configuration.limits }
     var status: NodeStatus { replay.node.status }
+    var unstoredBytes: Int { replay.node.unstoredBytes }
     /// The node's own attributes.
     var attributes: MemberAttributes { replay.node.configuration.attributes }
 

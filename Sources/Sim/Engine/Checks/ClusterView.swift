@@ -59,6 +59,8 @@ package protocol ObservedNode: AnyObject {
     /// The versions that the protocol state machine believes it has. The store may be ahead.
     var believedLedger: VersionLedger? { get }
     var status: NodeStatus? { get }
+    /// The sync data that the node keeps in memory for later sessions.
+    var unstoredBytes: Int { get }
     var limits: Limits { get }
     /// All members that the node knows, including itself, in ascending order.
     var members: [Member] { get }

@@ -5,8 +5,8 @@ import PatinaSimScenario
 /// Finds nodes that keep receiving sync data without storing it, for the metrics `sync.stalled_bytes` and `sync.stalled_ms`.
 ///
 /// A stall lasts until the node has stored a quarter as many bytes as it has received. Progress is weighed in bytes so that a trickle of
-/// small writes cannot hide a large transfer that restarts forever. A value counts only once it is in the store, so every large value
-/// causes a stall of its own size. Broadcast traffic is not counted, because it is redundant by design.
+/// small writes cannot hide a large transfer that restarts forever. Data kept in memory counts too, but only beyond its earlier peak, so
+/// that dropping it and fetching it again earns nothing. Broadcast traffic is not counted, because it is redundant by design.
 package final class SyncProgress {
     private struct NodeState {
         var processID = 0
@@ -16,6 +16,8 @@ package final class SyncProgress {
         var pending: [(id: ChunkID, bytes: Int, at: Instant)] = []
         /// The furthest position reached in an incoming snapshot.
         var snapshotBytes: UInt64 = 0
+        /// The peak of the node's `unstoredBytes`, less what it has stored since.
+        var heldBytes = 0
         var stall = SyncStall()
         var storedBytes = 0
     }
@@ -58,7 +60,10 @@ package final class SyncProgress {
                 continue
             }
             var state = nodes[node.index]
-            state.storedBytes += state.pending.reduce(0) { $0 + (ledger.contains($1.id) ? $1.bytes : 0) }
+            let stored = state.pending.reduce(0) { $0 + (ledger.contains($1.id) ? $1.bytes : 0) }
+            let held = max(0, state.heldBytes - stored)
+            state.heldBytes = max(held, node.unstoredBytes)
+            state.storedBytes += stored + state.heldBytes - held
             state.pending.removeAll { ledger.contains($0.id) || cluster.now - $0.at > Self.storeTimeout }
             if state.recentBytes >= Self.transferBytes {
                 state.stall.bytes += state.recentBytes
@@ -66,9 +71,10 @@ package final class SyncProgress {
             }
             state.recentBytes = 0
             // A node that lacks nothing has no progress to make, for example during an audit.
-            if 4 * state.storedBytes >= state.stall.bytes || cluster.observed.allSatisfy({ $0.ledger.map(ledger.covers) ?? true }) {
-                (state.stall, state.storedBytes) = (SyncStall(), 0)
+            if state.stall.bytes > 0 || state.heldBytes > 0, cluster.observed.allSatisfy({ $0.ledger.map(ledger.covers) ?? true }) {
+                (state.stall, state.heldBytes) = (SyncStall(), node.unstoredBytes)
             }
+            if 4 * state.storedBytes >= state.stall.bytes { (state.stall, state.storedBytes) = (SyncStall(), 0) }
             longest = SyncStall(bytes: max(longest.bytes, state.stall.bytes), duration: max(longest.duration, state.stall.duration))
             nodes[node.index] = state
         }

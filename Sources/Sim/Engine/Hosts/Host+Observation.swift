@@ -13,6 +13,7 @@ extension Host: ObservedNode {
     var ownHead: UInt64 { process?.store?.ledger.head(of: identity) ?? UInt64(light?.versionLog.places(of: identity).count ?? 0) }
     package var believedLedger: VersionLedger? { process?.node.ledger }
     package var status: NodeStatus? { process?.node.status }
+    package var unstoredBytes: Int { process?.node.unstoredBytes ?? 0 }
     package var limits: Limits { settings.limits }
     package var members: [Member] { process?.node.members ?? [] }
     package var aliveMembers: [MemberRecord] { process?.node.aliveMembers ?? [] }

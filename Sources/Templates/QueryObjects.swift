@@ -94,6 +94,7 @@ final class QueryCell: ScriptObject {
     private let name: String
     private let value: Value
     var bytes: Int { value.allocatedBytes }
+    var comparand: ScriptValue? { SQLiteValue(value).comparand }
 
     init(name: String, value: Value) {
         self.name = name
@@ -109,7 +110,7 @@ final class QueryCell: ScriptObject {
     }
 }
 
-/// The value of a cell. It is not a script number or string; use `parse_int(row.port.to_json())` to get a number.
+/// The value of a cell. It compares like a script number or string, but is not one: `parse_int(row.port.to_json())` gives a number.
 final class SQLiteValue: ScriptObject {
     let typeName = "SqliteValue"
     let value: Value
@@ -151,7 +152,17 @@ final class SQLiteValue: ScriptObject {
 
     var isMissing: Bool { value == .null }
 
-    /// Cells support neither comparison nor arithmetic.
+    var comparand: ScriptValue? {
+        switch value {
+        case .null: .unit
+        case .integer(let number): .int(number)
+        case .real(let number): .float(number)
+        case .text: .string(text)
+        case .blob(let bytes): .blob(bytes)
+        }
+    }
+
+    /// Cells do not support arithmetic, and are not conditions.
     func advice(for other: ScriptValue) -> String? {
         // `to_json` would quote a string, which then does not parse as a number.
         let text = if case .text = value { "row.column.to_string()" } else { "row.column.to_json()" }
@@ -159,16 +170,16 @@ final class SQLiteValue: ScriptObject {
         switch other {
         case .int: (kind, wanted) = ("number", "parse_int(\(text))")
         case .float: (kind, wanted) = ("number", "parse_float(\(text))")
-        case .bool: (kind, wanted) = ("bool", "\(text) == \"1\"")
+        case .bool: (kind, wanted) = ("bool", "row.column == true")
         case .string, .character: (kind, wanted) = ("text", "row.column.to_string()")
-        case .unit: return "a cell is never (), even if it is NULL: write row.column.is_null()"
-        case .object: return "cells cannot be compared with each other: call to_json() on both, or compare in SQL"
+        case .unit: return "?? does not replace a NULL cell: test row.column.is_null(), or use coalesce in SQL"
+        case .object: return "cells are not numbers or strings: convert both, as in parse_int(row.column.to_json()), or compute in SQL"
         default: return nil
         }
         guard !isMissing else {
-            return "a cell cannot be used as a \(kind), and this one is NULL: test row.column.is_null() first, or compare in SQL"
+            return "a cell cannot be used as a \(kind), and this one is NULL: test row.column.is_null() first, or compute in SQL"
         }
-        return "a cell cannot be used as a \(kind): write \(wanted), or compare in SQL"
+        return "a cell cannot be used as a \(kind): write \(wanted), or compute in SQL"
     }
 
     static func hexadecimal(_ bytes: [UInt8]) -> String {

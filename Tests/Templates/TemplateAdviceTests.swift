@@ -1,4 +1,4 @@
-// Goal: a template that mistakes a cell for a script value gets advice on what to write, and what worked before still works.
+// Goal: cells compare by their values, other uses as script values get advice on what to write, and what worked before still works.
 
 import PatinaIO
 import PatinaProtocol
@@ -31,30 +31,44 @@ import Testing
     }
 
     @Test(
-        "template advice: a comparison that is never true says once where it stands and what to write",
+        "template cells: a comparison gives the result for the cell's value",
         arguments: [
-            ("row.n == 1", "false", 2, 11, "parse_int(row.column.to_json())"), ("1 == row.n", "false", 2, 7, "parse_int("),
-            ("row.n != 0", "true", 2, 11, "parse_int("), ("row.n > 0.5", "false", 2, 11, "parse_float("),
-            ("row.t == \"a\"", "false", 2, 11, "row.column.to_string()"), ("row.t == ()", "false", 2, 11, "is_null()"),
-            ("row.s == 80", "false", 2, 11, "parse_int(row.column.to_string())"), ("row.u == 80", "false", 2, 11, "is_null()"),
-            ("row.n == true", "false", 2, 11, "row.column.to_json() == \"1\""), ("row.n in [1, 2]", "false", 2, 11, "parse_int("),
-            ("{ row.t ?? 1; false }", "false", 2, 13, "row.column.is_null()"),
-            ("switch row.n { 1 => true, _ => false }", "false", 2, 5, "parse_int("),
+            ("row.n == 1", true, true), ("1 == row.n", true, true), ("row.n != 1", false, false), ("row.n > 0.5", true, true),
+            ("row.n == true", true, true), ("row.n == \"1\"", true, true), ("row.n == \"\"", false, false),
+            ("row.t == \"a\"", true, false), ("row.t < \"b\"", true, false), ("row.t == 'a'", true, false), ("row.t == ()", false, true),
+            ("row.t != 1", true, true), ("row.s == 80", true, true), ("row.s > 9", true, true), ("row.s > \"9\"", false, false),
+            ("row.n < row.s", true, true), ("row.t == row.u", false, false), ("row.n in [2, 1]", true, true),
+            ("\"a\" in [row.t]", true, false), ("[row.n] == [1]", true, true), ("switch row.n { 1 => true, _ => false }", true, true),
+            ("switch row.t { \"a\" => true, _ => false }", true, false), ("switch row.s { 1 => false, 50..99 => true }", true, true),
+            ("{ let n = 0; for cell in row { if cell == 80 { n += 1; } } n == 1 }", true, true),
         ])
-    func warnings(expression: String, text: String, line: Int, column: Int, advice: String) throws {
+    func comparisons(expression: String, first: Bool, second: Bool) throws {
         let found = try render(expression)
-        #expect(found.text == "\n\(text) \n\(text) ")
-        #expect(found.warnings.count == 1)
-        #expect(found.warnings.first?.hasPrefix("template:\(line):\(column): ") == true, "\(found.warnings)")
-        #expect(found.warnings.first?.contains(advice) == true, "\(found.warnings)")
+        #expect(found.text == "\n\(first) \n\(second) " && found.warnings == [])
+    }
+
+    @Test(
+        "template cells: a comparison without a meaning fails",
+        arguments: [
+            "row.t > 1", "row.t == true", "row.n == [1]", "row.n in [[1]]", "switch row.t { true => 1, _ => 2 }", "row.n == blob(1)",
+        ])
+    func incomparable(expression: String) throws {
+        let fault = try #require(throws: TemplateError.self) { try render(expression) }
+        #expect(fault.description.contains("template:2:") && fault.description.contains("cannot be compared"))
+    }
+
+    @Test("template advice: a default that never applies is reported once, with its position")
+    func warning() throws {
+        let found = try render("{ row.t ?? 1; false }")
+        #expect(found.warnings.count == 1 && found.warnings[0].hasPrefix("template:2:13: ") && found.warnings[0].contains("is_null()"))
     }
 
     @Test(
         "template advice: an error says what to write, too",
         arguments: [
-            ("row.n + 1", "parse_int("), ("row.n == row.t", "to_json()"), ("if row.n { 1 }", "row.column.to_json() == \"1\""),
+            ("row.n + 1", "parse_int("), ("row.n * row.n", "to_json()"), ("if row.n { 1 }", "row.column == true"),
             ("row.t.split(\",\")", "row.column.to_string()"), ("\"a\".contains(row.t)", "row.column.to_string()"),
-            ("parse_int(row.n)", "row.column.to_string()"), ("row.n.abs()", "parse_int("), ("!row.n", "row.column.to_json() == \"1\""),
+            ("parse_int(row.n)", "row.column.to_string()"), ("row.n.abs()", "parse_int("), ("!row.n", "row.column == true"),
             ("-row.n", "parse_int("),
         ])
     func errors(expression: String, advice: String) throws {

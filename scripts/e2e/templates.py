@@ -214,6 +214,8 @@ def test_servers(workspace):
 UNSOUND = {
     "text/07": "``double`` and `", "sql/21": "QueryResponse", "values/06": "Cell 1Cell 80Cell web", "values/07": "Row",
     "values/13": '["web", 80] #{"n": "web"}', "json/11": '[{"id":1,"name":"web"}]',
+    # Corrosion compares no cell with a number or a string.
+    "values/02": "true true true", "values/10": "big",
 }
 
 

@@ -158,6 +158,8 @@ public protocol ScriptObject: AnyObject {
     func items() throws(ScriptHostError) -> ScriptItems?
     /// True if the object represents a missing value. It is still distinct from `()`.
     var isMissing: Bool { get }
+    /// The plain value that comparisons use in place of the object; nil if the object does not stand for one.
+    var comparand: ScriptValue? { get }
     /// A suggested fix for a script that mistakes this object for the other value's type, if there is one.
     func advice(for other: ScriptValue) -> String?
 }
@@ -169,6 +171,7 @@ extension ScriptObject {
     public func call(_ name: String, _ arguments: [ScriptValue]) throws(ScriptHostError) -> ScriptValue? { nil }
     public func items() throws(ScriptHostError) -> ScriptItems? { nil }
     public var isMissing: Bool { false }
+    public var comparand: ScriptValue? { nil }
     public func advice(for other: ScriptValue) -> String? { nil }
 }
 

@@ -1,5 +1,5 @@
-/// Diagnostics for scripts that mistake a host object for a number, string or boolean. Comparing the two is valid but never true, so it
-/// causes a warning. Arithmetic is an error, to which a suggested fix is added.
+/// Diagnostics for scripts that mistake a host object for a number, string or boolean. Unless `ObjectComparison` applies, comparing the two
+/// is valid but never true, so it causes a warning. Arithmetic is an error, to which a suggested fix is added.
 extension Frame {
     /// Warns the host if one side of a comparison has an unsuitable type.
     func remark(_ left: ScriptValue, _ right: ScriptValue, _ position: ScriptPosition) {

@@ -113,9 +113,10 @@ extension NativeFunctions {
     /// The index of a value. Values of a type without equality cannot be searched for.
     private static func index(of value: ScriptValue, in items: [ScriptValue], from start: Int, _ call: NativeCall) throws(Unwind) -> Int? {
         try call.run.step(call.position, items.count / 64)
-        if let first = items.first { call.frame.remark(first, value, call.position) }
+        if let first = items.first, ObjectComparison(first, value) == nil { call.frame.remark(first, value, call.position) }
         for index in start..<items.count {
             guard let equal = ScriptValue.areEqual(items[index], value) else {
+                if ObjectComparison(items[index], value) != nil { throw call.run.incomparable(items[index], value, call.position) }
                 if items[index].typeName != value.typeName { continue }
                 throw call.run.functionNotFound("== (\(items[index].signatureName), \(value.signatureName))", call.position)
             }

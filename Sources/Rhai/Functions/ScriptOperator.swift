@@ -244,6 +244,7 @@ extension ScriptValue {
     static func areEqual(_ left: ScriptValue, _ right: ScriptValue) -> Bool? {
         // Copies share their storage, so comparing small values can take any time.
         guard left.memoryCharge?.budget.allowsWork() ?? true else { return false }
+        if let comparison = ObjectComparison(left, right) { return comparison.isEqual }
         switch (left, right) {
         case (.array(let left, _), .array(let right, _)):
             guard left.count == right.count else { return false }

@@ -30,6 +30,7 @@ final class BinaryNode: ScriptNode {
             }
         }
         guard left.isObject || right.isObject else { return try operation.apply(left, right, frame.run, position) }
+        if operation.isComparison, let result = try frame.run.compare(left, operation, right, position) { return result }
         do {
             let result = try operation.apply(left, right, frame.run, position)
             if operation.isComparison { frame.remark(left, right, position) }

@@ -21,12 +21,32 @@ final class SwitchNode: ScriptNode {
     /// Exact values are matched before ranges. No value is converted, but ranges also match floats.
     func value(_ frame: Frame) throws(Unwind) -> ScriptValue {
         let subject = try subject.value(frame)
+        if subject.comparand != nil { return try value(frame, comparing: subject) }
         if subject.isObject, let first = cases.first?.values.first { frame.remark(subject, first, position) }
         for candidate in cases where candidate.values.contains(where: { $0.isSame(as: subject) }) {
             if try candidate.condition?.condition(frame) ?? true { return try candidate.action.value(frame) }
         }
         for candidate in cases where candidate.values.contains(where: { $0.spans(subject) }) {
             if try candidate.condition?.condition(frame) ?? true { return try candidate.action.value(frame) }
+        }
+        return try otherwise?.value(frame) ?? .unit
+    }
+
+    /// For an object that stands for a plain value, which matches the cases that `==` would.
+    private func value(_ frame: Frame, comparing subject: ScriptValue) throws(Unwind) -> ScriptValue {
+        for candidate in cases {
+            var isMatch = false
+            for value in candidate.values where !isMatch {
+                if case .range = value { continue }
+                guard let isEqual = ScriptValue.areEqual(subject, value) else { throw frame.run.incomparable(subject, value, position) }
+                isMatch = isEqual
+            }
+            if isMatch, try candidate.condition?.condition(frame) ?? true { return try candidate.action.value(frame) }
+        }
+        if case .values(let number, _)? = ObjectComparison(subject, .int(0)) {
+            for candidate in cases where candidate.values.contains(where: { $0.spans(number) }) {
+                if try candidate.condition?.condition(frame) ?? true { return try candidate.action.value(frame) }
+            }
         }
         return try otherwise?.value(frame) ?? .unit
     }

@@ -179,7 +179,7 @@ let package = Package(
             dependencies: ["PatinaServices", "PatinaJSON", "PatinaProtocol", "PatinaStore", "PatinaIO", "PatinaLogging", "TestSupport"],
             path: "Tests/Services", swiftSettings: strict),
         .testTarget(
-            name: "ConsulTests", dependencies: ["PatinaConsul", "PatinaJSON"], path: "Tests/Consul", exclude: ["Vectors"],
+            name: "ConsulTests", dependencies: ["PatinaConsul", "PatinaServices", "PatinaJSON"], path: "Tests/Consul", exclude: ["Vectors"],
             swiftSettings: strict),
         .testTarget(
             name: "DNSTests", dependencies: ["PatinaDNS", "PatinaServices", "PatinaProtocol"], path: "Tests/DNS", swiftSettings: strict),

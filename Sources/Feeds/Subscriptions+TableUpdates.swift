@@ -38,6 +38,10 @@ extension Subscriptions {
 
     /// Refuses a table that does not exist.
     private func admits(_ table: String, _ sink: any TableSink) -> Bool {
+        guard table != ServiceInstanceSchema.name else {
+            sink.refuse(.query("\(table) has no row updates: subscribe to a query of it", code: .invalidStatement))
+            return false
+        }
         if evaluator.schema.table(named: table) != nil { return true }
         sink.refuse(.query("table not found in schema: \(table)", code: .noSuchTable))
         return false

@@ -52,7 +52,7 @@ extension TemplateError {
     }
 }
 
-/// The functions that Patina adds to the template language: `sql`, `hostname`, `import`, output and escaping.
+/// The functions that Patina adds to the template language: `sql`, service discovery, `hostname`, `import`, output and escaping.
 struct TemplateFunctions {
     let database: any TemplateDatabase
     let budget: ScriptBudget
@@ -68,17 +68,26 @@ struct TemplateFunctions {
         func hostname(_ arguments: [ScriptValue]) throws(ScriptHostError) -> ScriptValue? {
             arguments.isEmpty ? .string(Environment.hostName ?? "localhost") : nil
         }
-        func sql(_ arguments: [ScriptValue]) throws(ScriptHostError) -> ScriptValue? {
-            guard case .string(let sql, _)? = arguments.first, let parameters = parameters(arguments.dropFirst()) else { return nil }
+        func query(_ statement: Statement) throws(ScriptHostError) -> QueryRows {
             do throws(TemplateError) {
                 guard budget.allows(wait: .zero) else { throw .overBudget }
-                return .object(try database.rows(of: Statement(sql, parameters), within: budget))
+                return try database.rows(of: statement, within: budget)
             } catch {
                 note(error)
                 throw ScriptHostError(error.description)
             }
         }
+        func sql(_ arguments: [ScriptValue]) throws(ScriptHostError) -> ScriptValue? {
+            guard case .string(let sql, _)? = arguments.first, let parameters = parameters(arguments.dropFirst()) else { return nil }
+            return .object(try query(Statement(sql, parameters)))
+        }
         environment.functions = ["hostname": hostname, "sql": sql]
+        for name in DiscoveryFunctions.names {
+            func discover(_ arguments: [ScriptValue]) throws(ScriptHostError) -> ScriptValue? {
+                try DiscoveryFunctions(query: query).call(name, arguments)
+            }
+            environment.functions[name] = discover
+        }
         for name in SafeText.names {
             func keep(_ arguments: [ScriptValue]) throws(ScriptHostError) -> ScriptValue? {
                 guard arguments.count == 1 else { return nil }

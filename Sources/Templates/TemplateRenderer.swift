@@ -58,7 +58,7 @@ final class TemplateRenderer {
         var refusal: TemplateError?
         var imported: [String] = []
         let functions = TemplateFunctions(database: database, budget: budget, folders: folders, print: print)
-        var environment = functions.environment(note: { refusal = $0 }, imported: { imported.append($0) })
+        var environment = functions.environment(note: { if refusal?.isTemporary != true { refusal = $0 } }, imported: { imported.append($0) })
         environment.remark = { [unowned self] text, position, module in warn(text, position, in: module) }
         defer { for path in imported { files[path] = FileStamp(path) } }
         do {
@@ -67,6 +67,8 @@ final class TemplateRenderer {
             if let refusal, refusal.isTemporary, error.limit == nil { throw refusal }
             throw fault(error, text)
         }
+        // The script may have caught the error, but what it wrote then describes an outage, not the data.
+        if let refusal, refusal.isTemporary { throw refusal }
         return writer.text
     }
 

@@ -1,5 +1,6 @@
 import Foundation
 import PatinaJSON
+import PatinaServices
 import Testing
 
 @testable import PatinaConsul

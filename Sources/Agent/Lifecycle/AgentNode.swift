@@ -18,6 +18,12 @@ protocol AgentNode: NodeAccess {
     /// Adds a source of health problems to the node's own.
     func addHealthCheck(_ symptoms: @escaping @Sendable () -> [Symptom])
 
+    /// Sets the source of the table `__patina_services`, or releases it.
+    func show(services: (any ServiceInstanceSource)?)
+
+    /// Runs the subscribed queries of `__patina_services` again.
+    func servicesChanged()
+
     /// Waits for a fatal storage error. Returns nil if the node is shut down or the task is cancelled first.
     func untilFatal() async -> StoreError?
 
@@ -28,6 +34,8 @@ protocol AgentNode: NodeAccess {
 extension AgentNode {
     var quarantine: Quarantine? { nil }
     func ping() async {}
+    func show(services: (any ServiceInstanceSource)?) {}
+    func servicesChanged() {}
     func advertise(_ external: Address?) async -> Address? { nil }
     func addHealthCheck(_ symptoms: @escaping @Sendable () -> [Symptom]) {}
 }

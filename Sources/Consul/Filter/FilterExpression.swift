@@ -1,4 +1,5 @@
 import PatinaJSON
+import PatinaServices
 
 /// Why a `?filter=` expression is invalid or too expensive.
 struct FilterError: Error, Hashable, Sendable, CustomStringConvertible {

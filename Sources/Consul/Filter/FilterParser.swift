@@ -1,3 +1,5 @@
+import PatinaServices
+
 /// A recursive-descent parser for Consul's `?filter=` language.
 ///
 /// ```

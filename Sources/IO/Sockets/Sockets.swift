@@ -116,6 +116,18 @@ public enum Sockets {
         return code == 0 ? nil : SystemError("connect", code: code)
     }
 
+    /// The address at the other end of a connection; nil if it has none.
+    package static func peerAddress(of descriptor: CInt) -> Address? {
+        var storage = sockaddr_in6()
+        var count = socklen_t(MemoryLayout<sockaddr_in6>.size)
+        return withUnsafeMutableBytes(of: &storage) { bytes -> Address? in
+            guard let base = bytes.baseAddress, getpeername(descriptor, base.assumingMemoryBound(to: sockaddr.self), &count) == 0 else {
+                return nil
+            }
+            return Address(base)
+        }
+    }
+
     /// The address that a socket is bound to, with the port that the system chose.
     public static func localAddress(of descriptor: CInt) throws(SystemError) -> Address {
         var storage = sockaddr_in6()

@@ -29,6 +29,12 @@ extension StoreError {
     /// The caller's token lacks a right, or the statement names a table that is hidden from the token.
     package static func forbidden(_ message: String, sql: String?) -> StoreError { .sqlite(code: authUser, message: message, sql: sql) }
 
+    /// A virtual table cannot know its rows at present. The error is transient, and clients are told to retry.
+    package static func rowsUnavailable(_ message: String) -> StoreError { .sqlite(code: lockedVirtualTable, message: message, sql: nil) }
+
+    /// The result code SQLITE_LOCKED_VTAB.
+    static let lockedVirtualTable = SQLITE_LOCKED | 2 << 8
+
     package var isForbidden: Bool { if case .sqlite(Self.authUser, _, _) = self { true } else { false } }
 
     /// SQLITE_AUTH_USER, SQLite's code for a user who lacks authorization. Swift does not import the macros of extended result codes.

@@ -56,6 +56,7 @@ public enum StoreError: Error, Hashable, Sendable, CustomStringConvertible {
     public var ofReader: StoreError {
         guard case .sqlite(let code, let message, _) = self else { return self }
         switch code & 0xFF {
+        case 6 where code == Self.lockedVirtualTable: return .busy(message: message)
         case 7:
             return .busy(
                 message:

@@ -10,6 +10,7 @@ final class LedgerNotes: Sendable {
         /// Nil until the node has reported them.
         var absent: AbsentVersions?
         var members: MemberDetails?
+        var services: (any ServiceInstanceSource)?
     }
 
     private let state = Mutex(State())
@@ -26,8 +27,14 @@ final class LedgerNotes: Sendable {
         set { state.withLock { $0.members = newValue } }
     }
 
+    /// Nil outside an agent.
+    var services: (any ServiceInstanceSource)? {
+        get { state.withLock { $0.services } }
+        set { state.withLock { $0.services = newValue } }
+    }
+
     /// Called when the database's content has been replaced.
-    func forget() { state.withLock { $0 = State(members: $0.members) } }
+    func forget() { state.withLock { $0 = State(members: $0.members, services: $0.services) } }
 
     /// The complete versions that may not be in the database yet. Read this before starting a read transaction, which then has all earlier
     /// ones.

@@ -16,7 +16,7 @@ final class QueryTables {
         try QueryFunctions.install(on: connection)
         let tables: [any VirtualTable] =
             ProgressTables(clocks: clocks, notes: notes).all + SelectedTable.all(connection, notes)
-            + [ChangeTable(clocks, limits: limits), BufferedChangeTable(connection)]
+            + [ChangeTable(clocks, limits: limits), BufferedChangeTable(connection), ServiceInstanceTable(notes, mayWait: true)]
         for table in tables { try VirtualTableModule.add(table, to: connection.handle) }
     }
 

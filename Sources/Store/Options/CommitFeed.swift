@@ -67,6 +67,18 @@ public final class CommitFeed: Sendable {
         if !changes.isEmpty { published() }
     }
 
+    /// Reports that any row of a table that is not in the database may have changed.
+    package func invalidate(_ table: String) {
+        let isNew = state.withLock { state in
+            guard state.tables.contains(table), state.pending.last?.incomplete.contains(table) != true else { return false }
+            var changes = CommittedChanges()
+            changes.incomplete = [table]
+            state.append(changes, limit: limit)
+            return true
+        }
+        if isNew { published() }
+    }
+
     /// False while a transaction is open that began before the last `follow`, and so lacks the rows of newly subscribed tables.
     public var isSettled: Bool {
         let writing = writing.load(ordering: .sequentiallyConsistent)

@@ -28,7 +28,7 @@ package final class EvaluationConnection {
     }
 
     /// - Parameter sortsOnDisk: large sorts use temporary files, for queries that may take long.
-    init(_ location: StoreLocation, _ options: StoreOptions, sortsOnDisk: Bool) throws(StoreError) {
+    init(_ location: StoreLocation, _ options: StoreOptions, sortsOnDisk: Bool, notes: LedgerNotes = LedgerNotes()) throws(StoreError) {
         self.sortsOnDisk = sortsOnDisk
         visibleSchemas = VisibleSchemas(for: .following, byteLimit: options.scale.visibleSchemaBytes)
         let connection = try Connection(
@@ -40,6 +40,8 @@ package final class EvaluationConnection {
             try connection.execute("PRAGMA cache_size = -\(options.scale.readerCacheKiB)")
             AllowedSQL.dropModules(of: connection)
             try QueryFunctions.install(on: connection)
+            // The catalog loads through the subscription thread, so only the threads of long queries may wait for it.
+            try VirtualTableModule.add(ServiceInstanceTable(notes, mayWait: sortsOnDisk), to: connection.handle)
             begin = try connection.prepareUncached("BEGIN")
             touch = try connection.prepareUncached("SELECT 1 FROM sqlite_schema LIMIT 1")
             end = try connection.prepareUncached("COMMIT")
@@ -81,7 +83,7 @@ package final class EvaluationConnection {
     /// A number that changes with every schema change.
     package func schemaVersion() throws(StoreError) -> Int64 { try connection.integer("PRAGMA schema_version") }
 
-    /// The tables whose changes a `CommitFeed` reports: the replicated ones, and `__patina_members`.
+    /// The tables whose changes a `CommitFeed` reports: the replicated ones, `__patina_members` and `__patina_services`.
     package func tables() throws(StoreError) -> [QueryTable] {
         visibleSchemas.forget()
         let names = try connection.prepareUncached("SELECT name FROM __patina_tables WHERE name IS NOT NULL ORDER BY name")
@@ -93,6 +95,7 @@ package final class EvaluationConnection {
             guard let shape = try listing.shape(of: name) else { continue }
             subscribed.append(table(shape))
         }
+        subscribed.append(Self.services)
         let others = try connection.prepareUncached(
             "SELECT lower(name) FROM sqlite_schema WHERE type = 'table' UNION SELECT lower(name) FROM pragma_module_list")
         var uncapturedTables: Set<String> = []
@@ -101,6 +104,14 @@ package final class EvaluationConnection {
             QueryAuthorizer.tableFunctions)
         return subscribed
     }
+
+    private static let services = QueryTable(
+        name: ServiceInstanceSchema.name,
+        columns: ServiceInstanceSchema.columns.map {
+            QueryTable.Column(
+                name: $0.name, definition: "\($0.name) \($0.type)", isGenerated: false,
+                comparison: $0.type == "INTEGER" ? .asNumber : .asText)
+        }, key: [0, 1], isStrict: false)
 
     private func table(_ shape: TableShape) -> QueryTable {
         let text = Array(shape.sql.utf8)
@@ -298,7 +309,7 @@ extension ReaderSource {
     ///
     /// - Parameter sortsOnDisk: for queries that may take long.
     package func makeEvaluation(sortsOnDisk: Bool = false) throws(StoreError) -> EvaluationConnection {
-        let made = try EvaluationConnection(location, options, sortsOnDisk: sortsOnDisk)
+        let made = try EvaluationConnection(location, options, sortsOnDisk: sortsOnDisk, notes: notes)
         made.connection.corruptionDiagnoser = indexAlarm
         return made
     }

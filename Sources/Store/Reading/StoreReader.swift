@@ -6,7 +6,7 @@ public struct ReaderSource: Sendable {
     let location: StoreLocation
     let options: StoreOptions
     private let epoch: SchemaEpoch
-    private let notes: LedgerNotes
+    let notes: LedgerNotes
     let indexAlarm: IndexAlarm
     /// Nil in simulations.
     package let activity: TableActivity?
@@ -27,6 +27,9 @@ public struct ReaderSource: Sendable {
 
     /// Exposes the node's member details to queries.
     package func show(_ members: MemberDetails) { notes.members = members }
+
+    /// Sets the source of `__patina_services`, or releases it.
+    package func show(services: (any ServiceInstanceSource)?) { notes.services = services }
 
     /// Creates an empty file with the database's permissions, for data derived from it, unless the file exists.
     public func makeFile(_ path: String) {

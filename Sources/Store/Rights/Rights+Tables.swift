@@ -15,13 +15,16 @@ extension Rights {
     /// not.
     package func mayRead(_ table: String) -> Bool {
         guard Self.isOfNode(table) else { return read.lists(table) }
+        if folded(table) == ServiceInstanceSchema.name { return ServiceInstanceSchema.sources.allSatisfy(read.lists) }
         return administers && [Self.members, Bookkeeping.writeLogTable].contains(folded(table))
     }
 
     package func mayWrite(_ table: String) -> Bool { !Self.isOfNode(table) && write.lists(table) }
 
     package func maySubscribe(_ table: String) -> Bool {
-        Self.isOfNode(table) ? administers && folded(table) == Self.members : follow.lists(table)
+        guard Self.isOfNode(table) else { return follow.lists(table) }
+        if folded(table) == ServiceInstanceSchema.name { return ServiceInstanceSchema.sources.allSatisfy(follow.lists) }
+        return administers && folded(table) == Self.members
     }
 
     /// Whether the token may see that the table exists, and its definition.

@@ -57,6 +57,11 @@ final class VisibleSchema {
         // Interruptions are sent to the real connection only.
         sqlite3_progress_handler(connection.handle, Self.stepsBetweenChecks, { _ in Interrupter.endsStatementOfThread ? 1 : 0 }, nil)
         try copy(try Definition.all(of: real))
+        if purpose != .transaction, authorizer.mayRead(ServiceInstanceSchema.name) {
+            // Statements on it are only compiled here, so it needs no source.
+            try VirtualTableModule.add(ServiceInstanceTable(LedgerNotes(), mayWait: false), to: connection.handle)
+            authorizer.add(ServiceInstanceSchema.name)
+        }
         try connection.execute("PRAGMA query_only = ON")
         let definitions = Int(try connection.integer("SELECT count(*) FROM sqlite_schema"))
         databaseBytes = Self.connectionBytes + definitions * Self.definitionBytes

@@ -1,3 +1,5 @@
+import PatinaCore
+
 /// The result of writing a chunk of a streamed response.
 public enum WriteOutcome: Hashable, Sendable {
     /// The next chunk may be written.
@@ -17,6 +19,11 @@ public protocol ExchangeCarrier: AnyObject, Sendable {
     func release(_ number: Int32)
     func onGone(_ number: Int32, _ body: @escaping @Sendable () -> Void)
     func isGone(_ number: Int32) -> Bool
+}
+
+/// A carrier or transport that can tell where its client is.
+protocol ClientLocating {
+    var clientAddress: Address? { get }
 }
 
 /// The handle through which a handler responds to one request: all at once with `respond`, or as a stream with `begin`, `write` and
@@ -76,6 +83,9 @@ public final class Exchange: Sendable {
     /// Runs `body` once if the client disconnects before the response is complete, or at once if it already has. A later call replaces the
     /// callback.
     public func onGone(_ body: @escaping @Sendable () -> Void) { carrier.onGone(number, body) }
+
+    /// The client's address, if it is connected over TCP. Read it only during `WebHandler.answer`, while the socket is certain to be open.
+    package var clientAddress: Address? { (carrier as? any ClientLocating)?.clientAddress }
 
     /// True once the client has disconnected or the response is complete.
     public var isGone: Bool { carrier.isGone(number) }

@@ -11,7 +11,7 @@ import Synchronization
 ///
 /// `Sendable` is unchecked because the compiler does not know that all state except the descriptor belongs to the loop, or to the borrower
 /// under `lending`. The descriptor is closed only after the connection has been notified, so nothing is sent afterwards.
-final class SocketConnection: ByteTransport, Lendable, @unchecked Sendable {
+final class SocketConnection: ByteTransport, Lendable, ClientLocating, @unchecked Sendable {
     /// The server, which provides the read buffer and keeps the list of connections.
     protocol Owner: AnyObject {
         var readBuffer: UnsafeMutableRawBufferPointer { get }
@@ -64,6 +64,8 @@ final class SocketConnection: ByteTransport, Lendable, @unchecked Sendable {
         self.owner = owner
         self.identity = identity
     }
+
+    var clientAddress: Address? { Sockets.peerAddress(of: descriptor) }
 
     // MARK: From any thread
 

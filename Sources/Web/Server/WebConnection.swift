@@ -1,4 +1,5 @@
 import Glibc
+import PatinaCore
 import Synchronization
 
 /// The transport under a connection: a socket, TLS over a socket, or memory in tests.
@@ -16,7 +17,7 @@ protocol ByteTransport: AnyObject, Sendable {
 /// lock guards the session. The lock is never held while a handler runs.
 ///
 /// `Sendable` is unchecked because the compiler cannot see that `lock` guards all mutable state.
-final class WebConnection: ExchangeCarrier, @unchecked Sendable {
+final class WebConnection: ExchangeCarrier, ClientLocating, @unchecked Sendable {
     /// What the connection needs from the event loop.
     struct ConnectionDemand: Hashable {
         var wantsRead = true
@@ -31,6 +32,7 @@ final class WebConnection: ExchangeCarrier, @unchecked Sendable {
     private let handler: any WebHandler
     private let budget: BodyBudget
     private let transport: any ByteTransport
+    var clientAddress: Address? { (transport as? any ClientLocating)?.clientAddress }
 
     private let lock = Mutex(())
     private let outbox: Outbox

@@ -1,9 +1,9 @@
-/// A regular expression for filters. It simulates an NFA, so matching takes linear time for any pattern, unlike Swift's backtracking
-/// `Regex`.
+/// A regular expression for filters and query templates. It simulates an NFA, so matching takes linear time for any pattern, unlike
+/// Swift's backtracking `Regex`.
 ///
 /// It supports literals, `.`, classes, `\d \w \s \b`, `^ $`, groups, `|`, `* + ? {n,m}`, and a leading `(?i)`. Other syntax is rejected.
-struct TextPattern: Sendable {
-    struct ParseError: Error, Hashable, Sendable { let reason: String }
+package struct TextPattern: Sendable {
+    package struct ParseError: Error, Hashable, Sendable { package let reason: String }
 
     /// The maximum length of a pattern, and the maximum number of instructions once repetitions are expanded.
     private static let lengthLimit = 1_024
@@ -17,7 +17,9 @@ struct TextPattern: Sendable {
         case sequence([Node])
         case either([Node])
         /// The minimum and maximum count; nil is unbounded.
-        case times(Node, Int, Int?)
+        case times(Node, Int, Int?, isLazy: Bool)
+        /// A capturing group with its number.
+        case group(Node, Int)
     }
 
     fileprivate struct CharacterSet {
@@ -31,7 +33,9 @@ struct TextPattern: Sendable {
         case set(CharacterSet)
         case begin, end
         case edge(Bool)
-        /// Continues at both instructions.
+        /// Records the position in a slot. Group n starts at slot 2n and ends at slot 2n + 1.
+        case save(Int)
+        /// Continues at both instructions. The first is preferred.
         case split(Int, Int)
         case jump(Int)
         case found
@@ -41,14 +45,16 @@ struct TextPattern: Sendable {
     /// The number of nodes expanded so far. Empty groups add no instructions, so `steps` alone would not bound the work.
     private var written = 0
     private let ignoresCase: Bool
+    private let groupCount: Int
 
-    init(_ text: String) throws(ParseError) {
+    package init(_ text: String) throws(ParseError) {
         guard text.unicodeScalars.count <= Self.lengthLimit else {
             throw ParseError(reason: "the pattern is too long: the limit is \(Self.lengthLimit) characters")
         }
         var parser = PatternParser(text, depthLimit: Self.depthLimit)
         let node = try parser.parse()
         ignoresCase = parser.ignoresCase
+        groupCount = parser.groupCount
         try add(node)
         steps.append(.found)
     }
@@ -56,7 +62,7 @@ struct TextPattern: Sendable {
     /// Whether any substring matches.
     ///
     /// - Parameter work: increased by the number of steps taken.
-    func matches(_ text: String, work: inout Int) -> Bool {
+    package func matches(_ text: String, work: inout Int) -> Bool {
         let characters = (ignoresCase ? text.lowercased() : text).unicodeScalars.map(\.value)
         var marks = [Int](repeating: -1, count: steps.count)
         var (places, next): ([Int], [Int]) = ([], [])
@@ -86,14 +92,59 @@ struct TextPattern: Sendable {
             case .set: places.append(place)
             case .jump(let target): waiting.append(target)
             case .split(let first, let second): waiting += [second, first]
-            case .begin: if position == 0 { waiting.append(place + 1) }
-            case .end: if position == characters.count { waiting.append(place + 1) }
-            case .edge(let isWanted):
-                let isWord = { (index: Int) in characters.indices.contains(index) && PatternParser.word.contains(characters[index]) }
-                if (isWord(position - 1) != isWord(position)) == isWanted { waiting.append(place + 1) }
+            case .save: waiting.append(place + 1)
+            case .begin, .end, .edge: if Self.holds(steps[place], at: position, characters) { waiting.append(place + 1) }
             }
         }
         return false
+    }
+
+    /// Evaluates `^`, `$`, `\b` or `\B`.
+    private static func holds(_ step: Step, at position: Int, _ characters: [UInt32]) -> Bool {
+        func isWord(_ index: Int) -> Bool { characters.indices.contains(index) && PatternParser.word.contains(characters[index]) }
+        switch step {
+        case .begin: return position == 0
+        case .end: return position == characters.count
+        case .edge(let isWanted): return (isWord(position - 1) != isWord(position)) == isWanted
+        default: return false
+        }
+    }
+
+    /// The leftmost match and its groups, as Go's `FindStringSubmatch` gives them; empty without a match.
+    ///
+    /// It backtracks, but visits each instruction once per position. That takes memory for each pair, so the text must be short.
+    func groups(in text: String) -> [String] {
+        let scalars = Array(text.unicodeScalars)
+        let characters = scalars.map { ignoresCase ? ($0.properties.lowercaseMapping.unicodeScalars.first ?? $0).value : $0.value }
+        var visited = [Bool](repeating: false, count: steps.count * (characters.count + 1))
+        for start in 0...characters.count {
+            var waiting = [(place: 0, position: start, slots: [start] + [Int](repeating: -1, count: 2 * groupCount + 1))]
+            while var (place, position, slots) = waiting.popLast() {
+                path: while !visited[position * steps.count + place] {
+                    visited[position * steps.count + place] = true
+                    let step = steps[place]
+                    place += 1
+                    switch step {
+                    case .found:
+                        slots[1] = position
+                        return (0...groupCount).map { group in
+                            let (low, high) = (slots[2 * group], slots[2 * group + 1])
+                            return low < 0 || high < low ? "" : String(String.UnicodeScalarView(scalars[low..<high]))
+                        }
+                    case .set(let set):
+                        guard position < characters.count, set.contains(characters[position]) else { break path }
+                        position += 1
+                    case .save(let slot): slots[slot] = position
+                    case .jump(let target): place = target
+                    case .split(let first, let second):
+                        waiting.append((second, position, slots))
+                        place = first
+                    case .begin, .end, .edge: guard Self.holds(step, at: position, characters) else { break path }
+                    }
+                }
+            }
+        }
+        return []
     }
 
     private mutating func add(_ node: Node) throws(ParseError) {
@@ -120,14 +171,19 @@ struct TextPattern: Sendable {
                 steps[split] = .split(split + 1, steps.count)
             }
             for end in ends { steps[end] = .jump(steps.count) }
-        case .times(let node, let least, let most):
+        case .group(let node, let number):
+            steps.append(.save(2 * number))
+            try add(node)
+            steps.append(.save(2 * number + 1))
+        case .times(let node, let least, let most, let isLazy):
+            func choice(_ again: Int, _ onwards: Int) -> Step { isLazy ? .split(onwards, again) : .split(again, onwards) }
             for _ in 0..<least { try add(node) }
             guard let most else {
                 let split = steps.count
                 steps.append(.jump(0))
                 try add(node)
                 steps.append(.jump(split))
-                steps[split] = .split(split + 1, steps.count)
+                steps[split] = choice(split + 1, steps.count)
                 return
             }
             var splits: [Int] = []
@@ -136,7 +192,7 @@ struct TextPattern: Sendable {
                 steps.append(.jump(0))
                 try add(node)
             }
-            for split in splits { steps[split] = .split(split + 1, steps.count) }
+            for split in splits { steps[split] = choice(split + 1, steps.count) }
         }
     }
 }
@@ -152,6 +208,7 @@ private struct PatternParser {
     private static let space = CharacterSet(ranges: [range("\t", "\n"), 0x0C...0x0D, range(" ", " ")])
 
     private(set) var ignoresCase = false
+    private(set) var groupCount = 0
     private var rest: ArraySlice<Unicode.Scalar>
     private var depth = 0
     private let depthLimit: Int
@@ -194,22 +251,22 @@ private struct PatternParser {
     private mutating func repeated(_ node: Node) throws(ParseError) -> Node {
         var node = node
         while let next = rest.first {
+            let bounds: (least: Int, most: Int?)
             switch next {
-            case "*": node = .times(node, 0, nil)
-            case "+": node = .times(node, 1, nil)
-            case "?": node = .times(node, 0, 1)
+            case "*": bounds = (0, nil)
+            case "+": bounds = (1, nil)
+            case "?": bounds = (0, 1)
             case "{":
                 guard let (least, most, length) = count() else { return node }
                 guard least <= 1_000, (most ?? 0) <= 1_000, most.map({ $0 >= least }) ?? true else {
                     throw ParseError(reason: "invalid repeat count")
                 }
-                node = .times(node, least, most)
+                bounds = (least, most)
                 rest = rest.dropFirst(length - 1)
             default: return node
             }
             rest = rest.dropFirst()
-            // Greedy and lazy repetition are equivalent, because only the existence of a match matters.
-            if rest.first == "?" { rest = rest.dropFirst() }
+            node = .times(node, bounds.least, bounds.most, isLazy: take("?"))
         }
         return node
     }
@@ -234,10 +291,15 @@ private struct PatternParser {
         case ".": return .set(CharacterSet(ranges: [Self.range("\n", "\n")], isNegated: true))
         case "[": return .set(try set())
         case "(":
-            if take("?"), !take(":") { throw ParseError(reason: "the only supported groups that start with (? are (?: and a leading (?i)") }
+            let isCapturing = !take("?:")
+            if isCapturing {
+                if take("?") { throw ParseError(reason: "the only supported groups that start with (? are (?: and a leading (?i)") }
+                groupCount += 1
+            }
+            let number = groupCount
             let node = try alternatives()
             guard take(")") else { throw ParseError(reason: "missing closing )") }
-            return node
+            return isCapturing ? .group(node, number) : node
         case "*", "+", "?": throw ParseError(reason: "missing argument to repetition operator: \(next)")
         case "\\": return try escaped()
         default: return .set(literal(next))

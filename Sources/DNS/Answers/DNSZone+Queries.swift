@@ -1,0 +1,42 @@
+import PatinaCore
+import PatinaServices
+
+/// The names of prepared queries, `NAME.query.consul`. Their answers are ordered and depend on the client, so they are not cached.
+extension DNSZone {
+    /// The maximum number of instances in an answer, which bounds the work for each query.
+    private static let queryInstances = 256
+
+    /// - Parameter labels: those before `query`.
+    func preparedQuery(_ labels: [String], _ type: DNSType, from client: Address?, in zone: DNSName) -> PreparedAnswer {
+        var name = labels.joined(separator: ".")
+        // RFC 2782: `_NAME._tcp`, whose protocol is ignored.
+        if labels.count >= 2, labels[0].hasPrefix("_"), labels[labels.count - 1].hasPrefix("_") {
+            name = String(labels.dropLast().joined(separator: ".").dropFirst())
+        }
+        let queries = catalogue.queries
+        func empty() -> PreparedAnswer {
+            .records(queries.hasNames(below: labels.joined(separator: ".")) ? noRecords(in: zone) : nothing(in: zone))
+        }
+        let query: PreparedQuery
+        do throws(PreparedQueryError) { query = try queries.resolve(name).query } catch {
+            return error.kind == .notFound ? empty() : .records(DNSAnswer(code: .failure, isAuthoritative: false))
+        }
+        var random = Random(seed: .random(in: 0...UInt64.max))
+        let found = QueryExecutor(catalogue, host: host, datacenter: settings.datacenter).execute(query, client: client, &random).instances
+        guard !found.isEmpty else { return empty() }
+        let instances = Array(found.prefix(Self.queryInstances))
+        let ttl = query.ttlSeconds ?? settings.ttl(of: query.service.lowercased())
+        var answer = DNSAnswer()
+        switch type {
+        case .srv: addServices(instances, ttl, in: zone, to: &answer)
+        case .a, .aaaa, .any, .txt:
+            let aliases = addAddresses(instances, type, ttl, in: zone, to: &answer)
+            if answer.answers.isEmpty, let first = aliases.first { answer.answers = [DNSRecord(ttl: ttl, content: .alias(first))] }
+            if settings.addressLimit > 0 { answer.answers = Array(answer.answers.prefix(settings.addressLimit)) }
+        default: break
+        }
+        if answer.answers.isEmpty { answer.authority = noRecords(in: zone).authority }
+        answer.isForClient = true
+        return .records(answer)
+    }
+}

@@ -1,0 +1,72 @@
+import Glibc
+import PatinaCore
+import PatinaIO
+import PatinaJSON
+import PatinaStore
+
+/// Presents the catalog's instances as the rows of `__patina_services`, for SQL and templates.
+package struct InstanceRows: ServiceInstanceSource {
+    /// How long a query waits for the catalog to load.
+    private static let loadTimeout: Duration = .seconds(3)
+
+    private let catalogue: ServiceCatalogue
+    private let onlyPassing: Bool
+    private let requested: @Sendable () -> Void
+
+    /// - Parameters:
+    ///   - onlyPassing: as for DNS, whether an instance with a warning is unhealthy.
+    ///   - requested: called while the catalog is not loaded. An agent that serves neither DNS nor the Consul API loads it only then.
+    package init(_ catalogue: ServiceCatalogue, onlyPassing: Bool, requested: @escaping @Sendable () -> Void) {
+        self.catalogue = catalogue
+        self.onlyPassing = onlyPassing
+        self.requested = requested
+    }
+
+    package func rows(of service: String?, mayWait: Bool) throws(StoreError) -> [[Value]] {
+        if !catalogue.isLoaded {
+            requested()
+            let deadline = Instant.now + Self.loadTimeout
+            while mayWait, !catalogue.isLoaded, Instant.now < deadline { usleep(2_000) }
+        }
+        guard catalogue.isLoaded else { throw .rowsUnavailable("the service catalog is not ready on this node: try again later") }
+        var rows: [[Value]] = []
+        for name in service.map({ [$0] }) ?? catalogue.services().map(\.name) {
+            rows += (catalogue.service(name)?.instances ?? []).map(row)
+        }
+        return rows
+    }
+
+    private func row(_ instance: ServiceView.Instance) -> [Value] {
+        func text(_ text: String?) -> Value { text.map { .text($0) } ?? .null }
+        let service = instance.service
+        let address = Self.address(instance.address)
+        let endpoint = address.flatMap { Self.endpoint($0, port: service.port) }
+        let isHealthy = endpoint != nil && instance.health < (onlyPassing ? .warning : .critical)
+        let tags = JSONValue.array(service.tags.map { .string($0) })
+        let meta = JSONValue.object(service.meta.map { .init($0.key, .string($0.value)) })
+        return [
+            text(service.node), text(service.id), text(service.name), text(address), .integer(service.port), text(endpoint),
+            .integer(Int64(instance.weight)), text(instance.health.rawValue), .integer(isHealthy ? 1 : 0), .text(tags.json()),
+            .text(meta.json()), text(instance.node.region),
+        ]
+    }
+
+    /// Nil unless it is an IP address or a valid host name. Templates can therefore write it into any file without escaping.
+    private static func address(_ address: ServiceAddress) -> String? {
+        switch address {
+        case .ip(let address): return address.host
+        case .hostName(let name):
+            func isLetter(_ byte: UInt8) -> Bool { byte &- 0x30 < 10 || (byte | 0x20) &- 0x61 < 26 || byte == UInt8(ascii: "_") }
+            let bytes = name.utf8
+            let isValid = bytes.count <= 254 && bytes.prefix(1).allSatisfy(isLetter) && bytes.allSatisfy { isLetter($0) || ".-".utf8.contains($0) }
+            return isValid ? name : nil
+        case .unknown: return nil
+        }
+    }
+
+    /// Port 0 means that the service has none.
+    private static func endpoint(_ address: String, port: Int64) -> String? {
+        guard (0...65_535).contains(port) else { return nil }
+        return (address.contains(":") ? "[\(address)]" : address) + (port == 0 ? "" : ":\(port)")
+    }
+}

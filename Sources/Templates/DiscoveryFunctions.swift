@@ -1,0 +1,96 @@
+import PatinaCore
+import PatinaJSON
+import PatinaRhai
+
+/// The template functions `service`, `key` and `keys`. They are queries, so they have the rights and the change detection of `sql`.
+struct DiscoveryFunctions {
+    static let names = ["service", "key", "keys"]
+
+    /// Runs a query of the template.
+    let query: (Statement) throws(ScriptHostError) -> QueryRows
+
+    /// nginx rejects the weight 0, which asks for no traffic.
+    private static let instances = """
+        SELECT node, id, name, address, port, endpoint, weight, status, region, tags, meta FROM __patina_services \
+        WHERE name = ? AND healthy AND weight > 0 ORDER BY node, id
+        """
+    /// A value with Consul's flags starts with a marker and the flags.
+    private static let entries = """
+        SELECT key, CASE WHEN substr(value, 1, 4) = x'FF464C47' THEN substr(value, 13) ELSE value END FROM consul_kv \
+        WHERE value IS NOT NULL AND
+        """
+
+    /// Returns nil if the arguments do not match.
+    func call(_ name: String, _ arguments: [ScriptValue]) throws(ScriptHostError) -> ScriptValue? {
+        guard let first = arguments.first.flatMap(Self.text) else { return nil }
+        switch (name, arguments.count) {
+        case ("service", 1): return try service(first, tag: nil)
+        case ("service", 2):
+            guard let tag = Self.text(arguments[1]) else { return nil }
+            return try service(first, tag: tag)
+        case ("key", 1), ("key", 2):
+            if let row = try query(Statement("\(Self.entries) key = ?", .positional([.text(first)]))).rows.first {
+                return try Self.value(row)
+            }
+            guard arguments.count == 2 else {
+                throw ScriptHostError("waiting for the key \(first.debugDescription): set it, or pass a default as in key(name, \"text\")")
+            }
+            return arguments[1]
+        case ("keys", 1):
+            let range = "key >= ?1 AND key < ?1 || CAST(x'FF' AS TEXT)"
+            var found = ScriptMap()
+            for row in try query(Statement("\(Self.entries) \(range)", .positional([.text(first)]))).rows {
+                let rest = SQLiteValue(row[0]).text.utf8.dropFirst(first.utf8.count)
+                // Consul's tools create an empty key for a folder.
+                if !rest.isEmpty { found[String(decoding: rest, as: UTF8.self)] = try Self.value(row) }
+            }
+            return .map(found)
+        default: return nil
+        }
+    }
+
+    /// The text of a string or a cell.
+    private static func text(_ value: ScriptValue) -> String? {
+        switch value {
+        case .string(let text, _): text
+        case .object(let object, _): (object as? SQLiteValue)?.text
+        default: nil
+        }
+    }
+
+    private static func value(_ row: [Value]) throws(ScriptHostError) -> ScriptValue {
+        guard case .blob(let bytes) = row[1] else { return .string(SQLiteValue(row[1]).text) }
+        guard let text = String(validating: bytes, as: UTF8.self) else {
+            throw ScriptHostError("the value of the key \(SQLiteValue(row[0]).text.debugDescription) is not UTF-8 text: store it as Base64")
+        }
+        return .string(text)
+    }
+
+    private func service(_ name: String, tag: String?) throws(ScriptHostError) -> ScriptValue {
+        let result = try query(Statement(Self.instances, .positional([.text(name)])))
+        var instances: [ScriptValue] = []
+        for row in result.rows {
+            var instance = ScriptMap()
+            var tags: [String] = []
+            for (column, cell) in zip(result.columns, row) {
+                switch column {
+                case "tags":
+                    tags = (Self.json(cell).array ?? []).compactMap(\.string)
+                    instance[column] = .array(tags.map { .string($0) })
+                case "meta":
+                    guard case .object(let members) = Self.json(cell) else { continue }
+                    instance[column] = .map(ScriptMap(members.map { ($0.key, ScriptValue.string($0.value.string ?? "")) }))
+                default: instance[column] = SQLiteValue(cell).comparand
+                }
+            }
+            if let tag, !tags.contains(where: { $0.lowercased() == tag.lowercased() }) { continue }
+            instances.append(.map(instance))
+        }
+        return .array(instances)
+    }
+
+    private static func json(_ cell: Value) -> JSONValue {
+        guard case .text(let bytes) = cell else { return .null }
+        return (try? JSONValue(json: bytes)) ?? .null
+    }
+}

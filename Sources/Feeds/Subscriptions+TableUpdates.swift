@@ -40,6 +40,7 @@ extension Subscriptions {
     private func admits(_ table: String, _ sink: any TableSink) -> Bool {
         if evaluator.schema.table(named: table) != nil { return true }
         sink.refuse(.query("table not found in schema: \(table)", code: .noSuchTable))
+        if let sink = sink as? any AwaitingTableSink { awaitedTables.append((table, sink)) }
         return false
     }
 
@@ -55,6 +56,11 @@ extension Subscriptions {
     }
 
     func notifyTableSubscribers(_ changed: ChangedRows) {
+        awaitedTables.removeAll { table, sink in
+            guard evaluator.schema.table(named: table) != nil else { return false }
+            sink.tableWasCreated()
+            return true
+        }
         for client in tables where client.isOpen { notify(client, changed) }
         for client in tables where client.isSettled && !client.isOpen {
             guard admits(client.table, client.sink) else {

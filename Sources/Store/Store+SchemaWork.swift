@@ -55,7 +55,10 @@ extension Store {
             if let changes = try resumeTables() { return changes }
             guard let last = replica.schemaWork.retried else { return nil }
             if last == .start { backlog.deferralReasons = DeferralReasons() }
-            return try replica.skippingResumedTables { () throws(StoreError) in try deferredMerger.retry(after: last) }
+            let changes = try replica.skippingResumedTables { () throws(StoreError) in try deferredMerger.retry(after: last) }
+            // An earlier release may have deferred these versions.
+            createBuiltInTables(forRemote: backlog.deferralReasons.missingTables)
+            return changes
         case .held:
             guard let cursor = replica.schemaWork.held, heldValues > 0 || cursor.isThorough else { return nil }
             replica.schemaWork.held = try HeldValueRetrier(replica: replica).retryHeld(cursor, backlog, self)

@@ -20,7 +20,7 @@ extension Store {
             switch task {
             case .assess:
                 try SnapshotTransaction(backlog, self).checkInstallable()
-                return .facts(SnapshotEstimate(shape: catalog.snapshotShape, freeSpace: SpoolBytes.freeSpace(beside: location)))
+                return .facts(try assess())
             case .write(let offset, let bytes):
                 do throws(StoreError) { try take(bytes, at: offset) } catch {
                     dropIncomingSnapshot(because: error)
@@ -46,6 +46,27 @@ extension Store {
         }
     }
 
+    /// The shapes to ask with. A sender up to 0.2.0 compares all of its tables, and has either all original built-in tables or none.
+    private func assess() throws(StoreError) -> SnapshotEstimate {
+        let builtIn = options.builtIn
+        let shape = catalog.snapshotShape { builtIn.entry(named: $0)?.isOriginal != false }
+        var facts = SnapshotEstimate(shape: shape, freeSpace: SpoolBytes.freeSpace(beside: location))
+        guard !builtIn.entries.isEmpty else { return facts }
+        let without = catalog.snapshotShape { builtIn.entry(named: $0) == nil }
+        facts.otherShapes = [catalog.snapshotShape(besides: builtIn), shape == without ? without &+ (try originalTablesTerm()) : without]
+        return facts
+    }
+
+    /// What the original built-in tables add to a database's shape.
+    private func originalTablesTerm() throws(StoreError) -> UInt64 {
+        var plain = StoreOptions()
+        plain.simulated = true
+        let model = try Store(.memory(name: StoreLocation.uniqueName("built-in")), options: plain)
+        defer { model.close() }
+        _ = try model.applySchema(options.builtIn.entries.filter(\.isOriginal).map(\.file))
+        return model.catalog.snapshotShape &- SnapshotManifest.format
+    }
+
     private func take(_ bytes: [UInt8], at offset: UInt64) throws(StoreError) {
         if offset == 0 {
             dropIncomingSnapshot()
@@ -54,7 +75,12 @@ extension Store {
         guard let copy = snapshots.incoming, copy.count == offset else {
             throw snapshots.refusal ?? .snapshotRefused("the snapshot's bytes before offset \(offset) were not written")
         }
-        try copy.append(bytes, to: SnapshotTransaction(backlog, self))
+        try copy.append(bytes, to: SnapshotTransaction(backlog, self)) { (head) throws(StoreError) in
+            guard !options.builtIn.entries.isEmpty else { return }
+            try createBuiltInTables(head.tables.map(\.name))
+            // A schema file may define a built-in table differently, which the shape of the request did not show.
+            try catalog.checkTables(of: head, options.builtIn)
+        }
     }
 
     func dropIncomingSnapshot(because refusal: StoreError? = nil) {

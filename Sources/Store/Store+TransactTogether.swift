@@ -50,6 +50,7 @@ extension Store {
         group.commit()
         group.retryWithBoundedMemory()
         group.retryAfterIndexRepair()
+        group.retryWithBuiltInTables()
         return group.results
     }
 }
@@ -62,6 +63,8 @@ private struct TransactionGroup {
     /// The transactions that have succeeded in the open SQLite transaction.
     private var uncommitted: [Int] = []
     private(set) var canGrow = true
+    /// The transaction that failed for lack of these built-in tables.
+    private var lacking: (index: Int, tables: [String])?
 
     init(store: Store) { self.store = store }
 
@@ -79,7 +82,9 @@ private struct TransactionGroup {
             results[index] = .failure(error)
             store.note(error)
             // This transaction runs again after the others are committed, and versions must be in the order of the results.
-            if error.isCorruptIndex { canGrow = false }
+            let tables = store.builtInTables(lackedBy: transactions[index], error)
+            if !tables.isEmpty { lacking = (index, tables) }
+            if error.isCorruptIndex || !tables.isEmpty { canGrow = false }
             recover()
         }
     }
@@ -175,6 +180,18 @@ private struct TransactionGroup {
         store.repairIndexes()
         for index in failed { run(index) }
         commit()
+    }
+
+    /// Creates the built-in tables that the last transaction needs, and runs it once more.
+    mutating func retryWithBuiltInTables() {
+        guard let (index, tables) = lacking, index == results.count - 1, case .failure = results[index] else { return }
+        do throws(StoreError) {
+            guard try store.createBuiltInTables(tables) else { return }
+            run(index)
+            commit()
+        } catch {
+            results[index] = .failure(error)
+        }
     }
 
     mutating func commit() {

@@ -191,6 +191,10 @@ struct ServiceList: ParsableCommand {
     @Argument(help: ArgumentHelp("List only services with these names.", valueName: "name"))
     var names: [String] = []
 
+    private static let columns = ["name", "health", "host", "address", "port", "tags"]
+    /// SQLite's error in a cluster that has never had a service.
+    private static let withoutTables = "no such table: consul_services"
+
     /// Approximates the agent's service catalogue in SQL.
     private static let query = """
         SELECT s.name,
@@ -207,7 +211,7 @@ struct ServiceList: ParsableCommand {
         do {
             let wanted = JSONValue.array(names.map { .string($0) }).json()
             let rows = try global.client(authentication).rows(of: Statement(Self.query, .positional([.text(wanted)])), timeout: nil)
-            var printer = format.form.map { RowPrinter($0, columns: ["name", "health", "host", "address", "port", "tags"]) }
+            var printer = format.form.map { RowPrinter($0, columns: Self.columns) }
             defer { printer?.finish() }
             while let row = try rows.next() {
                 let texts = row.map(Self.text)
@@ -218,6 +222,9 @@ struct ServiceList: ParsableCommand {
                 let cells = [texts[0], texts[1], texts[2], address].map(JSONValue.string)
                 printer?.add(cells + [.integer(Int64(texts[4]) ?? 0), format.isChosen ? tags : .string(words)])
             }
+        } catch AgentClientError.refused(_, _, let reason) where reason == Self.withoutTables {
+            var printer = format.form.map { RowPrinter($0, columns: Self.columns) }
+            printer?.finish()
         } catch let error as AgentClientError {
             throw Failure(error)
         }

@@ -200,15 +200,17 @@ def test_tables(workspace: Workspace) -> None:
     three = Agent(workspace, "three", [one], lines='host_name = "three"').start()
     four = Agent(workspace, "four", [one]).start()
     workspace.wait_for_members([one, two, three, four])
+    check_equal(four.cli("service", "list").stdout, "", "the list on a host without the tables")
     for agent in (one, two, three):
         # The third has no door for services: its first service makes the tables.
         agent.cli("service", "register", agent.name, "--port", 80)
     # The fourth has nothing to do with services, but for what others write.
-    wait_until(lambda: "created the service tables" in four.log_text(), 15, f"it makes the tables\n{four.log_end()}")
+    wait_until(lambda: four.cli("service", "list").stdout, 15, "it lists the services")
     for agent in (one, two, three, four):
         wait_until(lambda agent=agent: agent.client().query("SELECT node FROM consul_services ORDER BY node")
                    == [["one"], ["three"], ["two"]], 15,
                    f"{agent.name} has the services of all: {agent.client().query('SELECT * FROM consul_services')}\n{agent.log_end()}")
+    check("unknown table" not in four.log_text(), f"no version was deferred\n{four.log_end()}")
     # One that gets such a file later takes it as it is, and what is new in it.
     (three.directory / "schema.sql").write_text(schema.replace("source TEXT,", "source TEXT, mine TEXT NOT NULL DEFAULT 'x',", 1))
     three.cli("reload")

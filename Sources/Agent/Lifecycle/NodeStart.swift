@@ -25,7 +25,7 @@ let startRuntime: NodeStarter = { configuration, logger in
         location: .file(configuration.database.path),
         quic: QUICConfiguration(bind: configuration.gossip.bind, security: QUICSecurity(configuration.gossip.security)))
     runtime.store = configuration.database.store
-    runtime.store.builtInTables = ServiceTables.files
+    runtime.store.builtIn = ServiceTables.builtIn
     runtime.writer = configuration.database.writer
     runtime.subscriptionsPath = configuration.database.subscriptionsPath
     runtime.maintenance = configuration.database.maintenance

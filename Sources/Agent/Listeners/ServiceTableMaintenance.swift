@@ -11,10 +11,7 @@ enum ServiceTableMaintenance {
         let areWanted = context.configuration.consul.isCopied
         let areThere = areWanted ? await provideTables(node, log) : false
         guard context.configuration.services.areOffered else {
-            return Task {
-                if areWanted, !areThere { await provideTablesLater(node, log) }
-                await provideTablesWhenWanted(node, log)
-            }
+            return Task { if areWanted, !areThere { await provideTablesLater(node, log) } }
         }
         let feed = CatalogueFeed(node, into: context.catalogue, logger: log.logger(label: "patina.services"))
         await context.registry.show(by: feed)
@@ -48,7 +45,7 @@ enum ServiceTableMaintenance {
         }
     }
 
-    /// The interval for retrying the creation, and for checking whether remote rows need the tables.
+    /// The interval for retrying the creation.
     private static let pause: Duration = .seconds(5)
 
     /// Retries, because the cause may be temporary, such as a full disk.
@@ -56,19 +53,6 @@ enum ServiceTableMaintenance {
         while !Task.isCancelled {
             try? await Task.sleep(for: pause)
             if await provideTables(node, log, isFirst: false) { return }
-        }
-    }
-
-    /// Other hosts may register services even if this one serves none. Without the tables their rows would be deferred here, and peers
-    /// could not sync them from this host.
-    private static func provideTablesWhenWanted(_ node: any AgentNode, _ log: AgentLog) async {
-        var isFirst = true
-        while !Task.isCancelled {
-            try? await Task.sleep(for: pause)
-            guard let status = await node.snapshot() else { return }
-            guard status.waitingVersions > 0, status.missingTables.contains(where: { $0.hasPrefix("consul_") }) else { continue }
-            _ = await provideTables(node, log, isFirst: isFirst)
-            isFirst = false
         }
     }
 }

@@ -34,8 +34,8 @@ package enum UnknownTables {
     }
 
     private static func warnings(of tokens: [Rights], among tables: [String], place: String) -> [String] {
-        // The service tables are created on demand.
-        let known = Set((tables + ServiceTables.files.flatMap(\.tableNames)).map(folded))
+        // The built-in tables are created on demand.
+        let known = Set((tables + ServiceTables.files.flatMap(\.tableNames) + BuiltInTable.all.map(\.name)).map(folded))
         let candidates = known.filter { !$0.contains("__patina") }.sorted()
         let unknown = tokens.flatMap { token in named(in: token).subtracting(known).sorted().map { (token: token.name, table: $0) } }
         let lines = unknown.prefix(namedLimit).map { token, table in

@@ -7,7 +7,7 @@ private enum SnapshotTaskTag: UInt8 {
 /// Tags of the snapshot results in event logs.
 private enum SnapshotResultTag: UInt8 {
     case done = 1
-    case facts, made, piece, installed, refused
+    case facts, made, piece, installed, refused, factsWithShapes
 }
 
 extension ByteWriter {
@@ -37,8 +37,9 @@ extension ByteWriter {
         switch result {
         case .done: write(SnapshotResultTag.done.rawValue)
         case .facts(let facts):
-            write(SnapshotResultTag.facts.rawValue)
+            write((facts.otherShapes.isEmpty ? SnapshotResultTag.facts : .factsWithShapes).rawValue)
             for number in [facts.shape, facts.freeSpace, facts.databaseBytes, facts.wantedCells, facts.allCells] { writeVarint(number) }
+            if !facts.otherShapes.isEmpty { writeList(facts.otherShapes) { $0.writeVarint($1) } }
         case .made(let count, let isWhole, let isUrgent):
             write(SnapshotResultTag.made.rawValue)
             writeVarint(count)
@@ -77,9 +78,10 @@ extension ByteReader {
         let tag: SnapshotResultTag = try readCase("snapshot result")
         switch tag {
         case .done: return .done
-        case .facts:
+        case .facts, .factsWithShapes:
             var facts = SnapshotEstimate(shape: try readVarint(), freeSpace: try readVarint())
             (facts.databaseBytes, facts.wantedCells, facts.allCells) = (try readVarint(), try readVarint(), try readVarint())
+            for _ in 0..<(tag == .facts ? 0 : try readCount(limit: remaining, of: "shapes")) { facts.otherShapes.append(try readVarint()) }
             return .facts(facts)
         case .made: return .made(bytes: try readVarint(), isWhole: try readByte() != 0, isUrgent: try readByte() != 0)
         case .piece: return .piece(Array(try readBytes()))

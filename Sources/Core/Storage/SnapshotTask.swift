@@ -37,6 +37,8 @@ package enum SnapshotTask: Hashable, Sendable {
 package struct SnapshotEstimate: Hashable, Sendable {
     /// A hash of the replicated tables' schema. A snapshot can be installed only where it is equal.
     package var shape: UInt64
+    /// Hashes that allow for built-in tables which only one side has. A sender accepts these too, and a receiver asks with each in turn.
+    package var otherShapes: [UInt64] = []
     /// The free disk space in bytes.
     package var freeSpace: UInt64
     package var databaseBytes: UInt64 = 0

@@ -186,6 +186,12 @@ public protocol TableSink: AnyObject, Sendable {
     func end(_ reason: SubscriptionEnd)
 }
 
+/// A `TableSink` that wants to know when a missing table is created, so that it can subscribe again without polling.
+package protocol AwaitingTableSink: TableSink {
+    /// Called once, after `refuse` has reported the table as missing.
+    func tableWasCreated()
+}
+
 /// The key of a row that was written or deleted.
 public struct ChangedKey: Hashable, Sendable {
     public var isDeleted: Bool

@@ -46,6 +46,8 @@ struct SnapshotReceiver: Sendable {
 
     private var phase = Phase.idle
     private var part: Part?
+    /// The requests to send next if the server has other tables (`SnapshotEstimate.otherShapes`).
+    private var otherAsks: [SnapshotFrame.Ask] = []
     /// Pieces of the current session that the store has not written yet.
     private var unwrittenPieces = 0
     /// A sender that is nearer than the server whose session showed how much is missing.
@@ -157,6 +159,7 @@ struct SnapshotReceiver: Sendable {
         switch (phase, frame) {
         // The sender may not have noticed yet that the earlier sessions of this transfer are broken.
         case (.asking, .decline(.busy)) where part != nil: actions.append(.finish(id, restFor: retryAfter))
+        case (.asking, .decline(.otherShape)) where !otherAsks.isEmpty: actions.append(.send(.ask(otherAsks.removeFirst()), to: id))
         case (.asking(let request, _), .decline(let reason)): declined(request, reason: reason, now: now, into: &actions)
         case (.asking(let request, let limit), .offer(let name, let offset, let databaseBytes)):
             if offset == 0 {
@@ -269,9 +272,11 @@ struct SnapshotReceiver: Sendable {
         // The part on disk already occupies some of the space that the snapshot needs.
         let freeSpace = min(facts.freeSpace, .max - offset) + offset
         phase = .asking(request, limit: freeSpace / SnapshotLimits.receiverSpaceFactor)
-        let ask = SnapshotFrame.Ask(
-            shape: facts.shape, freeSpace: freeSpace, pieceBytes: pieceBytes, snapshot: name, offset: offset, wants: request.wants)
-        actions.append(.send(.ask(ask), to: id))
+        let pieceBytes = pieceBytes
+        otherAsks = ([facts.shape] + facts.otherShapes).map {
+            SnapshotFrame.Ask(shape: $0, freeSpace: freeSpace, pieceBytes: pieceBytes, snapshot: name, offset: offset, wants: request.wants)
+        }
+        actions.append(.send(.ask(otherAsks.removeFirst()), to: id))
     }
 
     mutating func wrote(_ result: SnapshotResult, for id: SessionID, attempt: UInt64, now: Instant, into actions: inout [SnapshotAction]) {

@@ -182,7 +182,7 @@ struct SnapshotSender: Sendable {
     ) -> SnapshotFrame.Reason? {
         let (request, address) = (clients[index].request, clients[index].address)
         guard case .facts(let facts) = estimate else { return .unable }
-        guard facts.shape == request.shape else { return .otherShape }
+        guard facts.shape == request.shape || facts.otherShapes.contains(request.shape) else { return .otherShape }
         guard facts.isWorthwhile(least: thresholdBytes) else { return .notWorth }
         guard facts.databaseBytes <= request.freeSpace / SnapshotLimits.receiverSpaceFactor else { return .noSpace }
         var offset: UInt64 = 0
@@ -190,7 +190,7 @@ struct SnapshotSender: Sendable {
         case nil: return .busy
         case .resumed: offset = request.offset
         case .shared:
-            guard snapshot?.shape == request.shape else { return .busy }
+            guard snapshot?.shape == facts.shape else { return .busy }
             snapshot?.pace.hurry()
         case .new:
             guard facts.databaseBytes <= facts.freeSpace / SnapshotLimits.senderSpaceFactor, now >= notBefore else { return .unable }

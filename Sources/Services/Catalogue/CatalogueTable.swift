@@ -8,8 +8,6 @@ enum CatalogueTable: String, CaseIterable, Hashable, Sendable {
     case checks = "consul_checks"
     case services = "consul_services"
 
-    /// The catalog works without this table.
-    var isOptional: Bool { self == .nodes }
     /// Changed rows can be read individually, by `(node, id)`.
     var isKeyed: Bool { self == .services || self == .checks }
 

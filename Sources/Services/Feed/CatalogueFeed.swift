@@ -7,11 +7,8 @@ import PatinaStore
 
 /// Keeps a `ServiceCatalogue` in step with the database: it subscribes to the service tables and reloads the rows that change.
 public struct CatalogueFeed: Sendable {
-    /// The retry interval for a table that is missing or unreadable.
+    /// The retry interval for a table that is unreadable.
     static let pause: Duration = .seconds(1)
-    /// A newly created table is not visible to all connections at once, so the first retries are quick.
-    static let quickRetries = 5
-    static let quickPause: Duration = .milliseconds(50)
     /// If more rows than this have changed, the whole table is reloaded.
     static let rowLimit = 5_000
     /// Rows per query and per catalog update.
@@ -21,8 +18,11 @@ public struct CatalogueFeed: Sendable {
     private let catalogue: ServiceCatalogue
     private let logger: Logger
     private let inbox = TableInbox()
+    private let mirrors: [any TableMirror]
 
-    package init(_ backend: any NodeAccess, into catalogue: ServiceCatalogue, logger: Logger) {
+    /// - Parameter mirrors: further tables to keep in step. The catalog counts as loaded only when they are loaded too.
+    package init(_ backend: any NodeAccess, into catalogue: ServiceCatalogue, mirrors: [any TableMirror] = [], logger: Logger) {
+        self.mirrors = mirrors
         self.backend = backend
         self.catalogue = catalogue
         self.logger = logger
@@ -46,48 +46,39 @@ public struct CatalogueFeed: Sendable {
     }
 
     private func follow() async {
-        var streams: [CatalogueTable: @Sendable () -> Void] = [:]
-        func listen(_ table: CatalogueTable) {
-            streams[table] = backend.sql(for: .anonymous).subscribe(toTable: table.rawValue, into: TableInboxSink(table, inbox))
+        var streams: [String: @Sendable () -> Void] = [:]
+        func listen(_ table: String) {
+            streams[table]?()
+            streams[table] = backend.sql(for: .anonymous).subscribe(toTable: table, into: TableInboxSink(table, inbox))
         }
-        for table in CatalogueTable.allCases { listen(table) }
-        var answered: Set<CatalogueTable> = []
-        var attempts: [CatalogueTable: Int] = [:]
+        let tables = mirrors.map(\.table) + CatalogueTable.allCases.map(\.rawValue)
+        for table in tables { listen(table) }
+        var answered: Set<String> = []
         var logged: Set<String> = []
         for await _ in inbox.wakeup {
             for (table, update) in inbox.take() {
                 do throws(CatalogueError) {
                     switch update {
-                    case .rows(let keys): try await read(keys, of: table)
-                    case .everything: try await read(table)
-                    case .missing(let reason):
-                        attempts[table, default: 0] += 1
-                        if attempts[table, default: 0] <= Self.quickRetries {
-                            again(table, after: Self.quickPause)
-                            continue
-                        }
-                        forget(table)
-                        if !table.isOptional { throw CatalogueError(reason) }
-                        again(table)
+                    case .rows(let keys): try await read(keys, ofTable: table)
+                    case .everything, .missing: try await read(nil, ofTable: table)
                     case .over: again(table)
                     case .again: listen(table)
                     case .asked(let keys, let done):
                         // Errors are reported through the table's subscription.
-                        try? await read(keys, of: table)
+                        try? await read(keys, ofTable: table)
                         done.complete(())
                         continue
                     }
                 } catch {
-                    // Retry, so that a table that is created later is picked up.
                     if logged.insert(error.reason).inserted, !Task.isCancelled {
-                        logger.warning(
-                            "failed to load the service catalog; retrying", metadata: ["table": table.rawValue, "reason": error.reason])
+                        logger.warning("failed to load the service catalog; retrying", metadata: ["table": table, "reason": error.reason])
                     }
-                    again(table)
+                    // The subscription of a missing table announces its creation.
+                    if case .missing = update {} else { again(table) }
                 }
                 answered.insert(table)
             }
-            if answered.count == CatalogueTable.allCases.count { catalogue.loaded() }
+            if answered.count == tables.count { catalogue.loaded() }
         }
         for end in streams.values { end() }
     }
@@ -95,39 +86,58 @@ public struct CatalogueFeed: Sendable {
     /// Waits up to one second until the catalog reflects the current state of these rows. It would catch up shortly in any case.
     func refresh(_ rows: [(table: CatalogueTable, place: CatalogueState.Place)]) async {
         for table in CatalogueTable.allCases {
-            let keys = rows.filter { $0.table == table }.map { [Value.text($0.place.node), .text($0.place.id)] }
-            guard !keys.isEmpty else { continue }
-            let done = OneShot<Void>()
-            inbox.put(.asked(keys, done), of: table)
-            _ = await done.wait(atMost: .seconds(1))
+            await refresh(rows.filter { $0.table == table }.map { [.text($0.place.node), .text($0.place.id)] }, of: table.rawValue)
         }
     }
 
-    private func again(_ table: CatalogueTable, after pause: Duration = Self.pause) {
+    /// Like `refresh(_:)`, for the rows with these primary keys in any table of the feed.
+    package func refresh(_ keys: [[Value]], of table: String) async {
+        guard !keys.isEmpty else { return }
+        let done = OneShot<Void>()
+        inbox.put(.asked(keys, done), of: table)
+        _ = await done.wait(atMost: .seconds(1))
+    }
+
+    private func again(_ table: String) {
         Task { [inbox] in
-            try? await Task.sleep(for: pause)
+            try? await Task.sleep(for: Self.pause)
             inbox.put(.again, of: table)
-        }
-    }
-
-    private func forget(_ table: CatalogueTable) {
-        switch table {
-        case .members: take(members: [])
-        case .nodes: catalogue.update { $0.setRecords([:]) }
-        case .services, .checks:
-            for part in catalogue.places(of: table).parts(of: Self.batch) {
-                catalogue.update { state in for place in part { table.remove(place, from: &state) } }
-            }
         }
     }
 
     // MARK: Reading
 
+    /// - Parameter keys: nil for all rows.
+    private func read(_ keys: [[Value]]?, ofTable name: String) async throws(CatalogueError) {
+        if let table = CatalogueTable(rawValue: name) {
+            if let keys { try await read(keys, of: table) } else { try await read(table) }
+        } else if let mirror = mirrors.first(where: { $0.table == name }) {
+            try await read(keys, into: mirror)
+        }
+    }
+
+    private func read(_ keys: [[Value]]?, into mirror: any TableMirror) async throws(CatalogueError) {
+        let query = "SELECT \((mirror.keyColumns + mirror.valueColumns).joined(separator: ", ")) FROM \(mirror.table)"
+        guard let keys, keys.count <= Self.rowLimit, keys.allSatisfy({ $0.count == mirror.keyColumns.count }) else {
+            return mirror.replace(nil, with: try await all(Statement(query)))
+        }
+        var rows: [[Value]] = []
+        for part in keys.parts(of: Self.batch) { rows += try await all(Self.narrow(query, to: part, of: mirror.keyColumns)) }
+        mirror.replace(keys, with: rows)
+    }
+
+    /// Restricts a query to the rows with these keys.
+    private static func narrow(_ query: String, to keys: ArraySlice<[Value]>, of columns: [String]) -> Statement {
+        let key = "(\(columns.map { _ in "?" }.joined(separator: ", ")))"
+        let list = repeatElement(key, count: keys.count).joined(separator: ", ")
+        return Statement("\(query) WHERE (\(columns.joined(separator: ", "))) IN (VALUES \(list))", .positional(keys.flatMap(\.self)))
+    }
+
     private func read(_ table: CatalogueTable) async throws(CatalogueError) {
         switch table {
-        case .members: take(members: try await all(table))
+        case .members: take(members: try await all(Statement(table.query)))
         case .nodes:
-            let records = CatalogueTable.records(try await all(table))
+            let records = CatalogueTable.records(try await all(Statement(table.query)))
             catalogue.update { $0.setRecords(records) }
         case .services, .checks: try await read(Statement(table.query), of: table, insteadOf: catalogue.places(of: table))
         }
@@ -138,9 +148,9 @@ public struct CatalogueFeed: Sendable {
         catalogue.update { $0.setMembers(members) }
     }
 
-    private func all(_ table: CatalogueTable) async throws(CatalogueError) -> [[Value]] {
+    private func all(_ query: Statement) async throws(CatalogueError) -> [[Value]] {
         var rows: [[Value]] = []
-        try await forEachBatch(of: Statement(table.query)) { rows += $0 }
+        try await forEachBatch(of: query) { rows += $0 }
         return rows
     }
 
@@ -149,8 +159,7 @@ public struct CatalogueFeed: Sendable {
         // Members and hosts are few and depend on each other, so it is simpler to reload them all.
         guard table.isKeyed, keys.count <= Self.rowLimit, keys.allSatisfy({ $0.count == 2 }) else { return try await read(table) }
         for part in keys.parts(of: Self.batch) {
-            let places = Array(repeating: "(?, ?)", count: part.count).joined(separator: ", ")
-            let query = Statement("\(table.query) WHERE (node, id) IN (VALUES \(places))", .positional(part.flatMap(\.self)))
+            let query = Self.narrow(table.query, to: part, of: ["node", "id"])
             try await read(query, of: table, insteadOf: part.map { CatalogueState.Place(node: $0[0].name, id: $0[1].name) })
         }
     }
@@ -171,12 +180,13 @@ public struct CatalogueFeed: Sendable {
         }
     }
 
+    /// A table that does not exist has no rows.
     private func forEachBatch(of query: Statement, _ body: ([[Value]]) -> Void) async throws(CatalogueError) {
         do throws(StoreError) {
             let batches = try await backend.sql(for: .anonymous).query(query, timeout: .seconds(60))
             while let batch = try await batches.next() { body(batch) }
         } catch {
-            throw CatalogueError("\(error)")
+            if error.code != .noSuchTable { throw CatalogueError("\(error)") }
         }
     }
 }

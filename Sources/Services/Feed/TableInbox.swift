@@ -11,8 +11,8 @@ final class TableInbox: Sendable {
         case rows([[Value]])
         /// The whole table must be reloaded.
         case everything
-        /// The table does not exist; the value is the error message.
-        case missing(String)
+        /// The table does not exist. `again` follows when it is created.
+        case missing
         /// The subscription has ended.
         case over
         /// It is time to subscribe again.
@@ -24,11 +24,11 @@ final class TableInbox: Sendable {
     /// Yields when events are waiting.
     let wakeup: AsyncStream<Void>
     private let ring: AsyncStream<Void>.Continuation
-    private let update = Mutex<[(table: CatalogueTable, update: TableUpdate)]>([])
+    private let update = Mutex<[(table: String, update: TableUpdate)]>([])
 
     init() { (wakeup, ring) = AsyncStream.makeStream(bufferingPolicy: .bufferingNewest(1)) }
 
-    func put(_ item: TableUpdate, of table: CatalogueTable) {
+    func put(_ item: TableUpdate, of table: String) {
         update.withLock { waiting in
             if case .rows(let keys) = item, let last = waiting.lastIndex(where: { $0.table == table }) {
                 switch waiting[last].update {
@@ -49,7 +49,7 @@ final class TableInbox: Sendable {
         ring.yield()
     }
 
-    func take() -> [(table: CatalogueTable, update: TableUpdate)] {
+    func take() -> [(table: String, update: TableUpdate)] {
         update.withLock { waiting in
             defer { waiting = [] }
             return waiting
@@ -58,11 +58,11 @@ final class TableInbox: Sendable {
 }
 
 /// Forwards the updates of one table to a `TableInbox`.
-final class TableInboxSink: TableSink {
-    private let table: CatalogueTable
+final class TableInboxSink: AwaitingTableSink {
+    private let table: String
     private let inbox: TableInbox
 
-    init(_ table: CatalogueTable, _ inbox: TableInbox) {
+    init(_ table: String, _ inbox: TableInbox) {
         self.table = table
         self.inbox = inbox
     }
@@ -71,10 +71,12 @@ final class TableInboxSink: TableSink {
 
     func refuse(_ refusal: SubscriptionRefusal) {
         switch refusal {
-        case .query(let reason, _): inbox.put(.missing(reason), of: table)
-        case .forbidden, .unknown, .nothingToResume, .overloaded, .unavailable, .storage: inbox.put(.over, of: table)
+        case .query(_, code: .noSuchTable): inbox.put(.missing, of: table)
+        case .query, .forbidden, .unknown, .nothingToResume, .overloaded, .unavailable, .storage: inbox.put(.over, of: table)
         }
     }
+
+    func tableWasCreated() { inbox.put(.again, of: table) }
 
     func send(_ changes: [ChangedKey], resume: @escaping @Sendable () -> Void) -> RowSinkState {
         inbox.put(.rows(changes.map(\.key)), of: table)

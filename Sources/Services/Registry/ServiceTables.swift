@@ -70,6 +70,9 @@ public enum ServiceTables {
     /// One file per table, as the agent creates them.
     public static let files = definitions.map { SchemaFile(path: "the built-in table \($0.name)", text: $0.sql) }
 
+    /// These tables and all other built-in ones, for the store.
+    package static let builtIn = BuiltInTables(original: files, later: BuiltInTable.all.map(\.file))
+
     /// Creates the missing tables. An existing table is left unchanged, whatever created it.
     ///
     /// - Returns: the names of the new tables.

@@ -33,8 +33,12 @@ public struct StoreOptions: Sendable {
     /// Tables in which a row inserted without a key gets SQLite's usual key, the greatest plus 1. Use this only where a single node
     /// inserts, because two nodes would pick the same key. Names compare without regard to case.
     public var localKeys: [String] = []
-    /// The tables that the agent creates by itself. An error about a conflicting declaration then explains that.
-    public var builtInTables: [SchemaFile] = []
+    /// The tables that the store creates when they are first needed, one per file. An error about a conflicting declaration explains that.
+    public var builtInTables: [SchemaFile] {
+        get { builtIn.entries.map(\.file) }
+        set { builtIn = BuiltInTables(original: newValue) }
+    }
+    package var builtIn = BuiltInTables()
     /// The most rows that one local transaction may change. This bounds its memory use here, and the size of the version that every node
     /// merges atomically.
     public var largestTransaction = 1_000_000

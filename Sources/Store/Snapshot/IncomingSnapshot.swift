@@ -34,7 +34,11 @@ final class IncomingSnapshot {
     }
 
     /// Receives the next bytes. After an error, the snapshot must be abandoned.
-    func append(_ bytes: [UInt8], to target: SnapshotTransaction) throws(StoreError) {
+    ///
+    /// - Parameter prepare: called when the manifest has arrived, before any row is written.
+    func append(
+        _ bytes: [UInt8], to target: SnapshotTransaction, prepare: (SnapshotManifest) throws(StoreError) -> Void
+    ) throws(StoreError) {
         count += UInt64(bytes.count)
         if schemaVersion != target.replica.catalog.schemaVersion {
             // Fail early rather than receive the rest in vain.
@@ -45,6 +49,7 @@ final class IncomingSnapshot {
             guard let head else {
                 guard kind == .head else { throw .damagedSnapshot("it has no manifest") }
                 do throws(MalformedInput) { head = try SnapshotManifest(block: block) } catch { throw .damagedSnapshot(error.reason) }
+                if let head = self.head { try prepare(head) }
                 continue
             }
             let table = kind == .rows ? try head.table(of: block).place : nil

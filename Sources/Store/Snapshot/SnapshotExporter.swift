@@ -6,6 +6,7 @@ import PatinaCore
 package final class SnapshotExporter {
     private let location: StoreLocation
     private let scale: StoreScale
+    private let builtIn: BuiltInTables
     /// The WAL size at which the agent warns. Beyond it, the snapshot should be finished as fast as possible.
     private let longLog: Int64
     private var spool: SnapshotSpool?
@@ -18,6 +19,7 @@ package final class SnapshotExporter {
     init(_ location: StoreLocation, _ options: StoreOptions) {
         self.location = location
         scale = options.scale
+        builtIn = options.builtIn
         longLog = 4 * options.logBytes
     }
 
@@ -91,6 +93,7 @@ package final class SnapshotExporter {
         try clocks.checkSnapshotPreconditions()
         let connection = clocks.connection
         var facts = SnapshotEstimate(shape: clocks.catalog.snapshotShape, freeSpace: SpoolBytes.freeSpace(beside: location))
+        if !builtIn.entries.isEmpty { facts.otherShapes = [clocks.catalog.snapshotShape(besides: builtIn)] }
         let pages = try connection.integer("PRAGMA page_count") - connection.integer("PRAGMA freelist_count")
         facts.databaseBytes = UInt64(clamping: pages * (try connection.integer("PRAGMA page_size")))
         // The versions are collected by id, so that overlapping requests count each only once.

@@ -71,7 +71,8 @@ struct SnapshotInstaller {
             targets.append(Target(table: table, recordNumbers: numbers, names: all))
         }
         let named = Set(targets.map(\.table.id))
-        guard named.count == targets.count, replica.catalog.tables.allSatisfy({ named.contains($0.id) || $0.name == PauseSwitches.table })
+        let lacked = replica.catalog.tables.filter { !named.contains($0.id) }.map(\.name)
+        guard named.count == targets.count, lacked.allSatisfy({ $0 == PauseSwitches.table || replica.options.builtIn.entry(named: $0) != nil })
         else { throw .damagedSnapshot("its tables do not match its schema hash") }
     }
 

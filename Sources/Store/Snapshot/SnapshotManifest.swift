@@ -98,10 +98,15 @@ struct SnapshotManifest {
 extension Catalog {
     /// A hash that is equal for two databases if rows and clocks mean the same in both. It covers tables, keys, columns, affinities and
     /// defaults, regardless of order and letter case. Indexes and constraints may differ between nodes.
-    var snapshotShape: UInt64 {
+    var snapshotShape: UInt64 { snapshotShape { _ in true } }
+
+    /// The hash of only some tables. Apart from `SnapshotManifest.format`, it is the sum of one term per table.
+    ///
+    /// - Parameter isIncluded: is given a table's name in lower case.
+    func snapshotShape(of isIncluded: (String) -> Bool) -> UInt64 {
         var sum = Fingerprint(high: 0, low: SnapshotManifest.format)
         // The pause table is created on demand.
-        for table in tables where table.name != PauseSwitches.table {
+        for table in tables where table.name != PauseSwitches.table && isIncluded(folded(table.name)) {
             var hasher = Fingerprint.Hasher(seed: UInt64(table.keying.rawValue))
             hasher.combine(folded(table.name))
             for key in table.keyColumns { hasher.combine("\(folded(key.name)) \(key.affinity.typeName)") }
@@ -115,6 +120,22 @@ extension Catalog {
             }
         }
         return sum.low
+    }
+
+    /// The hash without the built-in tables, which a receiver creates if the snapshot has them. It differs from every `snapshotShape`, so
+    /// that it never matches the request of a release that would not create them, or that has other built-in tables.
+    func snapshotShape(besides builtIn: BuiltInTables) -> UInt64 {
+        var hasher = Fingerprint.Hasher(seed: snapshotShape { builtIn.entry(named: $0) == nil })
+        for name in builtIn.entries.map(\.name).sorted() { hasher.combine(name) }
+        return hasher.finish().low
+    }
+
+    /// Throws unless the snapshot has the same tables as this database. It may lack built-in tables.
+    func checkTables(of head: SnapshotManifest, _ builtIn: BuiltInTables) throws(StoreError) {
+        let names = Set(head.tables.map { folded($0.name) })
+        guard head.shape == snapshotShape(of: { names.contains($0) || builtIn.entry(named: $0) == nil }) else {
+            throw .snapshotRefused("the snapshot has different tables or columns")
+        }
     }
 }
 

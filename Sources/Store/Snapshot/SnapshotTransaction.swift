@@ -52,7 +52,7 @@ struct SnapshotTransaction {
     /// Replaces all rows with the snapshot's, then merges the local versions that the snapshot lacks. It runs inside `writeSnapshot`.
     func replaceRows(by copy: IncomingSnapshot, _ head: SnapshotManifest) throws(StoreError) {
         try checkInstallable()
-        guard head.shape == catalog.snapshotShape else { throw .snapshotRefused("the snapshot has different tables or columns") }
+        try catalog.checkTables(of: head, replica.options.builtIn)
         var installer = try SnapshotInstaller(head, copy.spool, into: replica)
         let given = try installer.versionsToTake()
         let kept = try readVersions(notAmong: given)

@@ -54,6 +54,14 @@ import Testing
         #expect(pair.notifications.last == installed)
     }
 
+    @Test("snapshot: a receiver asks with each of its shapes, until the sender accepts one")
+    func otherShapes() {
+        let pair = SnapshotPair()
+        (pair.facts.shape, pair.facts.otherShapes, pair.receiverEstimate.otherShapes) = (6, [8], [7, 8])
+        pair.talk()
+        #expect(pair.notifications.last == installed && pair.laterRequests == 0)
+    }
+
     @Test("snapshot: a sender that says no is asked for versions in the same session", arguments: 0..<6)
     func declined(reason: Int) {
         let pair = SnapshotPair(senderBytes: reason == 0 ? 0 : 4_096)

@@ -1,0 +1,37 @@
+import PatinaStore
+
+/// A replicated table that needs no schema file, other than the three of `ServiceTables`. The store creates it on the first write, local or
+/// remote, so a query that finds no such table must treat it as empty.
+///
+/// Nodes up to 0.2.0 defer every transaction that writes to such a table, so a transaction must not write to other tables too. A released
+/// definition can never gain a column, for the same reason.
+package struct BuiltInTable: Sendable {
+    package let name: String
+    package let sql: String
+
+    package init(name: String, sql: String) {
+        self.name = name
+        self.sql = sql
+    }
+
+    package var file: SchemaFile { SchemaFile(path: "the built-in table \(name)", text: sql) }
+
+    /// One line for each table.
+    package static let all: [BuiltInTable] = [
+        .details,
+    ]
+
+    /// What was registered beyond the columns of the service tables.
+    package static let details = BuiltInTable(
+        name: "consul_details",
+        sql: """
+            CREATE TABLE consul_details (
+                node TEXT NOT NULL,
+                kind TEXT NOT NULL,
+                id TEXT NOT NULL,
+                details TEXT NOT NULL DEFAULT '{}',
+                PRIMARY KEY (node, kind, id)
+            );
+
+            """)
+}

@@ -40,7 +40,7 @@ extension Store {
         // A restricted token is not told whether a table exists.
         guard error.code == .noSuchTable || error.isForbidden else { return [] }
         return options.builtIn.entries.map(\.name).filter { name in
-            catalog.table(named: name) == nil && transaction.bearer?.rights.write.covers(table: name) != false
+            catalog.table(named: name) == nil && transaction.bearer?.rights.mayWrite(name) != false
                 && transaction.statements.contains { folded($0.sql).contains(name) }
         }
     }

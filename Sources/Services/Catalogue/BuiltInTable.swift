@@ -18,7 +18,7 @@ package struct BuiltInTable: Sendable {
 
     /// One line for each table.
     package static let all: [BuiltInTable] = [
-        .details,
+        .details
     ]
 
     /// What was registered beyond the columns of the service tables.

@@ -156,6 +156,11 @@ test-callers: release ## Play Coolify, Uncloud and others that install and call 
 	@scripts/install-dependencies.sh iproute2 openssl socat sqlite3-tools
 	python3 scripts/callers/run.py --patina $(RELEASE) $(if $(ARCHIVE),--archive "$(ARCHIVE)") $(OPTIONS) $(ONLY)
 
+.PHONY: test-consul-programs
+test-consul-programs: deps release ## Run real Traefik, Nomad, HAProxy, nginx and consul against agents; needs root and micromamba (ONLY=nomad)
+	@scripts/install-consul-programs.sh
+	python3 scripts/e2e/run.py --patina $(RELEASE) $(if $(ONLY),consul_programs.$(ONLY),consul_programs.)
+
 test-scale: release ## Run scenarios/scale and sweep the size of a cluster; writes results/scale.md (over an hour; the largest takes 18 GiB; OPTIONS="--help")
 	python3 scripts/scale/run.py --patina $(RELEASE) $(OPTIONS)
 

@@ -100,7 +100,8 @@ def test_consul_kv_and_watch(workspace):
             return second.shell(f"cat /tmp/{name} 2>/dev/null || true").splitlines()
 
         def watch(name, *arguments):
-            second.daemon(f"{PROGRAMS}/consul", "watch", *arguments, f"(tr -d '\\n'; echo) >/tmp/{name}.new; cat /tmp/{name}.new >>/tmp/{name}")
+            handler = f"(tr -d '\\n'; echo) >/tmp/{name}.new; cat /tmp/{name}.new >>/tmp/{name}"
+            second.daemon(f"{PROGRAMS}/consul", "watch", *arguments, handler)
             wait_until(lambda: runs(name), 10, f"the {name} watch runs once")
 
         cluster.consul(first, "kv", "put", "-flags=42", "shop/db/url", "postgres://one")

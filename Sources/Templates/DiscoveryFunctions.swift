@@ -6,8 +6,8 @@ import PatinaRhai
 struct DiscoveryFunctions {
     static let names = ["service", "key", "keys"]
 
-    /// Runs a query of the template.
-    let query: (Statement) throws(ScriptHostError) -> QueryRows
+    /// Runs a query of the template. The table of the keys does not exist until the first one is written.
+    let query: (Statement, _ tableMayBeMissing: Bool) throws(ScriptHostError) -> QueryRows
 
     /// nginx rejects the weight 0, which asks for no traffic.
     private static let instances = """
@@ -29,7 +29,7 @@ struct DiscoveryFunctions {
             guard let tag = Self.text(arguments[1]) else { return nil }
             return try service(first, tag: tag)
         case ("key", 1), ("key", 2):
-            if let row = try query(Statement("\(Self.entries) key = ?", .positional([.text(first)]))).rows.first {
+            if let row = try query(Statement("\(Self.entries) key = ?", .positional([.text(first)])), true).rows.first {
                 return try Self.value(row)
             }
             guard arguments.count == 2 else {
@@ -39,7 +39,7 @@ struct DiscoveryFunctions {
         case ("keys", 1):
             let range = "key >= ?1 AND key < ?1 || CAST(x'FF' AS TEXT)"
             var found = ScriptMap()
-            for row in try query(Statement("\(Self.entries) \(range)", .positional([.text(first)]))).rows {
+            for row in try query(Statement("\(Self.entries) \(range)", .positional([.text(first)])), true).rows {
                 let rest = SQLiteValue(row[0]).text.utf8.dropFirst(first.utf8.count)
                 // Consul's tools create an empty key for a folder.
                 if !rest.isEmpty { found[String(decoding: rest, as: UTF8.self)] = try Self.value(row) }
@@ -67,7 +67,7 @@ struct DiscoveryFunctions {
     }
 
     private func service(_ name: String, tag: String?) throws(ScriptHostError) -> ScriptValue {
-        let result = try query(Statement(Self.instances, .positional([.text(name)])))
+        let result = try query(Statement(Self.instances, .positional([.text(name)])), false)
         var instances: [ScriptValue] = []
         for row in result.rows {
             var instance = ScriptMap()

@@ -132,6 +132,9 @@ private final class QueryWatch: Sendable {
         case ended(TemplateError)
     }
 
+    /// How often a subscription to a table that does not exist is tried again.
+    private static let tablePollInterval = Duration.milliseconds(500)
+
     private let state = Monitor(State.starting)
     private let client: AgentClient
     private let statement: Statement
@@ -169,18 +172,36 @@ private final class QueryWatch: Sendable {
     func stop() { task.withLock { $0?.cancel() } }
 
     private func follow() async {
+        var wasMissing = false
+        while await follow(ringsWhenReady: wasMissing) {
+            // The table may still be created, and its first rows are then a change like any other.
+            wasMissing = true
+            state.withLockSignalling { if case .starting = $0 { $0 = .following } }
+            do { try await Task.sleep(for: Self.tablePollInterval) } catch { return }
+        }
+    }
+
+    /// Returns true if the subscription failed because a table does not exist.
+    private func follow(ringsWhenReady: Bool) async -> Bool {
+        var isReady = false
         do {
-            for try await event in client.subscribe(statement.sql, statement.parameters, restart: true) {
+            for try await event in client.subscribe(statement.sql, statement.parameters, restart: true).withErrorCodes {
                 switch event {
                 case .begin(_, let reason): if reason != nil { wakeup.ring() }
                 case .row: continue
-                case .ready: state.withLockSignalling { if case .starting = $0 { $0 = .following } }
+                case .ready:
+                    isReady = true
+                    state.withLockSignalling { if case .starting = $0 { $0 = .following } }
+                    if ringsWhenReady { wakeup.ring() }
                 case .insert, .update, .delete: wakeup.ring()
                 }
             }
         } catch {
-            state.withLockSignalling { $0 = .ended(TemplateError(error)) }
-            if error != .cancelled { wakeup.ring() }
+            if error.code == .noSuchTable, !isReady { return true }
+            state.withLockSignalling { $0 = .ended(TemplateError(error.underlying)) }
+            // A subscription that never began is reported by `begin`, and retried with a backoff.
+            if error.underlying != .cancelled, isReady || ringsWhenReady { wakeup.ring() }
         }
+        return false
     }
 }

@@ -22,8 +22,9 @@ final class PlainDatabase: TemplateDatabase {
         guard budget.allows(wait: .zero) else { throw .overBudget }
         // The agent interrupts a query that is silent for the rest of the rendering's time. Zero would mean no timeout.
         let timeout = budget.remainingTime.flatMap { $0 < Self.rowTimeout ? $0 + .milliseconds(10) : nil }
+        var code: ErrorCode?
         do throws(AgentClientError) {
-            let answer = try client.rows(of: statement, timeout: timeout)
+            let answer = try client.rows(of: statement, timeout: timeout, code: &code)
             let result = QueryRows(columns: answer.columns, budget)
             while let row = try answer.next() {
                 result.append(row)
@@ -31,7 +32,9 @@ final class PlainDatabase: TemplateDatabase {
             }
             if budget.allows(wait: .zero) { return result }
         } catch {
-            if budget.allows(wait: .zero) { throw TemplateError(error) }
+            var fault = TemplateError(error)
+            fault.isMissingTable = code == .noSuchTable
+            if budget.allows(wait: .zero) { throw fault }
         }
         throw .overBudget
     }
@@ -68,18 +71,19 @@ struct TemplateFunctions {
         func hostname(_ arguments: [ScriptValue]) throws(ScriptHostError) -> ScriptValue? {
             arguments.isEmpty ? .string(Environment.hostName ?? "localhost") : nil
         }
-        func query(_ statement: Statement) throws(ScriptHostError) -> QueryRows {
+        func query(_ statement: Statement, tableMayBeMissing: Bool) throws(ScriptHostError) -> QueryRows {
             do throws(TemplateError) {
                 guard budget.allows(wait: .zero) else { throw .overBudget }
                 return try database.rows(of: statement, within: budget)
             } catch {
+                if tableMayBeMissing, error.isMissingTable { return QueryRows(columns: [], budget) }
                 note(error)
                 throw ScriptHostError(error.description)
             }
         }
         func sql(_ arguments: [ScriptValue]) throws(ScriptHostError) -> ScriptValue? {
             guard case .string(let sql, _)? = arguments.first, let parameters = parameters(arguments.dropFirst()) else { return nil }
-            return .object(try query(Statement(sql, parameters)))
+            return .object(try query(Statement(sql, parameters), tableMayBeMissing: false))
         }
         environment.functions = ["hostname": hostname, "sql": sql]
         for name in DiscoveryFunctions.names {

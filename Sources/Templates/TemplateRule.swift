@@ -51,6 +51,8 @@ public struct TemplateError: Error, Hashable, Sendable, CustomStringConvertible 
     public var isTemporary = false
     /// The limit that the rendering reached, with its value: `seconds = 60`.
     public var limit: String?
+    /// True if a query named a table that does not exist.
+    var isMissingTable = false
 
     init(_ description: String, isTemporary: Bool = false) {
         self.description = description

@@ -73,7 +73,7 @@ struct AgentListeners: Sendable {
             node: node, configuration: configuration, log: log, loop: loop, identity: identity,
             statusCollector: ClusterStatusCollector(backend: node, certificates: { certificates.inUse }), tokens: tokens,
             registry: registry,
-            catalogue: ServiceCatalogue(now: unixMilliseconds()), certificates: certificates, failedListeners: failed)
+            catalogue: ServiceCatalogue(now: unixMilliseconds()) { node.servicesChanged() }, certificates: certificates, failedListeners: failed)
         node.addHealthCheck {
             certificates.symptoms + (templates.withLock { $0 }?.problems ?? []).map { Symptom(.other, $0) }
                 + (registry.problems.withLock { $0 } + failed.problems + (tokens?.problems ?? [])).map { Symptom(.other, $0) }
@@ -146,6 +146,8 @@ struct AgentListeners: Sendable {
         _ = await answered.wait(atMost: Grace.requests)
         await socket.stop(atMost: Grace.commands)
         await context.node.shutdown()
+        // The node and the catalog refer to each other.
+        context.node.show(services: nil)
         // Connections that are still open end with the process, or when their server's grace period expires.
         _ = await answered.wait(atMost: Grace.readers)
     }

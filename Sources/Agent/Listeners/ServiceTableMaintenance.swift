@@ -1,3 +1,4 @@
+import PatinaIO
 import PatinaLogging
 import PatinaServices
 import PatinaStore
@@ -10,10 +11,20 @@ enum ServiceTableMaintenance {
         // The Consul sync writes to the tables right away, so create them first.
         let areWanted = context.configuration.consul.isCopied
         let areThere = areWanted ? await provideTables(node, log) : false
+        let feed = CatalogueFeed(
+            node, into: context.catalogue, mirrors: [PreparedQueryMirror(context.catalogue)], logger: log.logger(label: "patina.services"))
+        let firstQuery = OneShot<Void>()
+        let onlyPassing = context.configuration.services.dnsSettings.onlyPassing
+        node.show(services: InstanceRows(context.catalogue, onlyPassing: onlyPassing) { firstQuery.complete(()) })
         guard context.configuration.services.areOffered else {
-            return Task { if areWanted, !areThere { await provideTablesLater(node, log) } }
+            return Task {
+                await withTaskGroup(of: Void.self) { group in
+                    if areWanted, !areThere { group.addTask { await provideTablesLater(node, log) } }
+                    // The catalog takes memory, so without a listener it is loaded only once SQL or a template reads it.
+                    group.addTask { if await firstQuery.wait() != nil { await feed.run() } }
+                }
+            }
         }
-        let feed = CatalogueFeed(node, into: context.catalogue, logger: log.logger(label: "patina.services"))
         await context.registry.show(by: feed)
         return Task {
             let areThere = areThere ? true : await provideTables(node, log, isFirst: !areWanted)

@@ -41,18 +41,18 @@ enum QueryRoute: Hashable, Sendable {
 
 /// The routes of prepared queries.
 extension ConsulHandler {
-    /// - Parameter client: the address of the connection's other end.
-    func answer(_ route: QueryRoute, _ request: Request, _ exchange: Exchange, for caller: ServiceCaller?, client: Address?) {
+    func answer(_ route: QueryRoute, _ request: Request, _ exchange: Exchange, for caller: ServiceCaller?) {
+        let client = Self.forwardedClient(request.head) ?? exchange.clientAddress
         do throws(Refusal) {
             let wanted = try ConsulRequest(request.head)
             try reader.check(.datacenters, wanted)
             guard reader.catalogue.isLoaded else { throw Refusal(500, "No cluster leader") }
             guard request.head.method == .get else { return change(route, request, exchange, for: caller) }
+            let exchange = caller.map { exchange.relayed(revokedBy: $0.watch) } ?? exchange
             switch route {
-            case .execute(let name):
-                try execute(name, wanted, exchange, client: Self.forwardedClient(request.head) ?? client)
+            case .execute(let name): try execute(name, wanted, exchange, client: client)
             case .explain(let name):
-                let body = JSONValue.object([.init("Query", Self.document(try resolve(name)))] + Self.queryState(wanted))
+                let body = JSONValue.object([.init("Query", Self.definition(try resolve(name)))] + Self.queryState(wanted))
                 exchange.respond(queryResponse(body, wanted, index: 1))
             case .all, .definition:
                 let respond = { @Sendable in exchange.respond(definitions(route, wanted)) }
@@ -72,15 +72,15 @@ extension ConsulHandler {
         // The index is read first, so that it is never newer than the definitions.
         let index = reader.catalogue.index(of: .queries)
         let queries = reader.catalogue.queries
-        guard case .definition(let id) = route else { return queryResponse(.array(queries.all.map(Self.document)), request, index: index) }
+        guard case .definition(let id) = route else { return queryResponse(.array(queries.all.map(Self.definition)), request, index: index) }
         guard let entry = queries.entry(id: id) else {
-            return Self.text(Self.refusal(PreparedQueryError.notFound), fields: stateFields(index: index))
+            return Self.text(Self.queryRefusal(PreparedQueryError.notFound), fields: Self.stateFields(index: index))
         }
-        return queryResponse(.array([Self.document(entry)]), request, index: index)
+        return queryResponse(.array([Self.definition(entry)]), request, index: index)
     }
 
     private func resolve(_ name: String) throws(Refusal) -> PreparedQuerySet.Entry {
-        do throws(PreparedQueryError) { return try reader.catalogue.queries.resolve(name) } catch { throw Self.refusal(error) }
+        do throws(PreparedQueryError) { return try reader.catalogue.queries.resolve(name) } catch { throw Self.queryRefusal(error) }
     }
 
     private func execute(_ name: String, _ request: ConsulRequest, _ exchange: Exchange, client: Address?) throws(Refusal) {
@@ -122,7 +122,7 @@ extension ConsulHandler {
         return address
     }
 
-    private static func document(_ entry: PreparedQuerySet.Entry) -> JSONValue {
+    private static func definition(_ entry: PreparedQuerySet.Entry) -> JSONValue {
         let indexes: [JSONValue.Member] = [.init("CreateIndex", .unsigned(entry.createIndex)), .init("ModifyIndex", .unsigned(entry.modifyIndex))]
         return .object(entry.query.members + indexes)
     }
@@ -137,10 +137,10 @@ extension ConsulHandler {
     }
 
     private func queryResponse(_ body: JSONValue, _ request: ConsulRequest, index: UInt64) -> Response {
-        Response(status: 200, contentType: "application/json", fields: catalogueFields(request, index: index), body: Self.json(body, request))
+        Response(status: 200, contentType: "application/json", fields: Self.catalogueFields(request, index: index), body: Self.json(body, request))
     }
 
-    private static func refusal(_ error: PreparedQueryError) -> Refusal {
+    private static func queryRefusal(_ error: PreparedQueryError) -> Refusal {
         switch error.kind {
         case .malformed: Refusal(400, "Bad request: \(error.text)")
         case .invalid: Refusal(500, error.text)
@@ -170,7 +170,7 @@ extension ConsulHandler {
             } catch let refusal as Refusal {
                 exchange.respond(Self.text(refusal))
             } catch let error as PreparedQueryError {
-                exchange.respond(Self.text(Self.refusal(error)))
+                exchange.respond(Self.text(Self.queryRefusal(error)))
             } catch {
                 exchange.respond(Self.text(Refusal(500, "\(error)")))
             }

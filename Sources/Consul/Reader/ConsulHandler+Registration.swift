@@ -69,7 +69,7 @@ extension ConsulHandler {
         }
     }
 
-    private static func document(_ request: Request) throws(Refusal) -> JSONValue {
+    static func document(_ request: Request) throws(Refusal) -> JSONValue {
         do throws(JSONError) {
             return try JSONValue(json: request.body)
         } catch {

@@ -23,7 +23,7 @@ struct ConsulHandler: WebHandler {
     /// Larger responses are streamed in pieces of this size, with backpressure.
     private static let pieceBytes = 256 << 10
     /// Responses about at most this many instances are built directly on the event loop.
-    private static let fewInstances = 500
+    static let fewInstances = 500
 
     // MARK: Request headers
 
@@ -36,6 +36,9 @@ struct ConsulHandler: WebHandler {
             return .refuse(Self.text(Refusal(403, "cross-site browser requests may not use this API")))
         }
         if ConsulAction(path) != nil { return checkMethod(head, "PUT", isWanted: head.method == .put) }
+        if let methods = QueryRoute(path)?.methods {
+            return checkMethod(head, methods.joined(separator: ","), isWanted: methods.contains(head.methodName))
+        }
         let match = ConsulRoute.match(path)
         if !match.isOffered(to: head), let reason = UnsupportedConsulRoutes.reason(path) {
             return .refuse(Self.text(Refusal(501, reason)))
@@ -87,7 +90,9 @@ struct ConsulHandler: WebHandler {
         guard let principal = authenticator.authenticate(token: token) else { throw Refusal(403, "ACL not found") }
         guard case .named(let bearer) = principal else { return nil }
         let caller = ServiceCaller(bearer)
-        if let reason = caller.refusal(isWriting: head.method != .get) { throw Refusal(403, "Permission denied: \(reason)") }
+        let isOfQueries = QueryRoute(QueryPairs.decoded(head.path[...]))?.isExecution == false
+        let reason = caller.refusal(isWriting: head.method != .get, tables: isOfQueries ? [BuiltInTable.queries.name] : nil)
+        if let reason { throw Refusal(403, "Permission denied: \(reason)") }
         return caller
     }
 
@@ -101,6 +106,7 @@ struct ConsulHandler: WebHandler {
             return exchange.respond(Self.text(error))
         }
         if let action = ConsulAction(path) { return perform(action, request, exchange, for: caller) }
+        if let route = QueryRoute(path) { return answer(route, request, exchange, for: caller) }
         let exchange = caller.map { exchange.relayed(revokedBy: $0.watch) } ?? exchange
         guard case .route(let route) = ConsulRoute.match(path) else { preconditionFailure("a path without a route was refused before") }
         do throws(Refusal) {
@@ -218,18 +224,18 @@ struct ConsulHandler: WebHandler {
         }
     }
 
-    private static let unknownState = [
+    static let unknownState = [
         HeaderField("x-consul-index", "1"), HeaderField("x-consul-knownleader", "false"), HeaderField("x-consul-lastcontact", "0"),
         HeaderField("x-consul-query-backend", "blocking-query"),
     ]
 
     /// The headers of a catalog response, in the order that Consul's own client library requires.
-    private static func catalogueFields(_ request: ConsulRequest, index: UInt64) -> [HeaderField] {
+    static func catalogueFields(_ request: ConsulRequest, index: UInt64) -> [HeaderField] {
         defaultFields + stateFields(index: index, [HeaderField("x-consul-effective-consistency", request.consistency)])
     }
 
     /// The headers that identify the catalog state of a response.
-    private static func stateFields(index: UInt64, _ more: [HeaderField] = []) -> [HeaderField] {
+    static func stateFields(index: UInt64, _ more: [HeaderField] = []) -> [HeaderField] {
         [
             HeaderField("x-consul-index", "\(index)"), HeaderField("x-consul-knownleader", "true"),
             HeaderField("x-consul-lastcontact", "0"),

@@ -76,7 +76,8 @@ struct ConsulReader: Sendable {
         }
         func checks(_ all: [HealthCheck]) throws(Refusal) -> JSONValue {
             let wanted = isWanted.map { isWanted in all.filter { isWanted(catalogue.node($0.node) ?? ServiceNode(name: $0.node)) } }
-            return .array(try passed((wanted ?? all).map(documents.check)))
+            let ordered = sorted(wanted ?? all, by: request) { catalogue.node($0.node) ?? ServiceNode(name: $0.node) }
+            return .array(try passed(ordered.map(documents.check)))
         }
         switch route {
         case .datacenters: return .array([.string(datacenter)])
@@ -153,15 +154,12 @@ struct ConsulReader: Sendable {
         return wanted.isEmpty ? nil : { node in wanted.allSatisfy(node.meta.contains) }
     }
 
-    /// `?near=`: sorts by round-trip time from this host, where it is known.
-    private func sorted<Element>(
-        _ elements: [Element], by request: ConsulRequest, _ node: (Element) -> ServiceNode
-    ) -> [Element] {
-        guard let near = request.query["near"], near == "_agent" || near.lowercased() == host.lowercased() else { return elements }
-        func distance(_ element: Element) -> Int64 {
-            let node = node(element)
-            return node.name == host ? -1 : node.member?.distance ?? .max
-        }
-        return elements.enumerated().sorted { (distance($0.element), $0.offset) < (distance($1.element), $1.offset) }.map(\.element)
+    /// The order that `?near=` asks for, if any.
+    private func order(_ request: ConsulRequest) -> DistanceOrder? {
+        request.query["near"].flatMap { DistanceOrder(near: $0, host: host, catalogue) }
+    }
+
+    private func sorted<Element>(_ elements: [Element], by request: ConsulRequest, _ node: (Element) -> ServiceNode) -> [Element] {
+        order(request)?.sorted(elements, by: node) ?? elements
     }
 }

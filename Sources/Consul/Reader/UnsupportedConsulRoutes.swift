@@ -6,8 +6,7 @@ enum UnsupportedConsulRoutes {
     private static let parts: [(path: String, reason: String)] = [
         ("kv/", "Patina has no key-value store. Keep shared data in tables instead: see docs/reference/http-api.md"),
         ("txn", "Patina has no key-value transactions. Use SQL transactions instead: see docs/reference/http-api.md"),
-        ("session/", "Patina has no sessions and no locks"), ("query", "Patina has no prepared queries"),
-        ("query/", "Patina has no prepared queries"),
+        ("session/", "Patina has no sessions and no locks"),
         ("event/", "Patina has no events"), ("acl/", accessRules), ("agent/token/", accessRules),
         ("connect/", mesh), ("agent/connect/", mesh), ("catalog/gateway-services/", mesh), ("config", mesh), ("config/", mesh),
         ("discovery-chain/", mesh), ("peering", mesh),

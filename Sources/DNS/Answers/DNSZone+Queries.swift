@@ -36,7 +36,7 @@ extension DNSZone {
         default: break
         }
         if answer.answers.isEmpty { answer.authority = noRecords(in: zone).authority }
-        answer.isForClient = true
+        answer.isForClient = query.near == "_ip"
         return .records(answer)
     }
 }

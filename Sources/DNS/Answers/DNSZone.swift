@@ -45,8 +45,8 @@ struct DNSZone {
     private static let additionalBytes = 256
 
     let settings: DNSSettings
-    private let catalogue: ServiceCatalogue
-    private let host: String
+    let catalogue: ServiceCatalogue
+    let host: String
     private let domain: DNSName
     private let otherDomain: DNSName?
     private var remembered: [Question: Remembered] = [:]
@@ -75,7 +75,7 @@ struct DNSZone {
     }
 
     /// Looks up a name. Returns nil if it is outside the zone, or a reverse lookup of an unknown address.
-    mutating func answer(_ name: DNSName, _ type: DNSType) -> PreparedAnswer? {
+    mutating func answer(_ name: DNSName, _ type: DNSType, from client: Address? = nil) -> PreparedAnswer? {
         let question = Question(name: name.folded, type: type.rawValue)
         let version = catalogue.version
         let known = remembered[question]
@@ -88,7 +88,7 @@ struct DNSZone {
                 return known.answer
             }
         }
-        let answer = find(name, type, question, version)
+        let answer = find(name, type, question, version, client)
         let end = now()
         // The version check skips a stale entry of a service that no longer exists.
         if end - start > Self.quickAnswer, remembered[question]?.version == version {
@@ -97,7 +97,7 @@ struct DNSZone {
         return answer
     }
 
-    private mutating func find(_ name: DNSName, _ type: DNSType, _ question: Question, _ version: UInt64) -> PreparedAnswer? {
+    private mutating func find(_ name: DNSName, _ type: DNSType, _ question: Question, _ version: UInt64, _ client: Address?) -> PreparedAnswer? {
         let labels = name.labels
         let zone: DNSName
         var rest: [String]
@@ -137,6 +137,7 @@ struct DNSZone {
             return answer
         case "node" where !rest.isEmpty:
             return .records(node(rest.joined(separator: "."), type, in: zone) ?? nothing(at: below, in: zone))
+        case "query": return preparedQuery(rest, type, from: client, in: zone)
         case "addr" where rest.count == 1: return .records(encodedAddress(rest[0], type) ?? nothing(in: zone))
         // Patina assigns no virtual addresses.
         case "virtual" where !rest.isEmpty: return .records(DNSAnswer())
@@ -193,7 +194,7 @@ struct DNSZone {
     }
 
     /// - Returns: the host names of instances that have no IP address.
-    private func addAddresses(
+    func addAddresses(
         _ instances: [ServiceView.Instance], _ type: DNSType, _ ttl: UInt32, in zone: DNSName, to answer: inout DNSAnswer
     ) -> [DNSName] {
         var aliases: [DNSName] = []
@@ -222,7 +223,7 @@ struct DNSZone {
         DNSName(name)?.folded == DNSName(labels: [service.lowercased(), "service"], above: zone)
     }
 
-    private func addServices(
+    func addServices(
         _ instances: [ServiceView.Instance], _ ttl: UInt32, in zone: DNSName, to answer: inout DNSAnswer
     ) {
         struct Place: Hashable {
@@ -413,9 +414,9 @@ struct DNSZone {
         }
     }
 
-    private func noRecords(in zone: DNSName) -> DNSAnswer { DNSAnswer(authority: [authority(of: zone)]) }
+    func noRecords(in zone: DNSName) -> DNSAnswer { DNSAnswer(authority: [authority(of: zone)]) }
 
-    private func nothing(in zone: DNSName) -> DNSAnswer { DNSAnswer(code: .noSuchName, authority: [authority(of: zone)]) }
+    func nothing(in zone: DNSName) -> DNSAnswer { DNSAnswer(code: .noSuchName, authority: [authority(of: zone)]) }
 
     private func authority(of zone: DNSName) -> DNSRecord {
         let server = DNSName(labels: ["ns"], above: zone) ?? zone

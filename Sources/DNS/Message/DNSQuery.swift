@@ -1,3 +1,5 @@
+import PatinaCore
+
 /// A parsed DNS query, reduced to the fields that affect the response.
 struct DNSQuery: Sendable {
     /// The client's EDNS options (RFC 6891).
@@ -8,6 +10,8 @@ struct DNSQuery: Sendable {
         var version: UInt8 = 0
         /// The client subnet option (RFC 7871) as received, without its code and length.
         var subnet: [UInt8]?
+        /// For a response: it is valid only for that subnet.
+        var isScoped = false
     }
 
     /// Why a packet gets no response, or only an error header.
@@ -28,6 +32,19 @@ struct DNSQuery: Sendable {
     var operation: UInt8 { UInt8(flags >> 11 & 15) }
     var wantsRecursion: Bool { flags & 0x0100 != 0 }
     var isCheckingDisabled: Bool { flags & 0x0010 != 0 }
+
+    /// The address in the client subnet option, which a resolver adds on behalf of its client.
+    var subnetAddress: Address? {
+        guard let subnet = edns?.subnet, subnet[0] == 0, subnet[2] > 0 else { return nil }
+        // Trailing zeros are omitted.
+        let bytes = Array(subnet[4...]) + [UInt8](repeating: 0, count: 16)
+        func number(_ range: Range<Int>) -> UInt64 { bytes[range].reduce(0) { $0 << 8 | UInt64($1) } }
+        switch subnet[1] {
+        case 1: return Address(ipv4: UInt32(number(0..<4)), port: 0)
+        case 2: return Address(high: number(0..<8), low: number(8..<16), port: 0)
+        default: return nil
+        }
+    }
 
     /// The error code for a well-formed query that is not supported; nil if it is supported.
     var refusal: DNSCode? {

@@ -109,6 +109,8 @@ struct DNSAnswer: Sendable {
     var isShuffled = false
     /// Some SRV records have targets that still need to be resolved.
     var leadsToNames = false
+    /// The order depends on the client's address, so a resolver must not give the answer to other networks.
+    var isForClient = false
     /// The total number of answers, if `answers` is only a sample.
     var total: Int?
 }

@@ -126,7 +126,9 @@ struct DNSReply {
         for record in answers { writer.record(record, question: query.name) }
         for record in authority { writer.record(record, question: query.name) }
         for record in additional { writer.record(record, question: query.name) }
-        writer.end(additional: additional.count, query.edns, answer.code)
+        var edns = query.edns
+        edns?.isScoped = answer.isForClient
+        writer.end(additional: additional.count, edns, answer.code)
         return writer.bytes
     }
 

@@ -67,7 +67,7 @@ struct DNSWriter {
     /// The size of the OPT record.
     static func length(of edns: DNSQuery.Extension) -> Int { 11 + (edns.subnet.map { $0.count + 4 } ?? 0) }
 
-    /// Writes the OPT record. It echoes the client's size and subnet, with scope 0 because the answer is the same for all networks.
+    /// Writes the OPT record. It echoes the client's size and subnet, with scope 0 if the answer is the same for all networks.
     mutating func edns(_ edns: DNSQuery.Extension, _ code: DNSCode = .success) {
         bytes.append(0)
         number(DNSType.opt.rawValue)
@@ -75,7 +75,7 @@ struct DNSWriter {
         // The extended response code, EDNS version 0, and no flags.
         for byte in [code.rawValue >> 4, 0, 0, 0] { bytes.append(byte) }
         guard var subnet = edns.subnet else { return number(0 as UInt16) }
-        subnet[3] = 0
+        subnet[3] = edns.isScoped ? subnet[2] : 0
         number(UInt16(subnet.count + 4))
         number(8 as UInt16)
         number(UInt16(subnet.count))

@@ -29,7 +29,7 @@ final class DNSResponder {
     }
 
     /// Passes the response to `send`, now or later. Packets that are not queries get none.
-    func answer(_ packet: UnsafeRawBufferPointer, over transport: DNSReply.Transport, _ send: @escaping Sender) {
+    func answer(_ packet: UnsafeRawBufferPointer, over transport: DNSReply.Transport, from client: Address? = nil, _ send: @escaping Sender) {
         let query: DNSQuery
         do throws(DNSQuery.Fault) {
             query = try DNSQuery(packet)
@@ -40,7 +40,7 @@ final class DNSResponder {
         func reply(_ answer: DNSAnswer) { send(DNSReply(to: query, answer, rules).bytes(over: transport), query) }
         if let code = query.refusal { return reply(DNSAnswer(code: code, isAuthoritative: false)) }
         guard isReady() else { return reply(DNSAnswer(code: .failure, isAuthoritative: false)) }
-        switch zone.answer(query.name, query.type) {
+        switch zone.answer(query.name, query.type, from: query.subnetAddress ?? client) {
         case .packed(let packed):
             switch packed.answer(to: query, rules, over: transport, addressLimit: zone.settings.addressLimit, &random) {
             case .message(let bytes): send(bytes, query)

@@ -98,7 +98,7 @@ public final class DNSServer: @unchecked Sendable {
     private func answer(_ packet: UnsafeRawBufferPointer, _ remote: Address, _ local: Address?) {
         // A response cannot be sent to port 0.
         guard remote.port != 0, let target = SocketAddress(remote, family: socket.family) else { return }
-        responder.answer(packet, over: .datagram) { [self] answer, query in
+        responder.answer(packet, over: .datagram, from: remote) { [self] answer, query in
             let answer = allowance.bounded(answer, to: query, from: remote, now: .now)
             // A send error is treated like packet loss.
             _ = answer.withUnsafeBytes { socket.send($0, segment: max(1, $0.count), to: target, from: local) }

@@ -10,6 +10,7 @@ final class DNSStream {
     private static let waitingBytes = 128 << 10
 
     private let descriptor: CInt
+    private let client: Address?
     private let loop: EventLoop
     private let responder: DNSResponder
     private let ended: (DNSStream) -> Void
@@ -25,6 +26,7 @@ final class DNSStream {
         _ descriptor: CInt, on loop: EventLoop, _ responder: DNSResponder, ended: @escaping (DNSStream) -> Void
     ) throws(SystemError) {
         self.descriptor = descriptor
+        client = Sockets.peerAddress(of: descriptor)
         self.loop = loop
         self.responder = responder
         self.ended = ended
@@ -77,7 +79,7 @@ final class DNSStream {
             position += 2 + length
             packet.withUnsafeBytes { bytes in
                 // The client may have disconnected before an upstream response arrives.
-                responder.answer(bytes, over: .stream) { [weak self] answer, _ in self?.send(answer) }
+                responder.answer(bytes, over: .stream, from: client) { [weak self] answer, _ in self?.send(answer) }
             }
         }
         input.removeFirst(position)

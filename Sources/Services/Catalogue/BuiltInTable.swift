@@ -18,8 +18,13 @@ package struct BuiltInTable: Sendable {
 
     /// One line for each table.
     package static let all: [BuiltInTable] = [
-        .details
+        .details,
+        .queries,
     ]
+
+    /// Prepared queries, as `PreparedQuerySet` describes.
+    package static let queries = BuiltInTable(
+        name: "consul_queries", sql: "CREATE TABLE consul_queries (name TEXT NOT NULL PRIMARY KEY, definition TEXT);\n")
 
     /// What was registered beyond the columns of the service tables.
     package static let details = BuiltInTable(

@@ -69,6 +69,7 @@ struct CatalogueState {
     private(set) var servicesIndex: UInt64
     private(set) var nodesIndex: UInt64
     private(set) var checksIndex: UInt64
+    private var queriesIndex: UInt64
     /// The index at which a service last lost its final instance. A client that waits for a missing service is woken only when it appears.
     private(set) var extinctionIndex: UInt64
     /// The topics that have changed since the last `takeChanged`.
@@ -80,13 +81,18 @@ struct CatalogueState {
     static let viewLimit = 8_192
 
     init(index: UInt64) {
-        self.index = index
+        (self.index, queriesIndex) = (index, index)
         (servicesIndex, nodesIndex, checksIndex, extinctionIndex) = (index, index, index, index)
     }
 
     mutating func takeChanged() -> Set<CatalogueTopic> {
         defer { changed = [] }
         return changed
+    }
+
+    mutating func queriesChanged() {
+        queriesIndex += 1
+        changed.insert(.queries)
     }
 
     // MARK: Rows
@@ -263,6 +269,7 @@ struct CatalogueState {
         case .nodes: nodesIndex
         case .node(let name): hosts[name]?.index ?? max(servicesIndex, nodesIndex)
         case .checks: checksIndex
+        case .queries: queriesIndex
         case .nothing: 1
         }
     }
@@ -355,8 +362,8 @@ struct CatalogueState {
         let host = hosts[name]
         let address = host?.record?.address ?? ""
         return ServiceNode(
-            name: name, address: address.isEmpty ? host?.member?.address.host ?? "" : address, meta: host?.record?.meta ?? [],
-            member: host?.member)
+            name: name, address: address.isEmpty ? host?.member?.address.host ?? "" : address, 
+            meta: ServiceNode.meta(host?.record?.meta ?? [], region: host?.member?.region), member: host?.member)
     }
 
     /// The checks that determine an instance's health: its own and its host's.

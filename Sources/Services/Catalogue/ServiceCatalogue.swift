@@ -15,6 +15,8 @@ public enum CatalogueTopic: Hashable, Sendable {
     case node(String)
     /// All checks.
     case checks
+    /// The prepared queries.
+    case queries
     /// A topic that never changes.
     case nothing
 }
@@ -38,12 +40,22 @@ public final class ServiceCatalogue: Sendable {
 
     private let contents: Mutex<Contents>
     private let changes = Atomic<UInt64>(0)
+    private let changed: @Sendable () -> Void
+    let roundTrips = RoundTrips()
+    let preparedQueries = Mutex(PreparedQuerySet())
+
+    package var queries: PreparedQuerySet { preparedQueries.withLock { $0 } }
 
     /// A copy-on-write snapshot, which is free unless the catalog changes while it is in use.
     private var snapshot: CatalogueState { contents.withLock { $0.state } }
 
-    /// - Parameter now: milliseconds since 1970. Indexes start there, so that they keep increasing across restarts.
-    public init(now: Int64) { contents = Mutex(Contents(state: CatalogueState(index: UInt64(max(1, now))))) }
+    /// - Parameters:
+    ///   - now: milliseconds since 1970. Indexes start there, so that they keep increasing across restarts.
+    ///   - changed: called after every update. It must be fast.
+    public init(now: Int64, changed: @escaping @Sendable () -> Void = {}) {
+        self.changed = changed
+        contents = Mutex(Contents(state: CatalogueState(index: UInt64(max(1, now)))))
+    }
 
     /// Whether the tables have been loaded. No query can be answered before that.
     public var isLoaded: Bool { contents.withLock { $0.isLoaded } }
@@ -180,6 +192,7 @@ public final class ServiceCatalogue: Sendable {
         }
         changes.wrappingAdd(1, ordering: .releasing)
         for waiter in woken { waiter.wake() }
+        changed()
     }
 
     /// The keys of all known services or checks.

@@ -33,6 +33,7 @@ public struct CatalogueFeed: Sendable {
         await withTaskGroup(of: Void.self) { group in
             group.addTask { await learnMembers() }
             group.addTask { await follow() }
+            group.addTask { await RoundTripFeed(backend: backend, catalogue: catalogue).run() }
             await group.waitForAll()
         }
     }

@@ -46,7 +46,7 @@ package struct InstanceRows: ServiceInstanceSource {
         let meta = JSONValue.object(service.meta.map { .init($0.key, .string($0.value)) })
         return [
             text(service.node), text(service.id), text(service.name), text(address), .integer(service.port), text(endpoint),
-            .integer(Int64(instance.weight)), text(instance.health.rawValue), .integer(isHealthy ? 1 : 0), .text(tags.json()),
+            .integer(1), text(instance.health.rawValue), .integer(isHealthy ? 1 : 0), .text(tags.json()),
             .text(meta.json()), text(instance.node.region),
         ]
     }

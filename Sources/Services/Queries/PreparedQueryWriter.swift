@@ -32,7 +32,10 @@ package struct PreparedQueryWriter: Sendable {
         try await write(query, replacing: keys)
     }
 
-    package func delete(_ id: String) async throws { try await registry.writeQueries(try keys(ofID: id).map(Self.deletion)) }
+    package func delete(_ id: String) async throws {
+        let keys = try keys(ofID: id)
+        try await registry.writeQueries(keys.map(Self.deletion), keys: keys)
+    }
 
     private func keys(ofID id: String) throws(PreparedQueryError) -> [String] {
         let keys = catalogue.queries.keys(ofID: id)
@@ -58,7 +61,7 @@ package struct PreparedQueryWriter: Sendable {
         let conflict = old.contains(key) ? " ON CONFLICT (name) DO UPDATE SET definition = excluded.definition" : ""
         let put = Statement("INSERT INTO consul_queries (name, definition) VALUES (?, ?)\(conflict)", .positional([.text(key), .text(json)]))
         do throws(StoreError) {
-            try await registry.writeQueries(old.filter { $0 != key }.map(Self.deletion) + [put])
+            try await registry.writeQueries(old.filter { $0 != key }.map(Self.deletion) + [put], keys: old + [key])
         } catch {
             guard error.code == .constraintFailed else { throw error }
             throw PreparedQueryError(
@@ -70,8 +73,8 @@ package struct PreparedQueryWriter: Sendable {
 
 extension ServiceRegistry {
     /// Returns when the catalog shows the change, so that the client can use the query at once.
-    fileprivate func writeQueries(_ statements: [Statement]) async throws(StoreError) {
+    fileprivate func writeQueries(_ statements: [Statement], keys: [String]) async throws(StoreError) {
         _ = try await writingAccess.transact(statements, timeout: .seconds(30))
-        await feed?.refresh([(.queries, CatalogueState.Place(node: "", id: ""))])
+        await feed?.refresh(keys.map { [Value.text($0)] }, of: BuiltInTable.queries.name)
     }
 }

@@ -1,4 +1,3 @@
-import PatinaCore
 import PatinaJSON
 
 /// Why a prepared query cannot be stored or run.
@@ -36,7 +35,7 @@ package struct PreparedQuery: Hashable, Sendable {
     var regions: [String] = []
     var onlyPassing = false
     var ignoredChecks: [String] = []
-    var near = ""
+    package var near = ""
     var tags: [String] = []
     var nodeMeta: [MetaEntry] = []
     var serviceMeta: [MetaEntry] = []

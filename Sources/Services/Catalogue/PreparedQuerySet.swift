@@ -1,4 +1,3 @@
-import PatinaCore
 import PatinaJSON
 
 /// The prepared queries of the cluster: the rows of `consul_queries`, parsed.
@@ -31,11 +30,10 @@ package struct PreparedQuerySet: Sendable {
     init() {}
 
     /// - Parameters:
-    ///   - rows: names and definitions.
+    ///   - rows: definitions by name.
     ///   - index: for the definitions that differ from those in `previous`.
-    init(_ rows: [[Value]], after previous: PreparedQuerySet, index: UInt64) {
-        for row in rows.sorted(by: { $0[0].name < $1[0].name }) {
-            let (key, json) = (row[0].name, row[1].bytes)
+    init(_ rows: [String: [UInt8]], after previous: PreparedQuerySet, index: UInt64) {
+        for (key, json) in rows.sorted(by: { $0.key < $1.key }) {
             do throws(PreparedQueryError) {
                 var entry = previous.entries[key]
                 if entry?.json != json { entry = try Self.parse(json, key: key, previous, index) }
@@ -62,12 +60,6 @@ package struct PreparedQuerySet: Sendable {
         return Entry(
             query: query, createIndex: previous.entry(id: query.id)?.createIndex ?? index, modifyIndex: index, key: key, json: json,
             template: query.isTemplate ? try QueryTemplate(query) : nil)
-    }
-
-    /// Whether both have the same definitions.
-    func isSame(as other: PreparedQuerySet) -> Bool {
-        unreadable == other.unreadable && entries.count == other.entries.count
-            && entries.allSatisfy { other.entries[$0.key]?.json == $0.value.json }
     }
 
     var count: Int { entries.count }

@@ -1,8 +1,9 @@
-import PatinaServices
+import PatinaJSON
 import PatinaSim
 import PatinaTOML
 
 @testable import PatinaAgent
+@testable import PatinaServices
 @testable import PatinaStore
 
 /// Files that people write, in whatever way they were saved.
@@ -20,6 +21,11 @@ let textTargets = [
             for service in file.services { _ = try? ServiceDefinition(service) }
             for check in file.checks { _ = try? CheckDefinition(check) }
         }
+    },
+    Target(name: "queries") { bytes in
+        guard let document = try? JSONValue(json: bytes), let query = try? PreparedQuery(document) else { return }
+        precondition((try? PreparedQuery(.object(query.members)))?.service == query.service, "a stored definition cannot be read")
+        _ = (try? QueryTemplate(query))?.rendered(for: query.name + "db-primary")
     },
     Target(name: "sql") { bytes in
         _ = SQLScanner.words(of: bytes)

@@ -13,6 +13,9 @@ enum TemplateExamples {
             example = isFenced ? example + line + "\n" : String(line)
             for match in line.matches(of: /(?:<%~?=\s*|write\()([a-z_]+\.[a-z_]+)\s*(?:~?%>|\))/)
             where !["is_word", "is_address"].contains(where: { example.contains("\($0)(\(match.output.1))") }) {
+                // These fields of an instance are validated.
+                let field = match.output.1.split(separator: ".")[1]
+                if example.contains(" in service("), ["endpoint", "address", "port", "weight"].contains(field) { continue }
                 let message = "\(match.output.1) may be anything: write html(…), quoted(…) or word(…)"
                 violations.append(Violation(path: file.path, line: index + 1, message: message))
             }

@@ -24,7 +24,7 @@ DIFFERENCES = {
     "no table has weights, tagged addresses, and ids of hosts that are no members": {
         "fancy-weights", "fancy-tagged-addresses", "fancy-nodes", "fancy-escapes", "dns-fancy-weights"},
     "there is no mesh": {"fancy-connect-native", "fancy-proxy", "dns-fancy-connect", "dns-fancy-connect-srv", "refuse-proxy-no-target"},
-    "there are no prepared queries": {"fancy-query", "fancy-query-unknown", "dns-fancy-query", "dns-fancy-query-srv"},
+    "the recorded data lacks the definition of its prepared query": {"fancy-query", "dns-fancy-query", "dns-fancy-query-srv"},
     "no table has the kind, the times and the notes of a check, and hashes are our own": {
         "agent-services", "agent-checks", "agent-checks-filter", "agent-service-hash-same", "agent-services-index", "agent-health-id",
         "agent-health-id-warning", "agent-health-id-critical", "agent-health-name", "agent-maintenance", "local-health-node", "local-health-web"},

@@ -1,0 +1,57 @@
+// Goal: a query of `__patina_services` can be subscribed to, within a token's rights, and never reports unknown rows as deleted.
+
+import PatinaProtocol
+import RandomQueries
+import Synchronization
+import Testing
+
+@testable import PatinaFeeds
+@testable import PatinaStore
+
+@Suite struct ServiceInstanceTests {
+    private final class Source: ServiceInstanceSource {
+        /// Nil while they are unknown.
+        let nodes = Mutex<[String]?>(["a"])
+
+        func rows(of service: String?, mayWait: Bool) throws(StoreError) -> [[Value]] {
+            guard let nodes = nodes.withLock({ $0 }) else { throw .rowsUnavailable("unknown") }
+            return nodes.map { [Value.text($0), .text("1"), .text("web")] + [Value](repeating: .null, count: 9) }
+        }
+    }
+
+    private static let query = "SELECT node FROM __patina_services WHERE name = 'Web'"
+    private let source = Source()
+    private let node: SubscriptionNode
+
+    init() throws {
+        node = try SubscriptionNode("CREATE TABLE t (id INTEGER PRIMARY KEY NOT NULL);")
+        try node.store.readers().show(services: source)
+    }
+
+    private func change(to nodes: [String]?) {
+        source.nodes.withLock { $0 = nodes }
+        node.feed.invalidate(ServiceInstanceSchema.name)
+        node.turn()
+    }
+
+    @Test("service instances: a subscriber gets the changes, and keeps its rows while they are unknown")
+    func changes() {
+        let client = node.follow(Self.query)
+        change(to: ["a", "b"])
+        #expect(client.refusal == nil && client.events.map(\.kind) == [.insert])
+        change(to: nil)
+        #expect(client.end == nil && client.events.count == 1)
+        change(to: ["b"])
+        #expect(client.events.map(\.kind) == [.insert, .delete])
+    }
+
+    @Test("service instances: a token needs its right on all service tables", arguments: [2, 3])
+    func rights(tables: Int) {
+        var rights = Rights(name: "token")
+        rights.follow = .named(Array(ServiceInstanceSchema.sources.sorted().prefix(tables)))
+        let client = ReplayingClient()
+        _ = node.subscriptions.subscribe(SubscriptionRequest(.query(Statement(Self.query))), client, by: Bearer(rights))
+        node.turn()
+        #expect(client.refusal?.code == (tables == 3 ? nil : .forbidden))
+    }
+}

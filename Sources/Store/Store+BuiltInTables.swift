@@ -22,7 +22,7 @@ extension Store {
     /// Creates the built-in tables that remote versions write to, so that those are not deferred.
     @inline(__always)
     func createBuiltInTables(for chunks: [Chunk]) {
-        guard !options.builtIn.entries.isEmpty else { return }
+        guard !options.builtIn.isEmpty else { return }
         var missing: [String] = []
         for chunk in chunks {
             options.builtIn.forEachTable(of: chunk) { if catalog.table(named: $0) == nil, !missing.contains($0) { missing.append($0) } }

@@ -51,7 +51,7 @@ extension Store {
         let builtIn = options.builtIn
         let shape = catalog.snapshotShape { builtIn.entry(named: $0)?.isOriginal != false }
         var facts = SnapshotEstimate(shape: shape, freeSpace: SpoolBytes.freeSpace(beside: location))
-        guard !builtIn.entries.isEmpty else { return facts }
+        guard !builtIn.isEmpty else { return facts }
         let without = catalog.snapshotShape { builtIn.entry(named: $0) == nil }
         facts.otherShapes = [catalog.snapshotShape(besides: builtIn), shape == without ? without &+ (try originalTablesTerm()) : without]
         return facts
@@ -76,7 +76,7 @@ extension Store {
             throw snapshots.refusal ?? .snapshotRefused("the snapshot's bytes before offset \(offset) were not written")
         }
         try copy.append(bytes, to: SnapshotTransaction(backlog, self)) { (head) throws(StoreError) in
-            guard !options.builtIn.entries.isEmpty else { return }
+            guard !options.builtIn.isEmpty else { return }
             try createBuiltInTables(head.tables.map(\.name))
             // A schema file may define a built-in table differently, which the shape of the request did not show.
             try catalog.checkTables(of: head, options.builtIn)

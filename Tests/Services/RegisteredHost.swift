@@ -27,6 +27,7 @@ struct RegisteredHost {
         init(isEmpty: Bool) throws {
             var options = StoreOptions()
             options.simulated = true
+            options.builtIn = BuiltInTables(later: [BuiltInTable.details.file])
             store = try Store(.memory(name: StoreLocation.uniqueName("registry")), options: options)
             if !isEmpty { _ = try store.applySchema([SchemaFile(path: "schema.sql", text: ServiceTables.schema)]) }
             reader = try store.makeReader()
@@ -40,7 +41,8 @@ struct RegisteredHost {
         func transact(_ statements: [Statement]) throws(StoreError) -> TransactionOutcome {
             try lock.withLock { (_) throws(StoreError) in
                 if isBroken { throw .busy(message: "the disk is full") }
-                return try store.transact(statements)
+                var next: SharedTransaction? = SharedTransaction(statements)
+                return try store.transactTogether { next.take() }[0].get()
             }
         }
 
@@ -74,11 +76,12 @@ struct RegisteredHost {
     /// - Parameter hasTables: else the first service makes them.
     init(
         path: String, host: String = "h", tables: Tables? = nil, hasTables: Bool = true, syncsConsul: Bool = false,
-        rounds: ServiceRegistry.Rounds = .init(absence: .zero)
+        rounds: ServiceRegistry.Rounds = .init(absence: .zero), members: [Member] = [], wallClock: @escaping @Sendable () -> Int64 = { 1 }
     ) throws {
         let tables = try tables ?? Tables(isEmpty: !hasTables)
         self.tables = tables
         var backend = ScriptedBackend()
+        backend.knownMembers = members
         backend.onTransact = { (statements, _) async throws(StoreError) in
             await tables.before?(statements)
             return try tables.transact(statements)
@@ -89,7 +92,7 @@ struct RegisteredHost {
             return rows.isEmpty ? ScriptedBackend.rows(columns: []) : ScriptedBackend.rows(columns: [], rows)
         }
         registry = ServiceRegistry(
-            backend, host: host, path: path, syncsConsul: syncsConsul, rounds: rounds, wallClock: { 1 }, logger: .silent)
+            backend, host: host, path: path, syncsConsul: syncsConsul, rounds: rounds, wallClock: wallClock, logger: .silent)
     }
 
     func register(_ json: String, for registrar: ServiceRegistry.Registrar = .caller, replacesChecks: Bool = false) async throws {

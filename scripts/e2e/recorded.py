@@ -70,6 +70,8 @@ def ask(port, step, memory):
 def plain(value):
     """Without what differs between any two servers, and lists in one order."""
     if isinstance(value, dict):
+        # Patina derives an ID for a host that was registered without one.
+        value = value | {"ID": "<uuid>"} if value.get("ID") == "" and "Node" in value else value
         return {key: 0 if key in ("CreateIndex", "ModifyIndex") else plain(item) for key, item in value.items()}
     if isinstance(value, list):
         return sorted((plain(item) for item in value if not is_servers(item)), key=lambda item: json.dumps(item, sort_keys=True))
@@ -87,7 +89,8 @@ def is_servers(item):
 
 def outline(value):
     if isinstance(value, dict):
-        return {key: outline(item) for key, item in value.items()}
+        # The recording omits Consul's several hundred settings.
+        return {key: outline(item) for key, item in value.items() if key != "DebugConfig"}
     return [outline(item) for item in value[:1]] if isinstance(value, list) else type(value).__name__
 
 

@@ -98,7 +98,7 @@ def test_recorded_registrations(workspace: Workspace) -> None:
             if recording["id"] == "bridge-life":
                 compare(own(agent.ask("agent/checks")[0]), own(state["agent_checks"]), state["about"])
         agent.terminate()
-    check(states > 10 and refused <= {"shadow"}, f"{states} states, refused were {refused}")
+    check(states > 10 and refused == {"db"}, f"{states} states, refused were {refused}")
 
 
 def test_at_once(workspace: Workspace) -> None:

@@ -21,11 +21,11 @@ from harness import Agent, check, check_equal, free_ports, run, wait_until
 
 # What Consul answers otherwise, and why (docs/reference/compatibility.md). Everything else is as recorded.
 DIFFERENCES = {
-    "no table has weights, tagged addresses, and ids of hosts that are no members": {
+    "these set-ups are loaded with SQL, without weights and tagged addresses; details.py registers them": {
         "fancy-weights", "fancy-tagged-addresses", "fancy-nodes", "fancy-escapes", "dns-fancy-weights"},
     "there is no mesh": {"fancy-connect-native", "fancy-proxy", "dns-fancy-connect", "dns-fancy-connect-srv", "refuse-proxy-no-target"},
     "there are no prepared queries": {"fancy-query", "fancy-query-unknown", "dns-fancy-query", "dns-fancy-query-srv"},
-    "no table has the kind, the times and the notes of a check, and hashes are our own": {
+    "these set-ups are loaded with SQL, without the type, times and notes of checks, and hashes are our own": {
         "agent-services", "agent-checks", "agent-checks-filter", "agent-service-hash-same", "agent-services-index", "agent-health-id",
         "agent-health-id-warning", "agent-health-id-critical", "agent-health-name", "agent-maintenance", "local-health-node", "local-health-web"},
     "one token opens everything, or none is needed": {

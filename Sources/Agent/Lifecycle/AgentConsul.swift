@@ -3,6 +3,7 @@ import PatinaConsul
 import PatinaIO
 import PatinaLogging
 import PatinaProtocol
+import PatinaServices
 import PatinaTOML
 import PatinaWeb
 
@@ -34,7 +35,7 @@ extension AgentConfiguration {
     }
 
     /// Starts the sync if `consul.sync` is set. It runs until the returned task is cancelled.
-    func startConsulSync(_ addresses: AgentAddresses, _ logger: Logger) throws(AgentError) -> Task<Void, Never>? {
+    func startConsulSync(_ addresses: AgentAddresses, _ logger: Logger, registry: ServiceRegistry) throws(AgentError) -> Task<Void, Never>? {
         guard consul.isCopied else { return nil }
         if consul.address.hasSuffix(":0") {
             // Port 0 is unreachable, but that should not keep the agent from starting.
@@ -42,7 +43,7 @@ extension AgentConfiguration {
                 "Consul sync is disabled: port 0 is not reachable", metadata: ["consul.client.address": "\(consul.address)"])
             return nil
         }
-        let bridge = try consulBridge(try api.client(at: addresses)) { event in
+        var bridge = try consulBridge(try api.client(at: addresses)) { event in
             switch event {
             case .copied(let rows): logger.debug("synced services from Consul", metadata: ["rows": "\(rows)"])
             case .failed(let reason):
@@ -51,6 +52,7 @@ extension AgentConfiguration {
             case .leftOut(let text): logger.warning("\(text)")
             }
         }
-        return Task { await bridge.run() }
+        bridge.hasOlderMembers = { await registry.hasOlderMembers() }
+        return Task { [bridge] in await bridge.run() }
     }
 }

@@ -36,6 +36,7 @@ struct AgentListeners: Sendable {
     private let templates: Monitor<AgentTemplates?>
 
     var tokens: TokenRegistry? { context.tokens }
+    var registry: ServiceRegistry { context.registry }
 
     /// - Parameter file: the configuration file for reloads, if there is one.
     /// - Throws: `AgentError` for an address that cannot be bound or a file that cannot be read. Nothing is left open then.

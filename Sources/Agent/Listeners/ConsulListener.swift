@@ -19,7 +19,7 @@ struct ConsulListener: FrontEndListener {
         let authenticator = configuration.consulToken.map { Authenticator(sharedToken: $0, namedTokens: context.tokens) } ?? Authenticator()
         let server = ConsulServer(
             context.catalogue, context.registry, host: configuration.gossip.knownName,
-            datacenter: configuration.services.dnsSettings.datacenter, authenticator: authenticator,
+            datacenter: configuration.services.dnsSettings.datacenter, dns: configuration.services.dns, authenticator: authenticator,
             // With a token the Host header needs no check, because a foreign web page does not know the token.
             names: configuration.consulToken == nil ? names : nil, answerBytes: MemoryBudget(configuration).bodiesBytes, loop: context.loop,
             logger: context.log.logger(label: "patina.consul"))

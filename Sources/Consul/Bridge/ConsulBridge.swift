@@ -25,6 +25,9 @@ public struct ConsulBridge: Sendable {
     /// The delay after a blocking query that failed or returned early without a change.
     static let serverPause: Duration = .seconds(10)
 
+    /// See `ServiceRegistry.hasOlderMembers`. A sync outside the agent cannot tell.
+    package var hasOlderMembers: @Sendable () async -> Bool = { false }
+
     private let consul: ConsulAgent
     private let mirror: ConsulMirror
     private let report: @Sendable (ConsulEvent) -> Void
@@ -35,7 +38,7 @@ public struct ConsulBridge: Sendable {
     ///   - node: the name of this host in its rows.
     public init(_ consul: ConsulAgent, client: AgentClient, node: String, report: @escaping @Sendable (ConsulEvent) -> Void) {
         self.consul = consul
-        mirror = ConsulMirror(client: client, node: node)
+        mirror = ConsulMirror(client: client, node: node, details: ConsulDetailsMirror(client: client, node: node))
         self.report = report
     }
 
@@ -55,8 +58,9 @@ public struct ConsulBridge: Sendable {
             wakeup.prepare()
             do throws(ConsulError) {
                 let services = try await consul.services()
-                for text in services.oddities where !leftOut.contains(text) { report(.leftOut(text)) }
-                leftOut = services.oddities
+                let oddities = services.oddities + [mirror.details.problem].compactMap(\.self)
+                for text in oddities where !leftOut.contains(text) { report(.leftOut(text)) }
+                leftOut = oddities
                 let rows = try await copy(services)
                 if lastError != nil { report(.recovered) }
                 if rows > 0 { report(.copied(rows: rows)) }
@@ -73,7 +77,7 @@ public struct ConsulBridge: Sendable {
 
     private func copy(_ services: ConsulServices) async throws(ConsulError) -> Int {
         do throws(AgentClientError) {
-            return try await mirror.update(to: services, now: unixMilliseconds())
+            return try await mirror.update(to: services, now: unixMilliseconds(), hasOlderMembers: hasOlderMembers)
         } catch {
             let reason = "\(error)"
             let isSchema = reason.contains("no such table") || reason.contains("no such column") || reason.contains("no column named")

@@ -1,5 +1,6 @@
 import PatinaClient
 import PatinaCore
+import PatinaServices
 
 /// Reconciles one host's rows in `consul_services` and `consul_checks` with the state of its Consul agent.
 ///
@@ -12,22 +13,29 @@ struct ConsulMirror: Sendable {
     let client: AgentClient
     /// The name of this host in its rows.
     let node: String
+    let details: ConsulDetailsMirror
 
     /// Brings the rows in line with what Consul says.
     ///
-    /// - Parameter now: milliseconds since 1970, for `updated_at`.
+    /// - Parameters:
+    ///   - now: milliseconds since 1970, for `updated_at`.
+    ///   - hasOlderMembers: see `ServiceRegistry.hasOlderMembers`.
     /// - Returns: how many rows were written or deleted.
-    func update(to consul: ConsulServices, now: Int64) async throws(AgentClientError) -> Int {
-        let services = try await rows("SELECT id, source IS NULL, name, tags, meta, port, address FROM consul_services WHERE node = ?")
+    func update(to consul: ConsulServices, now: Int64, hasOlderMembers: () async -> Bool) async throws(AgentClientError) -> Int {
+        let services = try await rows(
+            "SELECT id, source IS NULL, name, tags, meta, port, address, updated_at FROM consul_services WHERE node = ?")
         let checks = try await rows(
             "SELECT id, source IS NULL, service_id, service_name, name, status, output, updated_at FROM consul_checks WHERE node = ?")
+        var found = ConsulDetailsMirror.Rows(times: services.mapValues { if case .integer(let time) = $0[7] { time } else { 0 } })
         var statements = changes(
             "consul_services", ["name", "tags", "meta", "port", "address"], services, now, deletes: consul.hasAllServices
         ) { present in
             consul.services.map { service in
                 let values: [Value] = [service.name, service.tags, service.meta].map(Value.init(text:)) + [.integer(service.port)]
                 let wanted = values + [Value(text: service.address)]
-                return (service.id, wanted, present[service.id].map { $0[2...].elementsEqual(wanted) } ?? false)
+                let isCurrent = present[service.id].map { $0[2..<7].elementsEqual(wanted) } ?? false
+                if !isCurrent { found.written.insert(service.id) }
+                return (service.id, wanted, isCurrent)
             }
         }
         statements += changes(
@@ -38,8 +46,22 @@ struct ConsulMirror: Sendable {
                 return (check.id, wanted, present[check.id].map { Self.isCurrent($0, wanted, check, now) } ?? false)
             }
         }
+        note(services, of: .service, listed: consul.hasAllServices ? Set(consul.services.map(\.id)) : nil, in: &found)
+        note(checks, of: .check, listed: consul.hasAllChecks ? Set(consul.checks.map(\.id)) : nil, in: &found)
+        let (before, after) = try await details.changes(to: consul, found, now: now, hasOlderMembers: hasOlderMembers)
+        let count = try await details.write(before) + statements.count
         if !statements.isEmpty { try await client.execute(statements) }
-        return statements.count
+        return count + (try await details.write(after))
+    }
+
+    /// Notes which rows belong to another writer, and which are about to be deleted.
+    ///
+    /// - Parameter listed: the IDs that Consul has; nil if it hides some.
+    private func note(_ rows: [String: [Value]], of kind: RecordDetails.Kind, listed: Set<String>?, in found: inout ConsulDetailsMirror.Rows) {
+        for (id, row) in rows {
+            let key = RecordDetails.Key(node: node, kind: kind, id: id)
+            if row[1] != .integer(1) { found.foreign.insert(key) } else if listed?.contains(id) == false { found.deleted.append(key) }
+        }
     }
 
     /// Whether a check's row needs no update. The output of passing checks is ignored, because it tends to change on every run.

@@ -1,4 +1,5 @@
 import PatinaJSON
+import PatinaServices
 
 /// The services and checks of a Consul agent, converted to rows. Malformed entries are skipped and reported without affecting the rest.
 struct ConsulServices: Hashable, Sendable {
@@ -12,6 +13,7 @@ struct ConsulServices: Hashable, Sendable {
         var port: Int64
         /// Empty if the host's address applies.
         var address: String
+        var details = DetailFields()
     }
 
     struct Check: Hashable, Sendable {
@@ -24,6 +26,7 @@ struct ConsulServices: Hashable, Sendable {
         /// Whether a change of output alone triggers a write, as set by `{"hash_include": ["status", "output"]}` in the check's notes; nil
         /// if they do not specify it.
         var countsOutput: Bool?
+        var details = DetailFields()
     }
 
     private(set) var services: [Service] = []
@@ -75,6 +78,14 @@ extension ConsulServices.Service {
             let address = text(value["Address"]), let tags = Self.tags(value["Tags"]), let meta = Self.meta(value["Meta"])
         else { return nil }
         self.init(id: value["ID"]?.string ?? member.key, name: name, tags: tags, meta: meta, port: port, address: address)
+        details = DetailFields(Self.without(ConsulDocuments.impliedAddresses(address, port: port), value), of: .service)
+    }
+
+    /// Removes the tagged addresses that readers add by themselves, so that an ordinary service has no details.
+    private static func without(_ implied: [JSONValue.Member], _ service: JSONValue) -> JSONValue {
+        guard case .object(let members) = service, case .object(let addresses)? = service["TaggedAddresses"] else { return service }
+        let own = JSONValue.Member("TaggedAddresses", .object(addresses.filter { !implied.contains($0) }))
+        return .object(members.map { $0.key == own.key ? own : $0 })
     }
 
     private static func tags(_ value: JSONValue?) -> String? {
@@ -105,7 +116,7 @@ extension ConsulServices.Check {
         else { return nil }
         self.init(
             id: value["CheckID"]?.string ?? member.key, serviceID: serviceID, serviceName: serviceName, name: name, status: status,
-            output: output, countsOutput: Self.countsOutput(value["Notes"]?.string))
+            output: output, countsOutput: Self.countsOutput(value["Notes"]?.string), details: DetailFields(value, of: .check))
     }
 
     private static func countsOutput(_ notes: String?) -> Bool? {

@@ -105,12 +105,15 @@ indirect enum FilterShape: Sendable {
     /// A map with arbitrary keys.
     case map
     case object([String: FilterShape])
+    /// A map with arbitrary keys, whose values have this shape.
+    case entries(FilterShape)
 
     func has(_ selector: ArraySlice<String>) -> Bool {
         guard let key = selector.first else { return true }
         switch self {
         case .value: return false
         case .map: return selector.count == 1
+        case .entries(let shape): return shape.has(selector.dropFirst())
         case .object(let members): return members[key]?.has(selector.dropFirst()) ?? false
         }
     }
@@ -120,12 +123,13 @@ indirect enum FilterShape: Sendable {
     }
 
     private static let weights = FilterShape.object(values("Passing", "Warning"))
+    private static let addresses = FilterShape.entries(.object(values("Address", "Port")))
 
     static let node = FilterShape.object(
         values("ID", "Node", "Address", "Datacenter").merging(["TaggedAddresses": .map, "Meta": .map]) { $1 })
     static let service = FilterShape.object(
         values("ID", "Service", "Tags", "Address", "Port", "EnableTagOverride", "Kind", "SocketPath", "Datacenter")
-            .merging(["Meta": .map, "Weights": weights, "TaggedAddresses": .map]) { $1 })
+            .merging(["Meta": .map, "Weights": weights, "TaggedAddresses": addresses, "Connect": .object(values("Native"))]) { $1 })
     static let check = FilterShape.object(
         values("Node", "CheckID", "Name", "Status", "Notes", "Output", "ServiceID", "ServiceName", "ServiceTags", "Type"))
     static let healthEntry = FilterShape.object(["Node": node, "Service": service, "Checks": check])
@@ -134,5 +138,5 @@ indirect enum FilterShape: Sendable {
             "ID", "Node", "Address", "Datacenter", "ServiceKind", "ServiceID", "ServiceName", "ServiceTags", "ServiceAddress",
             "ServicePort",
             "ServiceSocketPath", "ServiceEnableTagOverride"
-        ).merging(["TaggedAddresses": .map, "NodeMeta": .map, "ServiceMeta": .map, "ServiceWeights": weights]) { $1 })
+        ).merging(["TaggedAddresses": .map, "NodeMeta": .map, "ServiceMeta": .map, "ServiceWeights": weights, "ServiceTaggedAddresses": addresses]) { $1 })
 }

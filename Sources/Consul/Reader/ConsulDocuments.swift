@@ -2,16 +2,16 @@ import PatinaCore
 import PatinaJSON
 import PatinaServices
 
-/// Renders services, checks and hosts as Consul's JSON. Fields that the tables do not store get Consul's defaults.
+/// Renders services, checks and hosts as Consul's JSON.
 struct ConsulDocuments {
     let datacenter: String
-    /// Reported as every object's create and modify index, which Patina does not track individually.
-    let index: UInt64
-    /// The local registrations, which the `/v1/agent` routes return with all their fields.
+    /// The local registrations, which the `/v1/agent` routes prefer to the tables.
     var given: RegisteredDefinitions?
 
-    private var indexes: [JSONValue.Member] { [.init("CreateIndex", .unsigned(index)), .init("ModifyIndex", .unsigned(index))] }
-    private static let weights = JSONValue.members(("Passing", .integer(1)), ("Warning", .integer(1)))
+    private static func indexes(_ indexes: RecordIndexes) -> [JSONValue.Member] {
+        [.init("CreateIndex", .unsigned(indexes.created)), .init("ModifyIndex", .unsigned(indexes.modified))]
+    }
+
     private static let proxy = JSONValue.members(("Mode", .string("")), ("MeshGateway", .members()), ("Expose", .members()))
 
     private static func strings(_ texts: [String]) -> JSONValue { .array(texts.map { .string($0) }) }
@@ -22,159 +22,154 @@ struct ConsulDocuments {
 
     // MARK: Hosts
 
-    private static func id(of node: ServiceNode) -> JSONValue { .string(node.member?.actor.description ?? "") }
-
     private static func taggedAddresses(of node: ServiceNode) -> JSONValue {
+        if let given = node.details?.fields["TaggedAddresses"] { return given }
         guard node.member != nil, case .ip(let address) = ServiceAddress(node.address) else { return .null }
         let family = address.ipv4 == nil ? "ipv6" : "ipv4"
         return .object(["lan", "lan_\(family)", "wan", "wan_\(family)"].map { .init($0, .string(node.address)) })
     }
 
-    func node(_ node: ServiceNode) -> JSONValue {
-        .object(
-            [
-                .init("ID", Self.id(of: node)), .init("Node", .string(node.name)), .init("Address", .string(node.address)),
-                .init("Datacenter", .string(datacenter)), .init("TaggedAddresses", Self.taggedAddresses(of: node)),
-                .init("Meta", Self.optionalMap(node.meta)),
-            ] + indexes)
+    private func members(of node: ServiceNode, meta: String) -> [JSONValue.Member] {
+        [
+            .init("ID", .string(node.id)), .init("Node", .string(node.name)), .init("Address", .string(node.address)),
+            .init("Datacenter", .string(datacenter)), .init("TaggedAddresses", Self.taggedAddresses(of: node)),
+            .init(meta, Self.optionalMap(node.meta)),
+        ]
     }
+
+    func node(_ node: ServiceNode) -> JSONValue { .object(members(of: node, meta: "Meta") + Self.indexes(node.indexes)) }
 
     // MARK: Services
 
     /// The format of the health and node routes.
-    func service(_ service: ServiceInstance) -> JSONValue {
-        var members: [JSONValue.Member] = [
-            .init("ID", .string(service.id)), .init("Service", .string(service.name)), .init("Tags", Self.strings(service.tags)),
-            .init("Address", .string(service.address)), .init("Meta", Self.optionalMap(service.meta)),
-        ]
-        if service.port != 0 { members.append(.init("Port", .integer(service.port))) }
+    func service(_ service: ServiceInstance, on node: ServiceNode) -> JSONValue {
+        let fields = service.details?.fields ?? DetailFields()
+        var members: [JSONValue.Member] = fields["Kind"].map { [.init("Kind", $0)] } ?? []
         members += [
-            .init("Weights", Self.weights), .init("EnableTagOverride", .boolean(false)), .init("Proxy", Self.proxy),
-            .init("Connect", .members()),
+            .init("ID", .string(service.id)), .init("Service", .string(service.name)), .init("Tags", Self.strings(service.tags)),
+            .init("Address", .string(service.address)),
         ]
-        return .object(members + indexes)
+        if let addresses = Self.taggedAddresses(of: service, fields, hasAgent: node.member != nil) {
+            members.append(.init("TaggedAddresses", addresses))
+        }
+        members.append(.init("Meta", Self.optionalMap(service.meta)))
+        if service.port != 0 { members.append(.init("Port", .integer(service.port))) }
+        if let path = fields["SocketPath"] { members.append(.init("SocketPath", path)) }
+        members += [
+            .init("Weights", Self.weights(fields)), .init("EnableTagOverride", fields["EnableTagOverride"] ?? .boolean(false)),
+            .init("Proxy", fields["Proxy"] ?? Self.proxy), .init("Connect", fields["Connect"] ?? .members()),
+        ]
+        return .object(members + Self.indexes(service.indexes))
     }
 
     /// The format of `/v1/catalog/service`.
     func catalogueEntry(_ instance: ServiceView.Instance) -> JSONValue {
-        let (service, node) = (instance.service, instance.node)
-        return .object(
-            [
-                .init("ID", Self.id(of: node)), .init("Node", .string(node.name)), .init("Address", .string(node.address)),
-                .init("Datacenter", .string(datacenter)), .init("TaggedAddresses", Self.taggedAddresses(of: node)),
-                .init("NodeMeta", Self.optionalMap(node.meta)), .init("ServiceKind", .string("")), .init("ServiceID", .string(service.id)),
-                .init("ServiceName", .string(service.name)), .init("ServiceTags", Self.strings(service.tags)),
-                .init("ServiceAddress", .string(service.address)), .init("ServiceWeights", Self.weights),
-                .init("ServiceMeta", Self.map(service.meta)), .init("ServicePort", .integer(service.port)),
-                .init("ServiceSocketPath", .string("")), .init("ServiceEnableTagOverride", .boolean(false)),
-                .init("ServiceProxy", Self.proxy), .init("ServiceConnect", .members()),
-            ] + indexes)
+        let (service, fields) = (instance.service, instance.service.details?.fields ?? DetailFields())
+        var members = members(of: instance.node, meta: "NodeMeta")
+        members += [
+            .init("ServiceKind", fields["Kind"] ?? .string("")), .init("ServiceID", .string(service.id)),
+            .init("ServiceName", .string(service.name)), .init("ServiceTags", Self.strings(service.tags)),
+            .init("ServiceAddress", .string(service.address)),
+        ]
+        if let addresses = Self.taggedAddresses(of: service, fields, hasAgent: instance.node.member != nil) {
+            members.append(.init("ServiceTaggedAddresses", addresses))
+        }
+        members += [
+            .init("ServiceWeights", Self.weights(fields)), .init("ServiceMeta", Self.map(service.meta)),
+            .init("ServicePort", .integer(service.port)), .init("ServiceSocketPath", fields["SocketPath"] ?? .string("")),
+            .init("ServiceEnableTagOverride", fields["EnableTagOverride"] ?? .boolean(false)),
+            .init("ServiceProxy", fields["Proxy"] ?? Self.proxy), .init("ServiceConnect", fields["Connect"] ?? .members()),
+        ]
+        return .object(members + Self.indexes(service.indexes))
     }
 
     func healthEntry(_ instance: ServiceView.Instance) -> JSONValue {
         .members(
-            ("Node", node(instance.node)), ("Service", service(instance.service)), ("Checks", .array(instance.checks.map { check($0) })))
+            ("Node", node(instance.node)), ("Service", service(instance.service, on: instance.node)),
+            ("Checks", .array(instance.checks.map { check($0) })))
     }
 
     /// The format of the `/v1/agent` routes.
     func agentService(_ service: ServiceInstance) -> JSONValue {
-        let given = given?.service(service.id)
-        var members: [JSONValue.Member] = [
+        let fields = given?.service(service.id)?.details ?? service.details?.fields ?? DetailFields()
+        func ifSet(_ keys: String...) -> [JSONValue.Member] { keys.compactMap { key in fields[key].map { .init(key, $0) } } }
+        var members = ifSet("Kind")
+        members += [
             .init("ID", .string(service.id)), .init("Service", .string(service.name)), .init("Tags", Self.strings(service.tags)),
             .init("Meta", Self.map(service.meta)), .init("Port", .integer(service.port)), .init("Address", .string(service.address)),
         ]
-        if let path = given?.given("SocketPath") { members.append(.init("SocketPath", path)) }
-        let addresses = Self.taggedAddresses(of: service, given?.given("TaggedAddresses"))
-        if !addresses.isEmpty { members.append(.init("TaggedAddresses", .object(addresses))) }
-        members += [
-            .init("Weights", Self.weights(given?.given("Weights"))),
-            .init("EnableTagOverride", given?.given("EnableTagOverride") ?? .boolean(false)),
-        ]
-        if let proxy = given?.given("Proxy") { members.append(.init("Proxy", proxy)) }
-        // Only the native flag is reported; a sidecar would be a separate service.
-        if given?.given("Connect")?["Native"] == .boolean(true) { members.append(.init("Connect", .members(("Native", .boolean(true))))) }
-        return .object(members + [.init("Datacenter", .string(datacenter))])
+        members += ifSet("SocketPath")
+        if let addresses = Self.taggedAddresses(of: service, fields, hasAgent: true) { members.append(.init("TaggedAddresses", addresses)) }
+        members += [.init("Weights", Self.weights(fields)), .init("EnableTagOverride", fields["EnableTagOverride"] ?? .boolean(false))]
+        return .object(members + ifSet("Proxy", "Connect") + [.init("Datacenter", .string(datacenter))])
     }
 
-    /// Like Consul, this adds the service's own address if it is an IP address.
-    private static func taggedAddresses(of service: ServiceInstance, _ given: JSONValue?) -> [JSONValue.Member] {
-        var members: [JSONValue.Member] = []
-        if case .object(let own)? = given {
-            members = own.map { member in
-                let place = [("Address", JSONValue.string("")), ("Port", .integer(0))].map {
-                    JSONValue.Member($0.0, member.value[$0.0] ?? $0.1)
-                }
-                return .init(member.key, .object(place))
-            }
-        }
-        if case .ip(let address) = ServiceAddress(service.address) {
-            let place = JSONValue.members(("Address", .string(service.address)), ("Port", .integer(service.port)))
-            for name in ["lan", "wan"].map({ "\($0)_\(address.ipv4 == nil ? "ipv6" : "ipv4")" })
-            where !members.contains(where: { $0.key == name }) {
-                members.append(.init(name, place))
-            }
-        }
-        return members.sorted { $0.key < $1.key }
+    private static let defaultWeights = ServiceWeights().document
+    private static func weights(_ fields: DetailFields) -> JSONValue { fields["Weights"] ?? defaultWeights }
+
+    private static func taggedAddresses(of service: ServiceInstance, _ fields: DetailFields, hasAgent: Bool) -> JSONValue? {
+        let implied = hasAgent ? impliedAddresses(service.address, port: service.port) : []
+        guard !implied.isEmpty else { return fields["TaggedAddresses"] }
+        guard case .object(let own)? = fields["TaggedAddresses"] else { return .object(implied) }
+        return .object((own + implied.filter { new in !own.contains { $0.key == new.key } }).sorted { $0.key < $1.key })
     }
 
-    private static func weights(_ given: JSONValue?) -> JSONValue {
-        guard let given else { return weights }
-        return .members(("Passing", given["Passing"] ?? .integer(0)), ("Warning", given["Warning"] ?? .integer(0)))
+    /// The tagged addresses that a Consul agent adds to a service whose address is an IP address.
+    static func impliedAddresses(_ text: String, port: Int64) -> [JSONValue.Member] {
+        guard case .ip(let address) = ServiceAddress(text) else { return [] }
+        let place = JSONValue.members(("Address", .string(text)), ("Port", .integer(port)))
+        return (address.ipv4 == nil ? ["lan_ipv6", "wan_ipv6"] : ["lan_ipv4", "wan_ipv4"]).map { .init($0, place) }
     }
 
     // MARK: Checks
 
-    func check(_ check: HealthCheck) -> JSONValue {
-        .object(
-            [
-                .init("Node", .string(check.node)), .init("CheckID", .string(check.id)), .init("Name", .string(check.name)),
-                .init("Status", .string(check.status)), .init("Notes", .string("")), .init("Output", .string(check.output)),
-                .init("ServiceID", .string(check.serviceID)), .init("ServiceName", .string(check.serviceName)),
-                .init("ServiceTags", Self.strings(check.serviceTags)), .init("Type", .string("")), .init("Interval", .string("")),
-                .init("Timeout", .string("")), .init("ExposedPort", .integer(0)), .init("Definition", .members()),
-            ] + indexes)
+    /// The table stores the reason for maintenance as the check's output, and Consul reports it as notes.
+    private static func fields(of check: HealthCheck) -> DetailFields {
+        if let fields = check.details?.fields { return fields }
+        guard check.health == .maintenance else { return DetailFields() }
+        return DetailFields(.members(("Type", .string("maintenance")), ("Notes", .string(check.output))), of: .check)
     }
+
+    func check(_ check: HealthCheck) -> JSONValue {
+        .object(members(of: check, Self.fields(of: check), unsetTime: "") + Self.indexes(check.indexes))
+    }
+
+    private func members(of check: HealthCheck, _ fields: DetailFields, unsetTime: String) -> [JSONValue.Member] {
+        [
+            .init("Node", .string(check.node)), .init("CheckID", .string(check.id)), .init("Name", .string(check.name)),
+            .init("Status", .string(check.status)), .init("Notes", fields["Notes"] ?? .string("")), .init("Output", .string(check.output)),
+            .init("ServiceID", .string(check.serviceID)), .init("ServiceName", .string(check.serviceName)),
+            .init("ServiceTags", Self.strings(check.serviceTags)), .init("Type", fields["Type"] ?? .string("")),
+            .init("Interval", fields["Interval"] ?? .string(unsetTime)), .init("Timeout", fields["Timeout"] ?? .string(unsetTime)),
+            .init("ExposedPort", fields["ExposedPort"] ?? .integer(0)), .init("Definition", fields["Definition"] ?? .members()),
+        ]
+    }
+
+    /// Consul's `/v1/agent` routes have no indexes.
+    private static let noIndexes: [JSONValue.Member] = [.init("CreateIndex", .unsigned(0)), .init("ModifyIndex", .unsigned(0))]
 
     /// The format of the `/v1/agent` routes.
     func ownCheck(_ check: HealthCheck) -> JSONValue {
-        if check.health == .maintenance, case .object(var members) = self.check(check) {
-            // The table stores the reason as the check's output, but this route reports it as notes.
-            let texts = ["Type": "maintenance", "Notes": check.output, "Output": ""]
-            for index in members.indices { if let text = texts[members[index].key] { members[index].value = .string(text) } }
-            return .object(members)
-        }
-        let output = given?.output(of: check.id)
-        guard let given = given?.check(check.id), case .object(var members) = self.check(check) else { return self.check(check) }
-        let kinds = [
-            ("HTTP", "http"), ("TCP", "tcp"), ("GRPC", "grpc"), ("H2PING", "h2ping"), ("AliasService", "alias"), ("AliasNode", "alias"),
-            ("Args", "script"), ("TTL", "ttl"),
-        ]
-        let type = kinds.first { given.given($0.0).map { $0 != .string("") && $0 != .array([]) } ?? false }?.1
-        for index in members.indices {
-            switch members[index].key {
-            case "Type": members[index].value = .string(type ?? "")
-            case "Notes": members[index].value = given.given("Notes") ?? .string("")
-            case "Output": if let output { members[index].value = .string(output) }
-            case "Interval", "Timeout":
-                members[index].value = given.given(members[index].key) ?? .string(check.serviceID.isEmpty ? "0s" : "")
-            default: break
-            }
-        }
-        return .object(members)
+        let definition = given?.check(check.id)
+        let fields = definition?.details ?? Self.fields(of: check)
+        var check = check
+        check.output = check.health == .maintenance ? "" : given?.output(of: check.id) ?? check.output
+        return .object(members(of: check, fields, unsetTime: definition?.serviceID == "" ? "0s" : "") + Self.noIndexes)
     }
 
     /// The format of `/v1/agent/health/service`.
     func agentCheck(_ check: HealthCheck) -> JSONValue {
+        let fields = given?.check(check.id)?.details ?? Self.fields(of: check)
         let times = ["Interval", "Timeout", "DeregisterCriticalServiceAfter"].map { JSONValue.Member($0, .string("0s")) }
         let texts = ["HTTP", "Method", "Body", "TLSServerName", "TCP", "GRPC"].map { JSONValue.Member($0, .string("")) }
         let flags = ["TLSSkipVerify", "GRPCUseTLS"].map { JSONValue.Member($0, .boolean(false)) }
-        return .object(
-            [
-                .init("Node", .string(check.node)), .init("CheckID", .string(check.id)), .init("Name", .string(check.name)),
-                .init("Status", .string(check.status)), .init("Notes", .string("")), .init("Output", .string(check.output)),
-                .init("ServiceID", .string(check.serviceID)), .init("ServiceName", .string(check.serviceName)), .init("ServiceTags", .null),
-                .init("Type", .string("")), .init("Definition", .object(times + texts + flags + [.init("Header", .null)])),
-            ] + indexes)
+        let members: [JSONValue.Member] = [
+            .init("Node", .string(check.node)), .init("CheckID", .string(check.id)), .init("Name", .string(check.name)),
+            .init("Status", .string(check.status)), .init("Notes", fields["Notes"] ?? .string("")), .init("Output", .string(check.output)),
+            .init("ServiceID", .string(check.serviceID)), .init("ServiceName", .string(check.serviceName)), .init("ServiceTags", .null),
+            .init("Type", fields["Type"] ?? .string("")), .init("Definition", .object(times + texts + flags + [.init("Header", .null)])),
+        ]
+        return .object(members + Self.noIndexes)
     }
 
     // MARK: The agent
@@ -215,12 +210,12 @@ struct ConsulDocuments {
         """
 
     /// `/v1/agent/self`. The version is that of the Consul API that Patina implements.
-    func agent(_ node: ServiceNode, services: Int, checks: Int) -> JSONValue {
+    func agent(_ node: ServiceNode, services: Int, checks: Int, dns: Address?) -> JSONValue {
         let version = "1.12.9"
         func texts(_ entries: (String, String)...) -> JSONValue { .object(entries.map { .init($0.0, .string($0.1)) }) }
         let configuration = JSONValue.members(
             ("Datacenter", .string(datacenter)), ("PrimaryDatacenter", .string(datacenter)), ("NodeName", .string(node.name)),
-            ("NodeID", Self.id(of: node)), ("Revision", .string("")), ("Server", .boolean(true)), ("Version", .string(version)))
+            ("NodeID", .string(node.id)), ("Revision", .string("")), ("Server", .boolean(true)), ("Version", .string(version)))
         // A placeholder, because Patina has no network coordinates.
         let coordinate = JSONValue.members(
             ("Vec", .array(Array(repeating: .integer(0), count: 8))), ("Error", .real(1.5)), ("Adjustment", .integer(0)),
@@ -236,8 +231,13 @@ struct ConsulDocuments {
             ), ("raft", Self.zeros(Self.raftNumbers)),
             ("runtime", texts(("arch", ""), ("cpu_count", "0"), ("goroutines", "0"), ("max_procs", "0"), ("os", "linux"), ("version", ""))),
             ("serf_lan", Self.zeros(Self.serfNumbers)), ("serf_wan", Self.zeros(Self.serfNumbers)))
+        // Nomad reads these settings when it fingerprints the agent. A port of -1 means disabled.
+        let settings = JSONValue.members(
+            ("ConnectEnabled", .boolean(false)), ("DNSAddrs", Self.strings(dns.map { ["tcp://\($0)", "udp://\($0)"] } ?? [])),
+            ("DNSPort", .integer(dns.map { Int64($0.port) } ?? -1)), ("Datacenter", .string(datacenter)), ("GRPCAddrs", .array([])),
+            ("GRPCPort", .integer(-1)), ("NodeName", .string(node.name)))
         return .members(
-            ("Config", configuration), ("Coord", coordinate), ("Member", member(node)), ("Stats", statistics),
+            ("Config", configuration), ("DebugConfig", settings), ("Coord", coordinate), ("Member", member(node)), ("Stats", statistics),
             ("Meta", Self.map(node.meta)))
     }
 }

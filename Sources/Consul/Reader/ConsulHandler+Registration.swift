@@ -40,13 +40,16 @@ extension ConsulHandler {
 
     private func perform(_ action: ConsulAction, _ request: Request) async throws {
         let query = QueryPairs(request.head.query)
+        for name in ["ns", "partition"] where !["", "default"].contains(query[name] ?? "") {
+            throw Refusal(400, "Bad request: Invalid query parameter: \"\(name)\" - it is a Consul Enterprise feature")
+        }
         switch action {
         case .register:
-            let replaces = ["", "true"].contains(query["replace-existing-checks"])
+            let replaces = try ConsulRequest.flag("replace-existing-checks", in: query)
             try await registry.register(try ServiceDefinition(try Self.document(request)), for: .caller, replacesChecks: replaces)
         case .registerCheck: try await registry.register(try CheckDefinition(try Self.document(request)))
-        case .registerForeign: try await registry.registerForeign(try Self.document(request))
-        case .deregisterForeign: try await registry.deregisterForeign(try Self.document(request))
+        case .registerForeign: try await registry.registerForeign(try catalogueDocument(request, query))
+        case .deregisterForeign: try await registry.deregisterForeign(try catalogueDocument(request, query))
         case .deregister(let id): try await registry.deregister(id)
         case .deregisterCheck(let id): try await registry.deregisterCheck(id)
         case .nodeMaintenance: try await registry.setMaintenance(of: nil, try Self.isEnabled(query), reason: query["reason"] ?? "")
@@ -78,11 +81,15 @@ extension ConsulHandler {
     }
 
     private static func isEnabled(_ query: QueryPairs) throws(Refusal) -> Bool {
-        switch query["enable"] {
-        case nil, ""?: throw Refusal(400, "Bad request: Missing value for enable")
-        case "true"?, "1"?: return true
-        case "false"?, "0"?: return false
-        default: throw Refusal(400, "Bad request: Invalid value for enable")
-        }
+        guard let text = query["enable"], !text.isEmpty else { throw Refusal(400, "Bad request: Missing value for enable") }
+        guard let value = ConsulRequest.truth(text) else { throw Refusal(400, "Bad request: Invalid value for enable") }
+        return value
+    }
+
+    /// The body of a change to the catalog, which must not be meant for another datacenter.
+    private func catalogueDocument(_ request: Request, _ query: QueryPairs) throws(Refusal) -> JSONValue {
+        let document = try Self.document(request)
+        for wanted in [query["dc"], document.member(like: "Datacenter")?.string] { try reader.check(datacenter: wanted) }
+        return document
     }
 }

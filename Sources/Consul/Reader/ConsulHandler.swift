@@ -29,7 +29,10 @@ struct ConsulHandler: WebHandler {
 
     func accept(_ head: RequestHead) -> Acceptance {
         let path = QueryPairs.decoded(head.path[...])
-        if path.unicodeScalars.contains(where: { $0.value < 0x20 || $0.value == 0x7F }) { return .refuse(Response(status: 400)) }
+        // A registered ID may contain control characters, and its service or check must remain reachable for changes.
+        if path.unicodeScalars.contains(where: { $0.value < 0x20 || $0.value == 0x7F }), ConsulAction(path) == nil {
+            return .refuse(Response(status: 400))
+        }
         if let page = ConsulPage.answer(head, path) { return .refuse(page) }
         // Reject cross-site browser requests. A GET that may be one is harmless, because older browsers hide the response from the page.
         if let page = head.foreignPage, page.isCertain || head.method != .get {
@@ -137,7 +140,7 @@ struct ConsulHandler: WebHandler {
         let make = { @Sendable () throws(Refusal) -> [UInt8] in
             // Another request may have filled the cache meanwhile.
             if let body = known ?? bodies.body(signature, asOf: index) { return body }
-            let body = Self.json(try reader.answer(call.route, call.request, index: index), call.request)
+            let body = Self.json(try reader.answer(call.route, call.request), call.request)
             // Round-trip times change without a new index, so responses sorted by them are not cached.
             if call.request.query["near"] == nil { bodies.keep(body, signature, asOf: index) }
             return body
@@ -186,7 +189,7 @@ struct ConsulHandler: WebHandler {
     }
 
     private func plainAnswer(_ route: ConsulRoute, _ request: ConsulRequest) throws(Refusal) -> Response {
-        let body = Self.json(try reader.answer(route, request, index: 1), request)
+        let body = Self.json(try reader.answer(route, request), request)
         return Self.response(200, contentType: "application/json", body)
     }
 

@@ -12,9 +12,11 @@ struct ConsulReader: Sendable {
     let datacenter: String
     /// The local registrations.
     let given: RegisteredDefinitions
+    /// The address of the agent's DNS server, if it has one.
+    var dns: Address?
 
     /// The documents for the `/v1/agent` routes.
-    var ownDocuments: ConsulDocuments { ConsulDocuments(datacenter: datacenter, index: 0, given: given) }
+    var ownDocuments: ConsulDocuments { ConsulDocuments(datacenter: datacenter, given: given) }
 
     /// The topic that a blocking query on this route waits for; nil if the route never blocks.
     func topic(of route: ConsulRoute) -> CatalogueTopic? {
@@ -35,15 +37,17 @@ struct ConsulReader: Sendable {
 
     /// Validates a request before it reads or blocks.
     func check(_ route: ConsulRoute, _ request: ConsulRequest) throws(Refusal) {
-        if let wanted = request.query["dc"], !wanted.isEmpty, wanted.lowercased() != datacenter.lowercased() {
-            throw Refusal(500, "No path to datacenter")
-        }
+        try check(datacenter: request.query["dc"])
         switch route {
         case .service(""), .health(""), .checks(""): throw Refusal(400, "Bad request: Missing service name")
         case .node(""), .nodeServices(""), .nodeChecks(""): throw Refusal(400, "Bad request: Missing node name")
         case .state(""): throw Refusal(400, "Bad request: Missing check state")
         default: _ = try filter(route, request)
         }
+    }
+
+    func check(datacenter wanted: String?) throws(Refusal) {
+        if let wanted, !wanted.isEmpty, wanted.lowercased() != datacenter.lowercased() { throw Refusal(500, "No path to datacenter") }
     }
 
     private func filter(_ route: ConsulRoute, _ request: ConsulRequest) throws(Refusal) -> FilterExpression? {
@@ -66,9 +70,8 @@ struct ConsulReader: Sendable {
 
     // MARK: Answers
 
-    /// - Parameter index: the response's index, which its objects report too.
-    func answer(_ route: ConsulRoute, _ request: ConsulRequest, index: UInt64) throws(Refusal) -> JSONValue {
-        let documents = ConsulDocuments(datacenter: datacenter, index: index)
+    func answer(_ route: ConsulRoute, _ request: ConsulRequest) throws(Refusal) -> JSONValue {
+        let documents = ConsulDocuments(datacenter: datacenter)
         let isWanted = Self.nodeFilter(request)
         func passed(_ elements: [JSONValue]) throws(Refusal) -> [JSONValue] {
             guard let filter = try filter(route, request) else { return elements }
@@ -90,13 +93,13 @@ struct ConsulReader: Sendable {
             return .array(try passed(instances(name, request, isWanted).map(documents.catalogueEntry)))
         case .node(let name):
             guard let node = catalogue.node(name) else { return .null }
-            let services = try passed(catalogue.instances(on: name).map(documents.service))
+            let services = try passed(catalogue.instances(on: name).map { documents.service($0, on: node) })
             return .members(
                 ("Node", documents.node(node)), ("Services", .object(services.map { .init($0["ID"]?.string ?? "", $0) })))
         case .nodeServices(let name):
             guard let node = catalogue.node(name) else { return .members(("Node", .null), ("Services", .null)) }
-            return .members(
-                ("Node", documents.node(node)), ("Services", .array(try passed(catalogue.instances(on: name).map(documents.service)))))
+            let services = try passed(catalogue.instances(on: name).map { documents.service($0, on: node) })
+            return .members(("Node", documents.node(node)), ("Services", .array(services)))
         case .health(let name):
             let wanted = instances(name, request, isWanted).filter { !request.onlyPassing || $0.health == .passing }
             return .array(try passed(wanted.map(documents.healthEntry)))
@@ -112,7 +115,8 @@ struct ConsulReader: Sendable {
         case .agent:
             let node = catalogue.node(host) ?? ServiceNode(name: host)
             return documents.agent(
-                node, services: catalogue.instances(on: host).count, checks: catalogue.checks(on: host).count { $0.id != "serfHealth" })
+                node, services: catalogue.instances(on: host).count, checks: catalogue.checks(on: host).count { $0.id != "serfHealth" },
+                dns: dns)
         case .agentServices:
             return .object(
                 try passed(catalogue.instances(on: host).map(ownDocuments.agentService)).map { .init($0["ID"]?.string ?? "", $0) })
@@ -140,6 +144,7 @@ struct ConsulReader: Sendable {
                 return !tags.allSatisfy { !$0.isEmpty && own.contains($0) }
             }
         }
+        if request.onlyConnect { instances.removeAll { $0.service.details?.fields["Connect"] == nil } }
         if let isWanted { instances.removeAll { !isWanted($0.node) } }
         return sorted(instances, by: request) { $0.node }
     }

@@ -24,6 +24,8 @@ struct ConsulRequest: Sendable {
     let index: UInt64?
     let wait: Duration
     let onlyPassing: Bool
+    /// Only the instances that were registered with `Connect.Native`.
+    let onlyConnect: Bool
     /// `leader`, `stale` or `consistent`.
     let consistency: String
     let isCached: Bool
@@ -52,12 +54,24 @@ struct ConsulRequest: Sendable {
         } else {
             wait = Self.defaultWait
         }
-        switch query["passing"] {
-        case nil: onlyPassing = false
-        case ""?, "1"?, "t"?, "T"?, "true"?, "TRUE"?, "True"?: onlyPassing = true
-        case "0"?, "f"?, "F"?, "false"?, "FALSE"?, "False"?: onlyPassing = false
-        default: throw Refusal(400, "Bad request: Invalid value for ?passing")
+        onlyPassing = try Self.flag("passing", in: query)
+        onlyConnect = ["/v1/health/connect/", "/v1/catalog/connect/"].contains { head.path.utf8.starts(with: $0.utf8) }
+    }
+
+    /// Parses a truth value as Go's `strconv.ParseBool` does.
+    static func truth(_ text: String) -> Bool? {
+        switch text {
+        case "1", "t", "T", "true", "TRUE", "True": true
+        case "0", "f", "F", "false", "FALSE", "False": false
+        default: nil
         }
+    }
+
+    /// A parameter that is true if it is given without a value.
+    static func flag(_ name: String, in query: QueryPairs) throws(Refusal) -> Bool {
+        guard let text = query[name] else { return false }
+        guard let value = text.isEmpty ? true : truth(text) else { throw Refusal(400, "Bad request: Invalid value for ?\(name)") }
+        return value
     }
 
     private static func check(cacheControl: String?) throws(Refusal) {
@@ -71,7 +85,8 @@ struct ConsulRequest: Sendable {
     /// A cache key that covers everything the response body depends on.
     func signature(of path: String) -> String {
         var signature = path
-        for (name, value) in query.all where Self.shaping.contains(name) { signature += "\u{0}\(name)=\(value)" }
+        // A path contains no NUL, but a value may, so its length delimits it.
+        for (name, value) in query.all where Self.shaping.contains(name) { signature += "\u{0}\(name)=\(value.utf8.count):\(value)" }
         return signature
     }
 

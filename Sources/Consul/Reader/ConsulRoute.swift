@@ -27,8 +27,8 @@ enum ConsulRoute: Hashable, Sendable {
     /// Each prefix is followed by a name, which may contain slashes.
     private static let named: [(prefix: String, route: @Sendable (String) -> ConsulRoute)] = [
         ("catalog/service/", { .service($0) }), ("catalog/node/", { .node($0) }), ("catalog/node-services/", { .nodeServices($0) }),
-        ("catalog/connect/", { _ in .mesh }), ("health/service/", { .health($0) }), ("health/checks/", { .checks($0) }),
-        ("health/node/", { .nodeChecks($0) }), ("health/state/", { .state($0) }), ("health/connect/", { _ in .mesh }),
+        ("catalog/connect/", { .service($0) }), ("health/service/", { .health($0) }), ("health/checks/", { .checks($0) }),
+        ("health/node/", { .nodeChecks($0) }), ("health/state/", { .state($0) }), ("health/connect/", { .health($0) }),
         ("health/ingress/", { _ in .mesh }), ("kv/", { .key($0) }),
         ("agent/service/", { .agentService($0) }),
         ("agent/health/service/id/", { .serviceHealth(id: $0) }), ("agent/health/service/name/", { .serviceHealthByName($0) }),

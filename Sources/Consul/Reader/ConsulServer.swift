@@ -13,15 +13,16 @@ public final class ConsulServer: Sendable {
     ///   - registry: receives the registrations of local applications.
     ///   - host: the name of this host.
     ///   - datacenter: the datacenter name reported to clients.
+    ///   - dns: the address of the agent's DNS server, which is reported to clients too.
     ///   - authenticator: checks the token of every request.
     ///   - names: the Host headers accepted over loopback; nil accepts any.
     ///   - answerBytes: the memory budget for large responses. The response cache gets half as much again.
     ///   - loop: serves the connections, and must outlive the server.
     package init(
-        _ catalogue: ServiceCatalogue, _ registry: ServiceRegistry, host: String, datacenter: String, authenticator: Authenticator,
+        _ catalogue: ServiceCatalogue, _ registry: ServiceRegistry, host: String, datacenter: String, dns: Address? = nil, authenticator: Authenticator,
         names: ServerNames?, answerBytes: Int, loop: EventLoop, logger: Logger
     ) {
-        let reader = ConsulReader(catalogue: catalogue, host: host, datacenter: datacenter, given: registry.given)
+        let reader = ConsulReader(catalogue: catalogue, host: host, datacenter: datacenter, given: registry.given, dns: dns)
         server = WebServer(
             handler: ConsulHandler(
                 reader: reader, registry: registry, loop: loop, authenticator: authenticator,

@@ -396,7 +396,8 @@ extension RuntimeConfiguration {
             membership: membership, broadcast: broadcast, sync: sync, limits: limits, seed: seed ?? system.next())
         let compressed: MemberFeatures = [.compression, .packedDigits, .sessionDictionaries]
         let features: MemberFeatures = [.pauses, compressed, .healthReports, sync.copyBytes > 0 ? .snapshots : []]
-        configuration.attributes = attributes.with(opened.life, former: opened.former).with(features: features)
+        configuration.attributes = attributes.with(opened.life, former: opened.former)
+            .with(features: store.builtIn.isEmpty ? features : features.union(.builtInTables))
         return configuration
     }
 }

@@ -21,7 +21,7 @@ package struct BuiltInTable: Sendable {
         .details
     ]
 
-    /// What was registered beyond the columns of the service tables.
+    /// What was registered beyond the columns of the service tables (`RecordDetails`).
     package static let details = BuiltInTable(
         name: "consul_details",
         sql: """

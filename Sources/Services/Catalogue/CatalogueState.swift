@@ -8,14 +8,24 @@ struct CatalogueState {
     /// A row's non-key values, encoded with `ValueCodec`.
     typealias Cells = [UInt8]
 
+    struct ServiceRow {
+        var cells: Cells
+        var updatedAt: Int64
+        var details: RecordDetails?
+        var indexes: RecordIndexes
+    }
+
     struct Check {
         var serviceID: String
         var cells: Cells
+        var updatedAt: Int64 = 0
+        var details: RecordDetails?
+        var indexes = RecordIndexes()
     }
 
     /// Everything recorded under one host name.
     struct Host {
-        var services: [String: Cells] = [:]
+        var services: [String: ServiceRow] = [:]
         var checks: [String: Check] = [:]
         /// Sorted check IDs by service ID. Host-level checks are under the empty ID.
         var checksOfServices: [String: [String]] = [:]
@@ -24,6 +34,9 @@ struct CatalogueState {
         var record: NodeRecord?
         /// The index of the last change to the host or one of its services.
         var index: UInt64 = 0
+        /// The indexes of the host itself, and of its `serfHealth` check.
+        var indexes: RecordIndexes?
+        var presenceIndexes: RecordIndexes?
 
         var isEmpty: Bool { services.isEmpty && checks.isEmpty && member == nil && record == nil }
         var isNode: Bool { member != nil || record != nil }
@@ -32,6 +45,7 @@ struct CatalogueState {
     struct NodeRecord: Hashable {
         var address: String
         var meta: [MetaEntry]
+        var details: RecordDetails?
     }
 
     struct Place: Hashable, Comparable {
@@ -55,6 +69,8 @@ struct CatalogueState {
     }
 
     private(set) var hosts: [String: Host] = [:]
+    /// All rows of `consul_details`, including those that belong to no record.
+    var details: [RecordDetails.Key: RecordDetails] = [:]
     /// Keyed by lower-case name.
     private(set) var services: [String: Service] = [:]
     /// Maps lower-case host names to their actual spelling.
@@ -92,16 +108,22 @@ struct CatalogueState {
     // MARK: Rows
 
     /// - Parameter cells: nil when the row is gone.
-    mutating func setService(_ place: Place, _ cells: Cells?) {
-        let old = hosts[place.node]?.services[place.id]
-        guard old != cells else { return }
+    mutating func setService(_ place: Place, _ cells: Cells?, updatedAt: Int64 = 0) {
+        let row = hosts[place.node]?.services[place.id]
+        let (old, attached) = (row?.cells, cells == nil ? nil : attachedDetails(of: .service, at: place, [.integer(updatedAt)]))
+        guard old != cells || row?.details != attached else {
+            hosts[place.node]?.services[place.id]?.updatedAt = updatedAt
+            return
+        }
         index += 1
         servicesIndex = index
         changed.insert(.services)
         changed.insert(.node(place.node))
         let oldName = old.map(Self.serviceKey)
         let newName = cells.map(Self.serviceKey)
-        hosts[place.node, default: Host()].services[place.id] = cells
+        hosts[place.node, default: Host()].services[place.id] = cells.map { [index] in
+            ServiceRow(cells: $0, updatedAt: updatedAt, details: attached, indexes: RecordIndexes(changing: row?.indexes, at: index))
+        }
         hosts[place.node]?.index = index
         setOwnAddress(of: place, old.flatMap(Self.ownAddress), cells.flatMap(Self.ownAddress))
         if let oldName, oldName != newName { remove(place, from: oldName) }
@@ -115,8 +137,16 @@ struct CatalogueState {
     /// - Parameter check: nil when the row is gone.
     mutating func setCheck(_ place: Place, _ check: Check?) {
         let old = hosts[place.node]?.checks[place.id]
-        guard old?.cells != check?.cells || old?.serviceID != check?.serviceID else { return }
+        var check = check
+        if let new = check {
+            check?.details = attachedDetails(of: .check, at: place, [.integer(new.updatedAt), .string(Self.cell(1, of: new.cells).name)])
+        }
+        guard old?.cells != check?.cells || old?.serviceID != check?.serviceID || old?.details != check?.details else {
+            if let check { hosts[place.node]?.checks[place.id]?.updatedAt = check.updatedAt }
+            return
+        }
         index += 1
+        check?.indexes = RecordIndexes(changing: old?.indexes, at: index)
         checksIndex = index
         changed.insert(.checks)
         hosts[place.node, default: Host()].checks[place.id] = check
@@ -145,7 +175,12 @@ struct CatalogueState {
     /// Replaces all known rows of `consul_nodes`.
     mutating func setRecords(_ records: [String: NodeRecord]) {
         for (name, host) in hosts where host.record != nil && records[name] == nil { setNode(name) { $0.record = nil } }
-        for (name, record) in records { setNode(name) { $0.record = record } }
+        for (name, record) in records { setRecord(name, record) }
+    }
+
+    mutating func setRecord(_ name: String, _ record: NodeRecord) {
+        let attached = attachedDetails(of: .node, at: Place(node: name, id: ""), [.string(record.address)])
+        setNode(name) { $0.record = NodeRecord(address: record.address, meta: record.meta, details: attached) }
     }
 
     private mutating func setNode(_ name: String, _ change: (inout Host) -> Void) {
@@ -156,6 +191,12 @@ struct CatalogueState {
         // Round-trip times change constantly and should not wake blocking queries.
         let isChange = old?.record != new.record || Self.isChange(old?.member, new.member)
         if isChange {
+            if old?.record != new.record || old?.member?.isSameNode(as: new.member) != true && old?.member != new.member {
+                hosts[name]?.indexes = RecordIndexes(changing: old?.indexes, at: index)
+            }
+            if Self.isChange(old?.member, new.member) {
+                hosts[name]?.presenceIndexes = RecordIndexes(changing: old?.presenceIndexes, at: index)
+            }
             hostAddresses = nil
             nodesIndex = index
             hosts[name]?.index = index
@@ -195,15 +236,16 @@ struct CatalogueState {
 
     // MARK: Index updates
 
-    private static func serviceKey(_ cells: Cells) -> String {
+    private static func cell(_ position: Int, of cells: Cells) -> Value {
         var reader = ByteReader(cells)
-        return ((try? ValueCodec.read(from: &reader)) ?? .null).name.lowercased()
+        for _ in 0..<position { _ = try? ValueCodec.read(from: &reader) }
+        return (try? ValueCodec.read(from: &reader)) ?? .null
     }
 
+    private static func serviceKey(_ cells: Cells) -> String { cell(0, of: cells).name.lowercased() }
+
     private static func ownAddress(_ cells: Cells) -> Address? {
-        var reader = ByteReader(cells)
-        for _ in 0..<4 { _ = try? ValueCodec.read(from: &reader) }
-        guard case .ip(let address) = ServiceAddress(((try? ValueCodec.read(from: &reader)) ?? .null).name) else { return nil }
+        guard case .ip(let address) = ServiceAddress(cell(4, of: cells).name) else { return nil }
         return address
     }
 
@@ -247,8 +289,8 @@ struct CatalogueState {
     private mutating func touchHealth(of id: String, on name: String, isChange: Bool = true) {
         guard let host = hosts[name] else { return }
         if id.isEmpty {
-            for service in Set(host.services.values.map(Self.serviceKey)) { touchHealth(service, on: name, isChange: isChange) }
-        } else if let cells = host.services[id] {
+            for service in Set(host.services.values.map { Self.serviceKey($0.cells) }) { touchHealth(service, on: name, isChange: isChange) }
+        } else if let cells = host.services[id]?.cells {
             touchHealth(Self.serviceKey(cells), on: name, isChange: isChange)
         }
     }
@@ -305,7 +347,7 @@ struct CatalogueState {
     func summary(of service: Service) -> (name: String, tags: [String])? {
         var (name, tags, known) = (nil as String?, [] as [String], Set<String>())
         for place in service.places {
-            guard let cells = hosts[place.node]?.services[place.id] else { continue }
+            guard let cells = hosts[place.node]?.services[place.id]?.cells else { continue }
             var reader = ByteReader(cells)
             let title = (try? ValueCodec.read(from: &reader)) ?? .null
             name = name ?? title.name
@@ -319,7 +361,7 @@ struct CatalogueState {
         if services[name]?.instancesIndex == index { services[name]?.tags = tags }
     }
 
-    private static func tags(_ column: Value) -> [String] {
+    static func tags(_ column: Value) -> [String] {
         // Most instances have no tags.
         let json = column.bytes
         return json.count <= 2 ? [] : ((try? JSONValue(json: json))?.array ?? []).compactMap(\.string)
@@ -339,13 +381,14 @@ struct CatalogueState {
     }
 
     func instance(_ place: Place) -> ServiceInstance? {
-        guard let cells = hosts[place.node]?.services[place.id] else { return nil }
-        var reader = ByteReader(cells)
+        guard let row = hosts[place.node]?.services[place.id] else { return nil }
+        var reader = ByteReader(row.cells)
         func next() -> Value { (try? ValueCodec.read(from: &reader)) ?? .null }
         let (name, tags, meta, port, address) = (next(), next(), next(), next(), next())
         return ServiceInstance(
             node: place.node, id: place.id, name: name.name, tags: Self.tags(tags), meta: MetaEntry.list(json: meta.bytes),
-            port: port.number, address: address.name)
+            port: port.number, address: address.name
+        ).with(row.details, row.indexes)
     }
 
     /// Resolves a host name case-insensitively.
@@ -356,7 +399,8 @@ struct CatalogueState {
         let address = host?.record?.address ?? ""
         return ServiceNode(
             name: name, address: address.isEmpty ? host?.member?.address.host ?? "" : address, meta: host?.record?.meta ?? [],
-            member: host?.member)
+            member: host?.member
+        ).with(host?.record?.details, host?.indexes)
     }
 
     /// The checks that determine an instance's health: its own and its host's.
@@ -382,7 +426,8 @@ struct CatalogueState {
         let (service, title, status, output) = (next(), next(), next(), next())
         return HealthCheck(
             node: name, id: id, serviceID: check.serviceID, serviceName: service, serviceTags: tags, name: title, status: status,
-            output: output)
+            output: output
+        ).with(check.details, check.indexes)
     }
 
     /// The host's SWIM state, presented as Consul's `serfHealth` check. Nil for a host that is not a cluster member.
@@ -398,34 +443,7 @@ struct CatalogueState {
             }
         return HealthCheck(
             node: name, id: "serfHealth", name: "Serf Health Status", status: host?.member?.isPresent == true ? "passing" : "critical",
-            output: output)
+            output: output
+        ).with(nil, host?.presenceIndexes)
     }
-}
-
-extension Array where Element: Comparable {
-    /// Inserts an element in sorted position unless it is already present.
-    fileprivate mutating func insertInOrder(_ element: Element) {
-        if let last, last < element { return append(element) }
-        var (low, high) = (0, count)
-        while low < high {
-            let middle = (low + high) / 2
-            if self[middle] < element { low = middle + 1 } else { high = middle }
-        }
-        if low == count || self[low] != element { insert(element, at: low) }
-    }
-}
-
-extension Value {
-    /// The value as text.
-    var name: String {
-        switch self {
-        case .text(let bytes), .blob(let bytes): String(decoding: bytes, as: UTF8.self)
-        case .integer(let number): "\(number)"
-        case .real(let number): "\(number)"
-        case .null: ""
-        }
-    }
-
-    var bytes: [UInt8] { if case .text(let bytes) = self { bytes } else { [] } }
-    var number: Int64 { if case .integer(let number) = self { number } else { 0 } }
 }

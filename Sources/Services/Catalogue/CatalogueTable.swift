@@ -15,8 +15,8 @@ enum CatalogueTable: String, CaseIterable, Hashable, Sendable {
         switch self {
         case .members: "SELECT host, actor, address, region, state, rtt_class FROM __patina_members WHERE host IS NOT NULL"
         case .nodes: "SELECT node, address, meta FROM consul_nodes"
-        case .checks: "SELECT node, id, service_id, service_name, name, status, output FROM consul_checks"
-        case .services: "SELECT node, id, name, tags, meta, port, address FROM consul_services"
+        case .checks: "SELECT node, id, service_id, service_name, name, status, output, updated_at FROM consul_checks"
+        case .services: "SELECT node, id, name, tags, meta, port, address, updated_at FROM consul_services"
         }
     }
 
@@ -26,9 +26,9 @@ enum CatalogueTable: String, CaseIterable, Hashable, Sendable {
     func put(_ row: [Value], into state: inout CatalogueState) {
         let place = Self.place(row)
         if self == .services {
-            state.setService(place, Self.cells(row[2...]))
+            state.setService(place, Self.cells(row[2..<7]), updatedAt: row[7].number)
         } else {
-            state.setCheck(place, .init(serviceID: row[2].name, cells: Self.cells(row[3...])))
+            state.setCheck(place, .init(serviceID: row[2].name, cells: Self.cells(row[3..<7]), updatedAt: row[7].number))
         }
     }
 

@@ -182,6 +182,8 @@ public final class ServiceCatalogue: Sendable {
         for waiter in woken { waiter.wake() }
     }
 
+    var detailKeys: [RecordDetails.Key] { Array(snapshot.details.keys) }
+
     /// The keys of all known services or checks.
     func places(of table: CatalogueTable) -> [CatalogueState.Place] {
         snapshot.hosts.flatMap { name, host in

@@ -13,6 +13,10 @@ public struct ServiceInstance: Hashable, Sendable {
     public var port: Int64
     /// Empty if the host's address applies.
     public var address: String
+    package var details: RecordDetails?
+    package var indexes = RecordIndexes()
+
+    package var weights: ServiceWeights { details?.fields.weights ?? ServiceWeights() }
 
     public init(
         node: String, id: String, name: String, tags: [String] = [], meta: [MetaEntry] = [], port: Int64 = 0, address: String = ""
@@ -38,6 +42,8 @@ public struct HealthCheck: Hashable, Sendable {
     public var name: String
     public var status: String
     public var output: String
+    package var details: RecordDetails?
+    package var indexes = RecordIndexes()
 
     public init(
         node: String, id: String, serviceID: String = "", serviceName: String = "", serviceTags: [String] = [], name: String = "",
@@ -102,6 +108,17 @@ public struct ServiceNode: Hashable, Sendable {
     public var address: String
     public var meta: [MetaEntry]
     public var member: MemberFacts?
+    package var details: RecordDetails?
+    package var indexes = RecordIndexes()
+
+    /// A UUID: the registered ID, or else the member's actor ID, or else a hash of the name. Clients such as Traefik tell hosts apart by it.
+    package var id: String {
+        if let id = details?.fields["ID"]?.string ?? member?.actor.description { return id }
+        var hasher = Fingerprint.Hasher(seed: 0x6E6F_6465)
+        hasher.combine(name)
+        let hash = hasher.finish()
+        return ActorID(high: hash.high, low: hash.low).description
+    }
 
     /// What the node knows of the member that advertises the name.
     public struct MemberFacts: Hashable, Sendable {
@@ -124,6 +141,9 @@ public struct ServiceNode: Hashable, Sendable {
             self.hasLeft = hasLeft
             self.distance = distance
         }
+
+        /// Whether the two differ at most in their health and distance.
+        func isSameNode(as other: MemberFacts?) -> Bool { actor == other?.actor && address == other?.address && region == other?.region }
     }
 
     public init(name: String, address: String = "", meta: [MetaEntry] = [], member: MemberFacts? = nil) {
@@ -133,6 +153,24 @@ public struct ServiceNode: Hashable, Sendable {
         self.member = member
     }
 }
+
+/// A host, service or check of the catalog.
+protocol CatalogueRecord {
+    var details: RecordDetails? { get set }
+    var indexes: RecordIndexes { get set }
+}
+
+extension CatalogueRecord {
+    func with(_ details: RecordDetails?, _ indexes: RecordIndexes?) -> Self {
+        var record = self
+        (record.details, record.indexes) = (details, indexes ?? RecordIndexes())
+        return record
+    }
+}
+
+extension ServiceInstance: CatalogueRecord {}
+extension HealthCheck: CatalogueRecord {}
+extension ServiceNode: CatalogueRecord {}
 
 /// The parsed address of a service instance: an IP address or a host name.
 public enum ServiceAddress: Hashable, Sendable {

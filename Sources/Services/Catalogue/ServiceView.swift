@@ -12,6 +12,9 @@ public final class ServiceView: Sendable {
         /// The instance's own address, or else that of its host.
         public let address: ServiceAddress
 
+        /// Its share of the traffic in its present health, as SRV records give it.
+        package var weight: Int64 { health == .warning ? service.weights.warning : service.weights.passing }
+
         init(_ service: ServiceInstance, on node: ServiceNode, _ checks: [HealthCheck]) {
             self.service = service
             self.node = node

@@ -22,7 +22,8 @@ public struct CatalogueFeed: Sendable {
 
     /// - Parameter mirrors: further tables to keep in step. The catalog counts as loaded only when they are loaded too.
     package init(_ backend: any NodeAccess, into catalogue: ServiceCatalogue, mirrors: [any TableMirror] = [], logger: Logger) {
-        self.mirrors = mirrors
+        // The details come first, so that an instance does not appear without its weights.
+        self.mirrors = [DetailsMirror(catalogue: catalogue)] + mirrors
         self.backend = backend
         self.catalogue = catalogue
         self.logger = logger

@@ -52,7 +52,9 @@ final class TableInbox: Sendable {
     func take() -> [(table: String, update: TableUpdate)] {
         update.withLock { waiting in
             defer { waiting = [] }
-            return waiting
+            // Details are written before their service, but coalescing may have moved the service's key ahead of them.
+            let details = BuiltInTable.details.name
+            return waiting.count < 2 ? waiting : waiting.filter { $0.table == details } + waiting.filter { $0.table != details }
         }
     }
 }

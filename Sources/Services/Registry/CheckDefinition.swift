@@ -142,6 +142,11 @@ public struct CheckDefinition: Hashable, Sendable {
             throw RegistryError(
                 "Scripts are disabled on this agent from remote calls; to enable, configure 'enable_script_checks' to true", .failed)
         }
+        let kinds = ["HTTP", "TCP", "H2PING", "GRPC", "Args", "TTL", source["AliasNode"]?.isUnset == false ? "AliasNode" : "AliasService"]
+            .filter { source[$0]?.isUnset == false }
+        guard kinds.count <= 1 else {
+            throw RegistryError("Invalid check '\(id)': it has \(kinds.joined(separator: " and ")); register one check for each")
+        }
         do throws(HTTPClientError) {
             switch probe {
             case .http(let url, let method, let fields, let body):
@@ -167,6 +172,22 @@ public struct CheckDefinition: Hashable, Sendable {
 extension CheckDefinition {
     /// The value that was registered for a key, if any.
     public func given(_ key: String) -> JSONValue? { source[key] }
+
+    /// What other hosts learn about the check. As in Consul, its target is not among that, because it may contain credentials.
+    package var details: DetailFields {
+        let type =
+            switch probe {
+            case .http: "http"
+            case .tcp: "tcp"
+            case .ping: "h2ping"
+            case .grpc: "grpc"
+            case .alias: "alias"
+            case .script: "script"
+            case .heartbeat: "ttl"
+            }
+        let given = ["Notes", "Interval", "Timeout"].map { JSONValue.Member($0, source[$0] ?? .null) }
+        return DetailFields(.object([.init("Type", .string(type))] + given), of: .check)
+    }
 
     /// The service is deregistered once the check has been critical for this long; nil for never.
     var deregisterAfter: Duration? {

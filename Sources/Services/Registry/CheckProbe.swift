@@ -64,7 +64,9 @@ struct CheckProbe: Sendable {
             let title = "gRPC \(text)\(service.isEmpty ? "" : "/\(service)")"
             return await inTime(check, title) { () throws(HTTPClientError) in
                 let place = try CheckTarget(text)
-                let request = CheckHealthProtocol.request(service, host: place.authority, timeout: check.timeout)
+                // Like Consul's gRPC client, this uses the TLS server name as the authority too.
+                let name = check.tls?.serverName ?? ""
+                let request = CheckHealthProtocol.request(service, host: name.isEmpty ? place.authority : name, timeout: check.timeout)
                 let answer = try await client.ask(request, of: try await place.endpoints(check.tls), timeout: check.timeout)
                 let result = CheckHealthProtocol.result(answer)
                 return CheckResult(result.status, "\(title): \(result.output)")

@@ -4,13 +4,14 @@ import PatinaJSON
 ///
 /// Keys are matched as in Consul: case-insensitively and ignoring underscores. If a key is repeated, the last value wins.
 struct DefinitionKeys: Sendable {
-    enum Use: Hashable, Sendable {
+    enum Use: Sendable {
         /// The key takes effect.
         case supported
-        /// The key has no effect, but is stored and returned unchanged.
-        case kept
-        /// The key is rejected, because silently ignoring it would mislead. The value explains why and what to use instead.
-        case refused(String)
+        /// The key asks for nothing: it is part of a response that the client sends back, or a credential.
+        case ignored
+        /// The key is rejected, because silently ignoring it would mislead. The reason explains what to use instead. `unless` accepts the
+        /// values that ask for nothing.
+        case refused(String, unless: @Sendable (JSONValue) -> Bool)
     }
 
     indirect enum Content: Sendable {
@@ -38,10 +39,11 @@ struct DefinitionKeys: Sendable {
             Key(name: name, content: content, use: .supported, alias: alias)
         }
 
-        static func kept(_ name: String, _ content: Content = .text) -> Key { Key(name: name, content: content, use: .kept, alias: nil) }
+        static func ignored(_ name: String) -> Key { Key(name: name, content: .anything, use: .ignored, alias: nil) }
 
-        static func refused(_ name: String, _ reason: String) -> Key {
-            Key(name: name, content: .anything, use: .refused(reason), alias: nil)
+        /// Client libraries send empty values for unset fields, so those are accepted by default.
+        static func refused(_ name: String, _ reason: String, unless: @escaping @Sendable (JSONValue) -> Bool = { $0.isUnset }) -> Key {
+            Key(name: name, content: .anything, use: .refused(reason, unless: unless), alias: nil)
         }
     }
 
@@ -81,9 +83,8 @@ struct DefinitionKeys: Sendable {
             }
             do throws(RegistryError) {
                 let value = try Self.read(member.value, key.content, key.name, isStored)
-                if case .refused(let reason) = key.use {
-                    // Client libraries send empty values for unset fields.
-                    if Self.isEmpty(value) { continue }
+                if case .refused(let reason, let isHarmless) = key.use {
+                    if isHarmless(value) { continue }
                     throw RegistryError("\(key.name) is not supported: \(reason)")
                 }
                 result.removeAll { $0.key == key.name }
@@ -93,15 +94,6 @@ struct DefinitionKeys: Sendable {
             }
         }
         return .object(result)
-    }
-
-    private static func isEmpty(_ value: JSONValue) -> Bool {
-        switch value {
-        case .null, .boolean(false), .integer(0), .string(""): true
-        case .array(let elements): elements.isEmpty
-        case .object(let members): members.isEmpty
-        case .boolean, .integer, .unsigned, .real, .string: false
-        }
     }
 
     private static func read(_ value: JSONValue, _ content: Content, _ name: String, _ isStored: Bool) throws(RegistryError) -> JSONValue {
@@ -129,7 +121,8 @@ struct DefinitionKeys: Sendable {
             return value
         case (.time, .integer(let nanoseconds)):
             // A small number such as 10 is not meant as nanoseconds, and the default is closer to the intent.
-            return .string(nanoseconds < 1_000_000 ? "" : "\(nanoseconds)ns")
+            let (seconds, rest) = nanoseconds.quotientAndRemainder(dividingBy: 1_000_000_000)
+            return .string(nanoseconds < 1_000_000 ? "" : rest == 0 ? "\(seconds)s" : "\(nanoseconds)ns")
         case (.time, _): throw refuse("a duration with a unit, such as \"10s\" or \"1m30s\"")
         case (.list(let content), .array(let elements)):
             var result: [JSONValue] = []
@@ -147,43 +140,4 @@ struct DefinitionKeys: Sendable {
         case (.object, _): throw refuse("an object")
         }
     }
-}
-
-// MARK: - The tables
-
-extension DefinitionKeys {
-    /// The service keys that Consul 1.12 documents, plus those of its responses, which clients send back.
-    static let service = DefinitionKeys([
-        .supported("ID"), .supported("Name"), .supported("Service"), .supported("Tags", .list(.text)), .supported("Meta", .entries(.text)),
-        .supported("Port", .number), .supported("Address"), .supported("Check", .anything), .supported("Checks", .list(.anything)),
-        .kept("Weights", .object(DefinitionKeys([.kept("Passing", .number), .kept("Warning", .number)]))),
-        .kept("TaggedAddresses", .entries(.object(DefinitionKeys([.kept("Address"), .kept("Port", .number)])))),
-        .kept("EnableTagOverride", .flag), .kept("SocketPath"), .kept("Proxy", .anything), .kept("Connect", .anything),
-        .kept("Token"), .kept("Namespace"), .kept("Partition"), .kept("Datacenter"), .kept("CreateIndex", .number),
-        .kept("ModifyIndex", .number),
-        .refused("Kind", "proxies and gateways require a service mesh, which Patina does not provide"),
-        .refused("ProxyDestination", "proxies require a service mesh, which Patina does not provide"),
-    ])
-
-    /// The check keys that Consul 1.12 documents. Keys of later releases are known by name only.
-    static let check = DefinitionKeys([
-        .supported("ID"), .supported("CheckID"), .supported("ServiceID"), .supported("Name"), .supported("Status"),
-        .supported("HTTP"), .supported("Method"), .supported("Header", .entries(.list(.text))), .supported("Body"),
-        .supported("DisableRedirects", .flag),
-        .supported("TCP"), .supported("GRPC"), .supported("GRPCUseTLS", .flag), .supported("H2PING"), .supported("H2PingUseTLS", .flag),
-        .supported("AliasService"), .supported("AliasNode"),
-        .supported("Args", .list(.text), alias: "ScriptArgs"), .supported("TTL", .time),
-        .supported("TLSSkipVerify", .flag), .supported("TLSServerName"),
-        .supported("Interval", .time), .supported("Timeout", .time), .supported("OutputMaxSize", .number),
-        .supported("FailuresBeforeCritical", .number), .supported("FailuresBeforeWarning", .number),
-        .supported("SuccessBeforePassing", .number),
-        .supported("DeregisterCriticalServiceAfter", .time),
-        .kept("Notes"), .kept("Token"), .kept("Namespace"), .kept("Partition"),
-        // This only selects the shell of a Docker check.
-        .kept("Shell"),
-        .refused("DockerContainerID", "Patina does not run commands in containers; use Args to run `docker exec`"),
-        .refused("Script", "it was removed in Consul 1.0; use \"Args\": [\"/bin/sh\", \"-c\", \"…\"]"),
-        .refused("OSService", "Consul supports it only for Windows services; use Args to run `systemctl is-active`"),
-        .refused("UDP", "most UDP servers do not reply, so a probe proves nothing; use Args to run a client of the service"),
-    ])
 }

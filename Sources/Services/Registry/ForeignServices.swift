@@ -6,73 +6,131 @@ import PatinaStore
 extension ServiceRegistry {
     /// Writes a host, a service and checks, given in the format of Consul's `/v1/catalog/register`.
     public func registerForeign(_ document: JSONValue) async throws(RegistryError) {
-        func text(_ value: JSONValue?, _ key: String) -> String { value?.member(like: key)?.string ?? "" }
-        let node = text(document, "Node")
-        guard !node.isEmpty else { throw RegistryError("Must provide node", .failed) }
-        var changes: [ServiceRowChange] = []
-        if document.member(like: "SkipNodeUpdate") != .boolean(true) {
-            let address = text(document, "Address")
-            guard !address.isEmpty else { throw RegistryError("Must provide address if SkipNodeUpdate is not set", .failed) }
-            changes.append(rows.put(node, address: address, meta: document.member(like: "NodeMeta") ?? .null))
+        let document = try DefinitionKeys.externalHost.read(document)
+        let node = try Self.node(in: document)
+        await enter(Self.lock(of: node))
+        defer { leave(Self.lock(of: node)) }
+        var changes = try await hostChange(document, node).map { [$0] } ?? []
+        var service: ServiceDefinition?
+        if let given = document["Service"] {
+            let definition = try Self.externalService(given)
+            changes.append(rows.put(definition, on: node).with(try await details(of: definition, on: node)))
+            service = definition
         }
-        let service = document.member(like: "Service")
-        if let service, !service.isNull {
-            guard !text(service, "Service").isEmpty else { throw RegistryError("Must provide service name with ID", .failed) }
-            // Consul's Go library sends 0 for unset weights, and weights are not stored for external services.
-            changes.append(rows.put(try ServiceDefinition(service.without("Weights")), on: node))
-        }
-        var checks = document.member(like: "Checks")?.array ?? []
-        if let check = document.member(like: "Check"), !check.isNull { checks.append(check) }
-        for check in checks {
-            let status = text(check, "Status")
-            guard let health = status.isEmpty ? .critical : ServiceHealth(rawValue: status), health != .maintenance else {
-                throw RegistryError("Invalid check status: '\(status)'", .failed)
-            }
-            let (name, id) = (text(check, "Name"), text(check, "CheckID"))
-            let serviceID = text(check, "ServiceID")
-            let isOfService = !serviceID.isEmpty && service.map { [text($0, "ID"), text($0, "Service")].contains(serviceID) } ?? false
-            changes.append(
-                rows.put(
-                    id.isEmpty ? name : id, on: node, service: (serviceID, isOfService ? text(service, "Service") : nil), name,
-                    CheckResult(health, text(check, "Output"))))
+        for check in (document["Checks"]?.array ?? []) + [document["Check"]].compactMap(\.self) where !check.isUnset {
+            changes.append(try await checkChange(check, on: node, beside: service))
         }
         try await write(changes)
     }
 
     /// Deletes a check, a service with its checks, or a host with everything, as `/v1/catalog/deregister` does.
     public func deregisterForeign(_ document: JSONValue) async throws(RegistryError) {
-        let node = document.member(like: "Node")?.string ?? ""
-        guard !node.isEmpty else { throw RegistryError("Must provide node", .failed) }
-        let wanted: [(table: CatalogueTable, column: String, value: String)]
-        if let service = document.member(like: "ServiceID")?.string, !service.isEmpty {
-            wanted = [(.services, "id", service), (.checks, "service_id", service)]
-        } else if let check = document.member(like: "CheckID")?.string, !check.isEmpty {
-            wanted = [(.checks, "id", check)]
-        } else {
-            wanted = [(.services, "node", node), (.checks, "node", node), (.nodes, "node", node)]
+        let document = try DefinitionKeys.externalRemoval.read(document)
+        let node = try Self.node(in: document)
+        await enter(Self.lock(of: node))
+        defer { leave(Self.lock(of: node)) }
+        var wanted: [(table: CatalogueTable, column: String, value: String)] = []
+        if let service = document["ServiceID"]?.string, !service.isEmpty {
+            wanted += [(.services, "id", service), (.checks, "service_id", service)]
         }
-        var shown: [(table: CatalogueTable, place: CatalogueState.Place)] = []
-        var statements: [Statement] = []
+        if let check = document["CheckID"]?.string, !check.isEmpty { wanted.append((.checks, "id", check)) }
+        if wanted.isEmpty { wanted = [(.services, "node", node), (.checks, "node", node), (.nodes, "node", node)] }
+        var changes: [ServiceRowChange] = []
         for (table, column, value) in wanted {
-            let condition = "FROM \(table.rawValue) WHERE node = ? AND \(column) = ?"
-            let parameters = Statement.Parameters.positional([.text(node), .text(value)])
-            statements.append(Statement("DELETE \(condition)", parameters))
-            let ids = table == .nodes ? [""] : try await names(Statement("SELECT id \(condition)", parameters))
-            shown += ids.map { (table, .init(node: node, id: $0)) }
+            let (rows, id) = ("FROM \(table.rawValue) WHERE node = ?1", table == .nodes ? "''" : "id")
+            for row in try await select("SELECT \(id) \(rows) AND \(column) = ?2", [.text(node), .text(value)]) {
+                let deletion = Statement("DELETE \(rows) AND \(id) = ?2", .positional([.text(node), row[0]]))
+                changes.append(.init(statement: deletion, table: table, place: .init(node: node, id: row[0].name), details: DetailFields()))
+            }
         }
-        try await write(statements)
-        await feed?.refresh(shown)
+        try await write(changes)
     }
 
-    private func names(_ query: Statement) async throws(RegistryError) -> [String] {
-        do throws(StoreError) {
-            let batches = try await backend.sql(for: .anonymous).query(query, timeout: .seconds(30))
-            var names: [String] = []
-            while let batch = try await batches.next() { names += batch.map { $0[0].name } }
-            return names
-        } catch {
-            throw RegistryError("\(error)", .failed)
+    private static func node(in document: JSONValue) throws(RegistryError) -> String {
+        guard let node = document["Node"]?.string, !node.isEmpty else { throw RegistryError("Must provide node", .failed) }
+        return node
+    }
+
+    /// The changes to one external host are serialized like those to one local service.
+    private static func lock(of node: String) -> String { "\u{0}\(node)" }
+
+    private func isMember(_ node: String) async throws(RegistryError) -> Bool {
+        try await !select("SELECT 1 FROM __patina_members WHERE host = ? LIMIT 1", [.text(node)]).isEmpty
+    }
+
+    /// Returns nil if the host stays as it is. As in Consul, `SkipNodeUpdate` applies only to a host that exists.
+    private func hostChange(_ document: JSONValue, _ node: String) async throws(RegistryError) -> ServiceRowChange? {
+        let address = document["Address"]?.string ?? ""
+        if document["SkipNodeUpdate"] == .boolean(true) {
+            let isKnown = try await !select("SELECT 1 FROM consul_nodes WHERE node = ?", [.text(node)]).isEmpty
+            if isKnown { return nil }
+            if try await isMember(node) { return nil }
+        } else if address.isEmpty {
+            throw RegistryError("Must provide address if SkipNodeUpdate is not set", .failed)
         }
+        let details = DetailFields(document, of: .node)
+        if let id = details["ID"]?.string { try await validate(id: id, of: node) }
+        return rows.put(node, address: address, meta: document["NodeMeta"] ?? .null).with(details)
+    }
+
+    /// Two hosts with one ID would share their health in clients such as Traefik.
+    private func validate(id: String, of node: String) async throws(RegistryError) {
+        guard id.utf8.count == 36, ActorID(id) != nil else {
+            throw RegistryError("Bad node ID: it must be a UUID, such as 40e4a748-2192-161a-0510-9bf59fe950b5", .failed)
+        }
+        let sql = """
+            SELECT n.node, n.address, d.details FROM consul_nodes AS n CROSS JOIN consul_details AS d
+            WHERE d.node = n.node AND d.kind = 'node' AND d.id = '' AND n.node <> ? AND instr(d.details, ?)
+            """
+        for row in try await select(sql, [.text(node), .text(id)]) {
+            let details = RecordDetails(row[2], of: .node)
+            guard details.fields["ID"] == .string(id), details.belongs(to: .string(row[1].name)) else { continue }
+            throw RegistryError("the node \(row[0].name) has the ID \(id) already: deregister it first, or use another ID", .failed)
+        }
+    }
+
+    private static func externalService(_ given: JSONValue) throws(RegistryError) -> ServiceDefinition {
+        guard given.member(like: "Service")?.isUnset == false else { throw RegistryError("Must provide service name with ID", .failed) }
+        // Consul's Go library sends 0 for unset weights.
+        let service = try ServiceDefinition(given.member(like: "Weights")?.isUnset == true ? given.without("Weights") : given)
+        guard service.checks.isEmpty else {
+            throw RegistryError("no agent runs the checks of an external service: report their status in Checks, next to Service")
+        }
+        return service
+    }
+
+    /// A client that only overrides the tags of an agent's service does not take its weights away.
+    private func details(of service: ServiceDefinition, on node: String) async throws(RegistryError) -> DetailFields {
+        guard service.details.members.allSatisfy({ $0.key == "EnableTagOverride" }),
+            let stored = try await storedDetails(on: node, ids: [service.id])[.init(node: node, kind: .service, id: service.id)],
+            stored.fields["EnableTagOverride"] != nil, try await isMember(node)
+        else { return service.details }
+        return stored.fields
+    }
+
+    private func checkChange(
+        _ check: JSONValue, on node: String, beside service: ServiceDefinition?
+    ) async throws(RegistryError) -> ServiceRowChange {
+        func text(_ key: String) -> String { check[key]?.string ?? "" }
+        let (status, name, serviceID) = (text("Status"), text("Name"), text("ServiceID"))
+        let id = text("CheckID").isEmpty ? name : text("CheckID")
+        guard !id.isEmpty else { throw RegistryError("Must provide a CheckID or a Name for each check", .failed) }
+        guard let health = status.isEmpty ? .critical : ServiceHealth(rawValue: status), health != .maintenance else {
+            throw RegistryError("Invalid check status: '\(status)'", .failed)
+        }
+        guard text("Node").isEmpty || text("Node").lowercased() == node.lowercased() else {
+            throw RegistryError("check node \"\(text("Node"))\" does not match node \"\(node)\"", .failed)
+        }
+        var serviceName = serviceID.isEmpty ? "" : service?.id == serviceID ? service?.name : nil
+        if serviceName == nil {
+            let sql = "SELECT name FROM consul_services WHERE node = ? AND id = ?"
+            serviceName = try await select(sql, [.text(node), .text(serviceID)]).first?[0].name
+        }
+        guard let serviceName else {
+            throw RegistryError("Missing service registration: node \"\(node)\" has no service with the ID \"\(serviceID)\"", .failed)
+        }
+        return rows.put(id, on: node, service: (serviceID, serviceName), name, CheckResult(health, text("Output")))
+            .with(DetailFields(check, of: .check))
     }
 }
 

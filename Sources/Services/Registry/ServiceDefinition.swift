@@ -10,6 +10,7 @@ public struct ServiceDefinition: Hashable, Sendable {
     public var port: Int64
     public var address: String
     public var checks: [CheckDefinition]
+    package let details: DetailFields
     /// The definition as it was registered, without its checks.
     private let source: JSONValue
 
@@ -51,24 +52,23 @@ public struct ServiceDefinition: Hashable, Sendable {
             address = ""
         }
         meta = try Self.meta(value["Meta"] ?? .null)
-        if let weight = value["Weights"]?["Passing"]?.integer, weight < 1 {
-            throw RegistryError("Invalid Weights: Passing must be greater than 0")
-        }
+        if let weights = value["Weights"], weights != .members(), !isStored { try Self.validate(weights: weights) }
+        details = DetailFields(value, of: .service)
         var list = value["Checks"]?.array ?? []
-        if let single = value["Check"], !Self.isEmptyValue(single) { list.insert(single, at: 0) }
+        // Client libraries whose structs always include a check send an empty one.
+        if let single = value["Check"], !single.isUnset { list.insert(single, at: 0) }
         checks = []
         for (number, check) in list.enumerated() where !check.isNull {
             checks.append(try CheckDefinition(check, of: (id, name), number: list.count == 1 ? nil : number + 1, isStored: isStored))
         }
     }
 
-    /// Client libraries whose structs always include a check send an empty one.
-    private static func isEmptyValue(_ value: JSONValue) -> Bool {
-        switch value {
-        case .null, .boolean(false), .integer(0), .string(""), .string("0s"): true
-        case .array(let elements): elements.isEmpty
-        case .object(let members): members.allSatisfy { isEmptyValue($0.value) }
-        case .boolean, .integer, .unsigned, .real, .string: false
+    private static func validate(weights: JSONValue) throws(RegistryError) {
+        let (passing, warning) = (weights["Passing"]?.integer ?? 0, weights["Warning"]?.integer ?? 0)
+        guard passing > 0 else { throw RegistryError("Invalid Weights: Passing must be greater than 0") }
+        guard warning >= 0 else { throw RegistryError("Invalid Weights: Warning must be greater or equal than 0") }
+        guard max(passing, warning) <= ServiceWeights.limit else {
+            throw RegistryError("Invalid Weights: DNS Weight must be between 0 and \(ServiceWeights.limit)")
         }
     }
 

@@ -15,7 +15,7 @@ public struct ServiceFile: Hashable, Sendable {
     public init(_ bytes: [UInt8]) throws(RegistryError) {
         let text: String
         do throws(SavedText.DecodingError) { text = try SavedText.decode(bytes) } catch { throw RegistryError(error.description) }
-        let document = try Self.document(text)
+        let document = Self.unwrapped(try Self.document(text))
         guard case .object(let members) = document else {
             throw RegistryError("a service must be an object, such as { \"name\": \"web\", \"port\": 80 }")
         }
@@ -34,6 +34,41 @@ public struct ServiceFile: Hashable, Sendable {
             }
         }
         giveToServices()
+        checks = checks.map(Self.namedByID)
+    }
+
+    /// In Consul's files, a list of one object stands for that object at every depth. Lists of services and checks stay lists.
+    private static func unwrapped(_ value: JSONValue) -> JSONValue {
+        switch value {
+        case .array(let elements): return .array(elements.map(unwrapped))
+        case .object(let members):
+            return .object(
+                members.map { member in
+                    guard case .array(let list) = member.value, list.count == 1, case .object = list[0],
+                        !wrappers.contains(member.key.lowercased())
+                    else { return .init(member.key, unwrapped(member.value)) }
+                    return .init(member.key, unwrapped(list[0]))
+                })
+        case .null, .boolean, .integer, .unsigned, .real, .string: return value
+        }
+    }
+
+    /// Unlike the HTTP API, a file needs only the ID of a standalone check.
+    private static func namedByID(_ check: JSONValue) -> JSONValue {
+        guard case .object(let members) = check, check.member(like: "Name")?.isUnset != false,
+            let id = check.member(like: "CheckID") ?? check.member(like: "ID")
+        else { return check }
+        return .object(members + [.init("Name", id)])
+    }
+
+    /// Unlike the HTTP API, a file gives an omitted weight the value 1.
+    private static func withDefaultWeights(_ service: JSONValue) -> JSONValue {
+        guard case .object(var members) = service, let place = members.lastIndex(where: { $0.key.lowercased() == "weights" }),
+            case .object(let given) = members[place].value
+        else { return service }
+        let omitted = ["Passing", "Warning"].filter { members[place].value.member(like: $0)?.isNull != false }
+        members[place].value = .object(given + omitted.map { .init($0, .integer(1)) })
+        return .object(members)
     }
 
     /// Moves checks that name a service of this file into that service. A standalone check would be removed whenever the service is
@@ -84,6 +119,7 @@ public struct ServiceFile: Hashable, Sendable {
 
     /// Several `check { … }` blocks are equivalent to `checks`.
     private static func service(_ value: JSONValue) -> JSONValue {
+        let value = withDefaultWeights(value)
         guard case .object(var members) = value, let single = members.firstIndex(where: { $0.key.lowercased() == "check" }),
             let checks = members[single].value.array
         else { return value }

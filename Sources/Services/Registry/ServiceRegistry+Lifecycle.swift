@@ -24,6 +24,7 @@ extension ServiceRegistry {
                 await self?.reap(at: rounds.now())
                 await self?.checkHostNames()
                 await self?.reconcileRows()
+                await self?.reconcileDetails(knowsMembers: self?.backend.hasCaughtUp() ?? false)
             }
         }
     }
@@ -75,6 +76,7 @@ extension ServiceRegistry {
         }
         await keepName()
         await reconcileRows()
+        await reconcileDetails(knowsMembers: false)
         for id in checks.keys { if let status = checks[id]?.result.status { checks[id]?.note(status, at: .now) } }
         await forget(foreignCommands)
     }

@@ -45,6 +45,7 @@ extension ServiceRegistry {
                 if !isTaken {
                     try await write(deletions(under: name, "source = 'patina'"))
                     if journal.hasCopies { try await write(deletions(under: name, "source IS NULL")) }
+                    try await removeOrphanedDetails(on: name)
                     logger.notice(
                         "removed the services registered under this host's previous name", metadata: ["former": name, "new": rows.host])
                 }

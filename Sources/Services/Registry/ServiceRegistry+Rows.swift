@@ -11,6 +11,8 @@ extension ServiceRegistry {
         var check: String?
         /// The row has no registration on this host.
         var isLeftOver = false
+        /// The row's tags, if the service lets other clients change them.
+        var tags: [String]?
     }
 
     /// Whether rows without a local registration can safely be deleted.
@@ -42,8 +44,10 @@ extension ServiceRegistry {
             for row in batch {
                 let id = row[1].name
                 missing.remove(id)
-                if let service = services[id] {
-                    if hasNamesakes != true, !rows.put(service).matches(row) { found.append(Difference(service: id)) }
+                if var service = services[id] {
+                    let tags = service.details["EnableTagOverride"] == nil ? nil : CatalogueState.tags(row[3])
+                    service.tags = tags ?? service.tags
+                    if hasNamesakes != true, !rows.put(service).matches(row) { found.append(Difference(service: id, tags: tags)) }
                 } else if removesStrayRows {
                     found.append(Difference(service: id, isLeftOver: true))
                 }
@@ -107,7 +111,8 @@ extension ServiceRegistry {
                 guard let check = checks[id], check.definition.serviceID == difference.service else { continue }
                 changes.append(change(for: check))
                 results[id] = check.result
-            } else if let service = services[difference.service] {
+            } else if var service = services[difference.service] {
+                service.tags = difference.tags ?? service.tags
                 changes.append(rows.put(service))
             }
         }

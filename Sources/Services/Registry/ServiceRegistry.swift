@@ -21,6 +21,8 @@ public actor ServiceRegistry {
         static let previousNames = 64
         /// Statements per transaction during reconciliation.
         static let statements = 500
+        /// How long the registry relies on what it knows about the releases of other members.
+        static let memberCacheAge: Duration = .seconds(1)
     }
 
     /// The schedule of the background round that deregisters critical services and reconciles the tables.
@@ -61,6 +63,8 @@ public actor ServiceRegistry {
     /// The previous run's host name, until its maintenance mode has been carried over.
     var nameInMaintenance: String?
     var firstCheck: Instant?
+    /// The last result of `hasOlderMembers`.
+    var olderMembers: (exist: Bool, at: Instant)?
     /// False if a stored registration could not be read. A row without a registration may then still be valid.
     var knowsAll = true
     /// The registered services, without their checks.
@@ -75,7 +79,7 @@ public actor ServiceRegistry {
     /// Loads the stored registrations. All operations wait for it.
     private var opening: Task<Void, Never>?
     /// The locked services and their waiters. Each waiter is a request or a check's task, which bounds their number.
-    private var busy: [String: [CheckedContinuation<Void, Never>]] = [:]
+    private(set) var busy: [String: [CheckedContinuation<Void, Never>]] = [:]
 
     /// - Parameters:
     ///   - host: the name of this host in the tables.
@@ -265,7 +269,9 @@ public actor ServiceRegistry {
     private func rows(of change: Change) -> [ServiceRowChange] {
         var changed: [ServiceRowChange] = []
         if let service = change.service {
-            changed.append(rows.put(service))
+            // A service that has never had details needs no lookup of them.
+            let hasDetails = !service.details.isEmpty || services[service.id]?.details.isEmpty == false
+            changed.append(rows.put(service).with(hasDetails ? service.details : nil))
             // The rows of its remaining checks contain the service name too.
             if let old = services[service.id], old.name != service.name {
                 let others = (checkIDs[service.id] ?? []).subtracting(change.checks.map(\.id)).sorted()
@@ -276,7 +282,7 @@ public actor ServiceRegistry {
         }
         for check in change.checks {
             let name = (change.service ?? services[check.serviceID])?.name ?? ""
-            changed.append(rows.put(check, of: name, checks[check.id]?.result ?? CheckResult(check.status, "")))
+            changed.append(rows.register(check, of: name, checks[check.id]?.result ?? CheckResult(check.status, "")))
         }
         return changed
     }
@@ -331,13 +337,6 @@ public actor ServiceRegistry {
     }
 
     // MARK: Tables
-
-    /// - Parameter isShown: wait until the local catalog has the rows, so that clients read their own writes.
-    func write(_ changes: [ServiceRowChange], isShown: Bool = true) async throws(RegistryError) {
-        guard !changes.isEmpty else { return }
-        try await write(changes.map(\.statement))
-        if isShown { await feed?.refresh(changes.map { ($0.table, $0.place) }) }
-    }
 
     func write(_ statements: [Statement]) async throws(RegistryError) {
         do throws(StoreError) {

@@ -7,13 +7,25 @@ struct ServiceRowChange: Sendable {
     var table: CatalogueTable
     /// The row's primary key.
     var place: CatalogueState.Place
+    /// The details that the row should have; nil leaves them as they are.
+    var details: DetailFields?
+    /// The row's mark after the write (`RecordDetails`).
+    var mark = JSONValue.null
+
+    var detailsKey: RecordDetails.Key {
+        RecordDetails.Key(node: place.node, kind: table == .services ? .service : table == .checks ? .check : .node, id: place.id)
+    }
+
+    func with(_ details: DetailFields?, mark: JSONValue? = nil) -> ServiceRowChange {
+        ServiceRowChange(statement: statement, table: table, place: place, details: details, mark: mark ?? self.mark)
+    }
 
     /// Whether a row already has these values, ignoring the timestamp.
     ///
-    /// - Parameter row: as returned by the table's query, whose columns are in the order of the statement's parameters.
+    /// - Parameter row: as returned by the query of a keyed table, whose columns are in the order of the statement's parameters.
     func matches(_ row: [Value]) -> Bool {
         guard case .positional(let values) = statement.parameters else { return false }
-        return values.count >= row.count && zip(values, row).allSatisfy { $0.name == $1.name }
+        return values.count >= row.count && zip(values, row.dropLast()).allSatisfy { $0.name == $1.name }
     }
 }
 
@@ -27,6 +39,7 @@ struct ServiceRows: Sendable {
 
     /// - Parameter node: nil for this host.
     func put(_ service: ServiceDefinition, on node: String? = nil) -> ServiceRowChange {
+        let now = wallClock()
         let tags = JSONValue.array(service.tags.map { .string($0) }).json()
         let meta = JSONValue.object(service.meta.map { .init($0.key, .string($0.value)) }).json()
         let statement = Statement(
@@ -40,9 +53,10 @@ struct ServiceRows: Sendable {
             """,
             .positional([
                 .text(node ?? host), .text(service.id), .text(service.name), .text(tags), .text(meta), .integer(service.port),
-                .text(service.address), .integer(wallClock()),
+                .text(service.address), .integer(now),
             ]))
         return ServiceRowChange(statement: statement, table: .services, place: .init(node: node ?? host, id: service.id))
+            .with(service.details.isEmpty ? nil : service.details, mark: .integer(now))
     }
 
     /// - Parameter service: the name of the check's service; empty for a check of the host.
@@ -50,16 +64,22 @@ struct ServiceRows: Sendable {
         put(check.id, service: (check.serviceID, service), check.name, result)
     }
 
+    /// Like `put`, for a check whose definition may have changed.
+    func register(_ check: CheckDefinition, of service: String, _ result: CheckResult) -> ServiceRowChange {
+        put(check, of: service, result).with(check.details, mark: .string(check.name))
+    }
+
     /// - Parameters:
     ///   - node: nil for this host.
-    ///   - service: the service's ID, which is empty for a host-level check, and its name, which is looked up in the table if nil.
+    ///   - service: the service's ID, which is empty for a host-level check, and its name.
     func put(
-        _ id: String, on node: String? = nil, service: (id: String, name: String?), _ name: String, _ result: CheckResult
+        _ id: String, on node: String? = nil, service: (id: String, name: String), _ name: String, _ result: CheckResult
     ) -> ServiceRowChange {
+        let now = wallClock()
         let statement = Statement(
             """
             INSERT INTO consul_checks (node, id, service_id, service_name, name, status, output, updated_at, source)
-            VALUES (?1, ?2, ?3, coalesce(?4, (SELECT name FROM consul_services WHERE node = ?1 AND id = ?3), ''), ?5, ?6, ?7, ?8, 'patina')
+            VALUES (?, ?, ?, ?, ?, ?, ?, ?, 'patina')
             ON CONFLICT (node, id) DO UPDATE SET service_id = excluded.service_id, service_name = excluded.service_name,
                 name = excluded.name, status = excluded.status, output = excluded.output, updated_at = excluded.updated_at,
                 source = excluded.source
@@ -67,10 +87,10 @@ struct ServiceRows: Sendable {
                 OR status IS NOT excluded.status OR output IS NOT excluded.output OR source IS NOT excluded.source
             """,
             .positional([
-                .text(node ?? host), .text(id), .text(service.id), service.name.map { .text($0) } ?? .null, .text(name),
-                .text(result.status.rawValue), .text(result.output), .integer(wallClock()),
+                .text(node ?? host), .text(id), .text(service.id), .text(service.name), .text(name),
+                .text(result.status.rawValue), .text(result.output), .integer(now),
             ]))
-        return ServiceRowChange(statement: statement, table: .checks, place: .init(node: node ?? host, id: id))
+        return ServiceRowChange(statement: statement, table: .checks, place: .init(node: node ?? host, id: id), mark: .integer(now))
     }
 
     /// Upserts an external host, which runs no agent.
@@ -81,7 +101,7 @@ struct ServiceRows: Sendable {
             ON CONFLICT (node) DO UPDATE SET address = excluded.address, meta = excluded.meta
             WHERE address IS NOT excluded.address OR meta IS NOT excluded.meta
             """, .positional([.text(node), .text(address), .text(meta.isNull ? Array("{}".utf8) : meta.json())]))
-        return ServiceRowChange(statement: statement, table: .nodes, place: .init(node: node, id: ""))
+        return ServiceRowChange(statement: statement, table: .nodes, place: .init(node: node, id: ""), mark: .string(address))
     }
 
     func deletion(ofService id: String) -> ServiceRowChange { deletion(.services, id) }
@@ -90,6 +110,7 @@ struct ServiceRows: Sendable {
     private func deletion(_ table: CatalogueTable, _ id: String) -> ServiceRowChange {
         let sql = "DELETE FROM \(table.rawValue) WHERE node = ? AND id = ? AND source = 'patina'"
         return ServiceRowChange(
-            statement: Statement(sql, .positional([.text(host), .text(id)])), table: table, place: .init(node: host, id: id))
+            statement: Statement(sql, .positional([.text(host), .text(id)])), table: table, place: .init(node: host, id: id),
+            details: DetailFields())
     }
 }

@@ -1,5 +1,10 @@
 import PatinaCore
 
+extension MemberFeatures {
+    /// The member creates built-in tables on demand. Other members defer the transactions that write to any but the original ones.
+    package static let builtInTables = MemberFeatures(rawValue: 1 << 14)
+}
+
 /// The replicated tables that need no schema file. A store creates one when a local transaction, a remote version or a snapshot first needs
 /// it, so a cluster that does not use a feature never has its table.
 package struct BuiltInTables: Sendable {
@@ -26,6 +31,8 @@ package struct BuiltInTables: Sendable {
         }
         spellings = entries.map { Array($0.name.utf8) }
     }
+
+    package var isEmpty: Bool { entries.isEmpty }
 
     func entry(named name: String) -> Entry? {
         let name = folded(name)

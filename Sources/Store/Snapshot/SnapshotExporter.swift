@@ -93,7 +93,7 @@ package final class SnapshotExporter {
         try clocks.checkSnapshotPreconditions()
         let connection = clocks.connection
         var facts = SnapshotEstimate(shape: clocks.catalog.snapshotShape, freeSpace: SpoolBytes.freeSpace(beside: location))
-        if !builtIn.entries.isEmpty { facts.otherShapes = [clocks.catalog.snapshotShape(besides: builtIn)] }
+        if !builtIn.isEmpty { facts.otherShapes = [clocks.catalog.snapshotShape(besides: builtIn)] }
         let pages = try connection.integer("PRAGMA page_count") - connection.integer("PRAGMA freelist_count")
         facts.databaseBytes = UInt64(clamping: pages * (try connection.integer("PRAGMA page_size")))
         // The versions are collected by id, so that overlapping requests count each only once.

@@ -1,0 +1,172 @@
+import PatinaAccess
+import PatinaCore
+import PatinaJSON
+import PatinaStore
+
+/// Writes `consul_details`, always in transactions of its own, because older nodes defer every transaction that touches this table.
+extension ServiceRegistry {
+    struct DetailsWrite {
+        var key: RecordDetails.Key
+        var statement: Statement
+        /// See `DetailsUpdate.isUrgent`.
+        var isUrgent: Bool
+    }
+
+    /// Writes rows with their details, and waits until the local catalog has them if `isShown`.
+    func write(_ changes: [ServiceRowChange], isShown: Bool = true) async throws(RegistryError) {
+        guard !changes.isEmpty else { return }
+        let details = try await detailsWrites(for: changes)
+        // One transaction is enough for all details that can go first.
+        let goFirst = details.contains(where: \.isUrgent)
+        let first = details.filter { goFirst && ($0.isUrgent || $0.key.kind == .check) }
+        try await write(details: first)
+        try await write(changes.map(\.statement))
+        do throws(RegistryError) {
+            try await write(details: details.filter { !goFirst || !($0.isUrgent || $0.key.kind == .check) })
+        } catch {
+            // The main rows are committed, so the registration stands.
+            if !isEnding { logger.warning("failed to write the details of a service or check", metadata: ["reason": "\(error)"]) }
+        }
+        guard isShown else { return }
+        await feed?.refresh(details.map(\.key.values), of: BuiltInTable.details.name)
+        await feed?.refresh(changes.map { ($0.table, $0.place) })
+    }
+
+    private func write(details: [DetailsWrite]) async throws(RegistryError) {
+        guard !details.isEmpty else { return }
+        do throws(StoreError) { _ = try await writingAccess.transact(details.map(\.statement), timeout: .seconds(30)) } catch {
+            throw RegistryError("\(error)", .failed)
+        }
+    }
+
+    /// The statements that bring the details in line with changes to one host's rows.
+    ///
+    /// - Parameter isPending: the changes themselves are about to be written.
+    private func detailsWrites(for changes: [ServiceRowChange], isPending: Bool = true) async throws(RegistryError) -> [DetailsWrite] {
+        let changes = changes.filter { $0.details != nil }
+        guard let node = changes.first?.place.node else { return [] }
+        let stored = try await storedDetails(on: node, ids: changes.map(\.place.id))
+        var writes: [DetailsWrite] = []
+        for change in changes {
+            let (key, fields) = (change.detailsKey, change.details ?? DetailFields())
+            // Only the checks of this agent are written again later.
+            if fields.isOnlyDescriptive, case .string = change.mark, stored[key] == nil, await hasOlderMembers() { continue }
+            var (next, present): (JSONValue?, JSONValue?) = (change.mark, nil)
+            if !fields.isEmpty, let row = try await markedRow(of: change) {
+                present = row.mark
+                if row.isCurrent || !isPending { next = nil }
+            }
+            let update = DetailsUpdate(key, fields, next: next, present: present)
+            guard let statement = update.statement(replacing: stored[key]) else { continue }
+            writes.append(DetailsWrite(key: key, statement: statement, isUrgent: update.isUrgent))
+        }
+        return writes
+    }
+
+    /// The mark of the row that a change replaces, and whether the change leaves it as it is. Nil if the mark does not depend on the row.
+    private func markedRow(of change: ServiceRowChange) async throws(RegistryError) -> (mark: JSONValue, isCurrent: Bool)? {
+        let node = Value.text(change.place.node)
+        if change.table == .nodes {
+            return try await select("SELECT address FROM consul_nodes WHERE node = ?", [node]).first.map { (.string($0[0].name), false) }
+        }
+        guard case .integer = change.mark else { return nil }
+        let sql = "SELECT *, (SELECT source FROM \(change.table.rawValue) WHERE node = ?1 AND id = ?2) FROM (\(change.table.query))"
+        guard let row = try await select(sql + " WHERE node = ?1 AND id = ?2", [node, .text(change.place.id)]).first else { return nil }
+        return (.integer(row[7].number), row[8] == .text("patina") && change.matches(row.dropLast()))
+    }
+
+    /// - Parameter ids: nil for all.
+    func storedDetails(on node: String, ids: [String]? = nil) async throws(RegistryError) -> [RecordDetails.Key: RecordDetails] {
+        var sql = "SELECT node, kind, id, details FROM consul_details WHERE node = ?"
+        var values = [Value.text(node)]
+        if let ids, ids.count <= Limits.statements {
+            sql += " AND kind IN ('node', 'service', 'check') AND id IN (\(ids.map { _ in "?" }.joined(separator: ", ")))"
+            values += ids.map { .text($0) }
+        }
+        var found: [RecordDetails.Key: RecordDetails] = [:]
+        for row in try await select(sql, values) {
+            if let key = RecordDetails.Key(row) { found[key] = RecordDetails(row[3], of: key.kind) }
+        }
+        return found
+    }
+
+    /// Runs a query. A table that does not exist has no rows.
+    func select(_ sql: String, _ values: [Value]) async throws(RegistryError) -> [[Value]] {
+        do throws(StoreError) {
+            let batches = try await backend.sql(for: .anonymous).query(Statement(sql, .positional(values)), timeout: .seconds(30))
+            var rows: [[Value]] = []
+            while let batch = try await batches.next() { rows += batch }
+            return rows
+        } catch {
+            guard ServiceTables.isMissing(error) else { throw RegistryError("\(error)", .failed) }
+            return []
+        }
+    }
+
+    /// Whether a live member would defer writes to `consul_details` and report that as a problem. The type and timing of a check are not
+    /// worth that, and are written once all members are upgraded.
+    package func hasOlderMembers() async -> Bool {
+        if let known = olderMembers, .now - known.at < Limits.memberCacheAge { return known.exist }
+        let exist = await backend.memberReports().contains { report in
+            let (member, features) = (report.member, report.member.attributes.features)
+            return (member.state == .alive || member.state == .suspect) && !features.isEmpty && !features.contains(.builtInTables)
+        }
+        olderMembers = (exist, .now)
+        return exist
+    }
+
+    // MARK: Reconciliation
+
+    /// Brings this host's details in line with its registrations, as `reconcileRows` does for the main rows.
+    ///
+    /// - Parameter knowsMembers: false right after startup, when older members may not be known yet.
+    func reconcileDetails(knowsMembers: Bool) async {
+        guard !isEnding, hasNamesakes != true else { return }
+        do throws(RegistryError) {
+            let stored = try await storedDetails(on: rows.host)
+            guard !stored.isEmpty || !services.isEmpty || !checks.isEmpty else { return }
+            var marks: [String: JSONValue] = [:]
+            for row in try await select("SELECT id, updated_at FROM consul_services WHERE node = ?", [.text(rows.host)]) {
+                marks[row[0].name] = .integer(row[1].number)
+            }
+            func differs(_ kind: RecordDetails.Kind, _ id: String, _ fields: DetailFields, _ mark: JSONValue?) -> Bool {
+                let key = RecordDetails.Key(node: rows.host, kind: kind, id: id)
+                return DetailsUpdate(key, fields, next: nil, present: mark).statement(replacing: stored[key]) != nil
+            }
+            var wrong: [(service: String, check: String?)] = []
+            for (id, service) in services where differs(.service, id, service.details, marks[id]) { wrong.append((id, nil)) }
+            for check in checks.values.map(\.definition) where knowsMembers || !check.details.isOnlyDescriptive {
+                if differs(.check, check.id, check.details, .string(check.name)) { wrong.append((check.serviceID, check.id)) }
+            }
+            for part in wrong.parts(of: Limits.statements) { try await rewriteDetails(part) }
+            // A registration in progress has its details before its row.
+            if knowsMembers, busy.isEmpty, !stored.isEmpty { try await removeOrphanedDetails(on: rows.host) }
+        } catch {
+            if !isEnding { logger.warning("failed to reconcile the details of the registered services", metadata: ["reason": "\(error)"]) }
+        }
+    }
+
+    /// Writes from the current registrations, which may have changed since the details were read.
+    private func rewriteDetails(_ wrong: ArraySlice<(service: String, check: String?)>) async throws(RegistryError) {
+        let touched = Set(wrong.map(\.service)).sorted()
+        for service in touched { await enter(service) }
+        defer { for service in touched { leave(service) } }
+        let changes = wrong.compactMap { service, check -> ServiceRowChange? in
+            guard let check else { return services[service].map { rows.put($0).with($0.details) } }
+            return checks[check].map { rows.register($0.definition, of: "", $0.result) }
+        }
+        try await write(details: try await detailsWrites(for: changes, isPending: false))
+    }
+
+    /// Deletes the details of a host's services and checks that no longer exist.
+    func removeOrphanedDetails(on node: String) async throws(RegistryError) {
+        let orphans = """
+            FROM consul_details AS d WHERE node = ? AND CASE kind
+                WHEN 'service' THEN NOT EXISTS (SELECT 1 FROM consul_services WHERE node = d.node AND id = d.id)
+                WHEN 'check' THEN NOT EXISTS (SELECT 1 FROM consul_checks WHERE node = d.node AND id = d.id) END
+            """
+        // A write would create the table.
+        guard try await !select("SELECT 1 \(orphans) LIMIT 1", [.text(node)]).isEmpty else { return }
+        try await write([Statement("DELETE \(orphans)", .positional([.text(node)]))])
+    }
+}

@@ -114,7 +114,8 @@ public struct Agent: Sendable {
         let templates: AgentTemplates
         let consul: Task<Void, Never>?
         do throws(AgentError) {
-            consul = try configuration.startConsulSync(listeners.addresses, log.logger(label: "patina.consul"), registry: listeners.registry)
+            consul = try configuration.startConsulSync(
+                listeners.addresses, log.logger(label: "patina.consul"), registry: listeners.registry)
             templates = try AgentTemplates.start(
                 configuration, listeners.addresses, listeners.tokens, node.quarantine, log.logger(label: "patina.templates"))
         } catch {

@@ -148,7 +148,8 @@ import Testing
                 #expect(error?.description.contains(words) == true, "\(fields)")
             }
             for (fields, words) in [
-                (#""Check":{"Name":"c","ServiceID":"typo"}"#, "Missing service registration"), (#""Check":{"Status":"passing"}"#, "CheckID"),
+                (#""Check":{"Name":"c","ServiceID":"typo"}"#, "Missing service registration"),
+                (#""Check":{"Status":"passing"}"#, "CheckID"),
                 (#""Check":{"Name":"c","Node":"x"}"#, "does not match"), (#""ID":"7""#, "UUID"), (#""Colour":1"#, "unknown field"),
                 (#""ID":"40e4a748-2192-161a-0510-9bf59fe950b5""#, "has the ID"),
                 (#""Service":{"Service":"a","Check":{"TTL":"1s"}}"#, "external service"),
@@ -160,7 +161,8 @@ import Testing
             #expect(try host.version() == version)
         }
         // What an earlier release has accepted is still restored.
-        let stored = try ServiceDefinition(stored: try Self.json(#"{"Name":"a","Connect":{"SidecarService":{}},"Weights":{"Passing":70000}}"#))
+        let stored = try ServiceDefinition(
+            stored: try Self.json(#"{"Name":"a","Connect":{"SidecarService":{}},"Weights":{"Passing":70000}}"#))
         #expect(stored.details.weights.passing == 65_535)
     }
 

@@ -35,7 +35,8 @@ extension AgentConfiguration {
     }
 
     /// Starts the sync if `consul.sync` is set. It runs until the returned task is cancelled.
-    func startConsulSync(_ addresses: AgentAddresses, _ logger: Logger, registry: ServiceRegistry) throws(AgentError) -> Task<Void, Never>? {
+    func startConsulSync(_ addresses: AgentAddresses, _ logger: Logger, registry: ServiceRegistry) throws(AgentError) -> Task<Void, Never>?
+    {
         guard consul.isCopied else { return nil }
         if consul.address.hasSuffix(":0") {
             // Port 0 is unreachable, but that should not keep the agent from starting.

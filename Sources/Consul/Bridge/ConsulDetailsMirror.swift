@@ -49,7 +49,9 @@ final class ConsulDetailsMirror: Sendable {
                 .init(node: node, kind: .service, id: service.id), service.details,
                 next: rows.written.contains(service.id) ? .integer(now) : nil, present: rows.times[service.id].map { .integer($0) })
         }
-        updates += consul.checks.map { DetailsUpdate(.init(node: node, kind: .check, id: $0.id), $0.details, next: .string($0.name), present: nil) }
+        updates += consul.checks.map {
+            DetailsUpdate(.init(node: node, kind: .check, id: $0.id), $0.details, next: .string($0.name), present: nil)
+        }
         updates += rows.deleted.map { DetailsUpdate($0, DetailFields(), next: nil, present: nil) }
         guard mayHaveRows.withLock({ $0 }) || updates.contains(where: { !$0.fields.isEmpty }) else { return ([], []) }
         let stored = try await stored()

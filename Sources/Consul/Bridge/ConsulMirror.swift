@@ -57,7 +57,9 @@ struct ConsulMirror: Sendable {
     /// Notes which rows belong to another writer, and which are about to be deleted.
     ///
     /// - Parameter listed: the IDs that Consul has; nil if it hides some.
-    private func note(_ rows: [String: [Value]], of kind: RecordDetails.Kind, listed: Set<String>?, in found: inout ConsulDetailsMirror.Rows) {
+    private func note(
+        _ rows: [String: [Value]], of kind: RecordDetails.Kind, listed: Set<String>?, in found: inout ConsulDetailsMirror.Rows
+    ) {
         for (id, row) in rows {
             let key = RecordDetails.Key(node: node, kind: kind, id: id)
             if row[1] != .integer(1) { found.foreign.insert(key) } else if listed?.contains(id) == false { found.deleted.append(key) }

@@ -138,5 +138,7 @@ indirect enum FilterShape: Sendable {
             "ID", "Node", "Address", "Datacenter", "ServiceKind", "ServiceID", "ServiceName", "ServiceTags", "ServiceAddress",
             "ServicePort",
             "ServiceSocketPath", "ServiceEnableTagOverride"
-        ).merging(["TaggedAddresses": .map, "NodeMeta": .map, "ServiceMeta": .map, "ServiceWeights": weights, "ServiceTaggedAddresses": addresses]) { $1 })
+        ).merging([
+            "TaggedAddresses": .map, "NodeMeta": .map, "ServiceMeta": .map, "ServiceWeights": weights, "ServiceTaggedAddresses": addresses,
+        ]) { $1 })
 }

@@ -19,7 +19,8 @@ public final class ConsulServer: Sendable {
     ///   - answerBytes: the memory budget for large responses. The response cache gets half as much again.
     ///   - loop: serves the connections, and must outlive the server.
     package init(
-        _ catalogue: ServiceCatalogue, _ registry: ServiceRegistry, host: String, datacenter: String, dns: Address? = nil, authenticator: Authenticator,
+        _ catalogue: ServiceCatalogue, _ registry: ServiceRegistry, host: String, datacenter: String, dns: Address? = nil,
+        authenticator: Authenticator,
         names: ServerNames?, answerBytes: Int, loop: EventLoop, logger: Logger
     ) {
         let reader = ConsulReader(catalogue: catalogue, host: host, datacenter: datacenter, given: registry.given, dns: dns)

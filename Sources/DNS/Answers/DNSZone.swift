@@ -247,7 +247,9 @@ struct DNSZone {
             guard let target = target(of: instance, on: host.name, in: zone) else { continue }
             answer.answers.append(
                 DNSRecord(
-                    ttl: ttl, content: .service(priority: 1, weight: UInt16(clamping: instance.weight), port: UInt16(clamping: service.port), target: target)))
+                    ttl: ttl,
+                    content: .service(
+                        priority: 1, weight: UInt16(clamping: instance.weight), port: UInt16(clamping: service.port), target: target)))
             var next: [DNSRecord] = []
             switch instance.address {
             case .ip(let address): next.append(DNSRecord(owner: target, ttl: ttl, content: .address(address)))

@@ -289,7 +289,9 @@ struct CatalogueState {
     private mutating func touchHealth(of id: String, on name: String, isChange: Bool = true) {
         guard let host = hosts[name] else { return }
         if id.isEmpty {
-            for service in Set(host.services.values.map { Self.serviceKey($0.cells) }) { touchHealth(service, on: name, isChange: isChange) }
+            for service in Set(host.services.values.map { Self.serviceKey($0.cells) }) {
+                touchHealth(service, on: name, isChange: isChange)
+            }
         } else if let cells = host.services[id]?.cells {
             touchHealth(Self.serviceKey(cells), on: name, isChange: isChange)
         }

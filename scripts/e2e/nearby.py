@@ -94,7 +94,7 @@ def test_failover(workspace):
 
 
 def test_definitions(workspace):
-    """Definitions are created, changed and deleted, and two hosts that create one name without knowing of each other keep the same query."""
+    """Definitions are created, changed and deleted, and two separated hosts that create one name end with the same query."""
     one, two = Finder(workspace, "one").start().find(), Finder(workspace, "two").start().find()
     port = one.consul_port
     check_equal(call(port, "GET", "query"), (200, []), "no queries")

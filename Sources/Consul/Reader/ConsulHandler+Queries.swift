@@ -95,7 +95,7 @@ extension ConsulHandler {
             var random = Random(seed: .random(in: 0...UInt64.max))
             let outcome = QueryExecutor(reader.catalogue, host: reader.host, datacenter: reader.datacenter)
                 .execute(query, near: near, client: client, &random)
-            let documents = ConsulDocuments(datacenter: reader.datacenter, index: 1)
+            let documents = ConsulDocuments(datacenter: reader.datacenter)
             let members: [JSONValue.Member] = [
                 .init("Service", .string(query.service)),
                 .init("Nodes", .array(outcome.instances.prefix(limit > 0 ? limit : .max).map(documents.healthEntry))),

@@ -26,7 +26,7 @@ package struct BuiltInTable: Sendable {
     package static let queries = BuiltInTable(
         name: "consul_queries", sql: "CREATE TABLE consul_queries (name TEXT NOT NULL PRIMARY KEY, definition TEXT);\n")
 
-    /// What was registered beyond the columns of the service tables.
+    /// What was registered beyond the columns of the service tables (`RecordDetails`).
     package static let details = BuiltInTable(
         name: "consul_details",
         sql: """

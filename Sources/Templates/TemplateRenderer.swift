@@ -58,7 +58,8 @@ final class TemplateRenderer {
         var refusal: TemplateError?
         var imported: [String] = []
         let functions = TemplateFunctions(database: database, budget: budget, folders: folders, print: print)
-        var environment = functions.environment(note: { if refusal?.isTemporary != true { refusal = $0 } }, imported: { imported.append($0) })
+        var environment = functions.environment(
+            note: { if refusal?.isTemporary != true { refusal = $0 } }, imported: { imported.append($0) })
         environment.remark = { [unowned self] text, position, module in warn(text, position, in: module) }
         defer { for path in imported { files[path] = FileStamp(path) } }
         do {

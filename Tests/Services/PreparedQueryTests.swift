@@ -119,7 +119,8 @@ import Testing
         "prepared queries: a field that cannot be obeyed is refused by its name",
         arguments: [
             (#""Session": "s""#, "Session"), (#""Token": "t""#, "Token"), (#""Name": """#, "Name"), (#""DNS": {"TTL": "-1s"}"#, "TTL"),
-            (#""Colour": 1"#, "Colour"), (#""Service": {}"#, "Service name"), (#""Service": {"Service": "a", "Tags": "b"}"#, "Service.Tags"),
+            (#""Colour": 1"#, "Colour"), (#""Service": {}"#, "Service name"),
+            (#""Service": {"Service": "a", "Tags": "b"}"#, "Service.Tags"),
             (#""Service": {"Service": "a", "Connect": true}"#, "Connect"), (#""Template": {"Regexp": "a"}"#, "Type"),
             (#""Service": {"Service": "a", "Failover": {"NearestN": -1}}"#, "NearestN"),
             (#""Service": {"Service": "a", "Failover": {"Targets": [{}]}}"#, "Failover.Targets"),

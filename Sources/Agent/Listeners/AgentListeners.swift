@@ -74,7 +74,8 @@ struct AgentListeners: Sendable {
             node: node, configuration: configuration, log: log, loop: loop, identity: identity,
             statusCollector: ClusterStatusCollector(backend: node, certificates: { certificates.inUse }), tokens: tokens,
             registry: registry,
-            catalogue: ServiceCatalogue(now: unixMilliseconds()) { node.servicesChanged() }, certificates: certificates, failedListeners: failed)
+            catalogue: ServiceCatalogue(now: unixMilliseconds()) { node.servicesChanged() }, certificates: certificates,
+            failedListeners: failed)
         node.addHealthCheck {
             certificates.symptoms + (templates.withLock { $0 }?.problems ?? []).map { Symptom(.other, $0) }
                 + (registry.problems.withLock { $0 } + failed.problems + (tokens?.problems ?? [])).map { Symptom(.other, $0) }

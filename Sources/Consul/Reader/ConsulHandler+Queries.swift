@@ -72,7 +72,9 @@ extension ConsulHandler {
         // The index is read first, so that it is never newer than the definitions.
         let index = reader.catalogue.index(of: .queries)
         let queries = reader.catalogue.queries
-        guard case .definition(let id) = route else { return queryResponse(.array(queries.all.map(Self.definition)), request, index: index) }
+        guard case .definition(let id) = route else {
+            return queryResponse(.array(queries.all.map(Self.definition)), request, index: index)
+        }
         guard let entry = queries.entry(id: id) else {
             return Self.text(Self.queryRefusal(PreparedQueryError.notFound), fields: Self.stateFields(index: index))
         }
@@ -85,7 +87,9 @@ extension ConsulHandler {
 
     private func execute(_ name: String, _ request: ConsulRequest, _ exchange: Exchange, client: Address?) throws(Refusal) {
         let limitText = request.query["limit"] ?? ""
-        guard let limit = limitText.isEmpty ? 0 : Int(limitText) else { throw Refusal(400, "Bad limit: \"\(limitText)\" is not an integer") }
+        guard let limit = limitText.isEmpty ? 0 : Int(limitText) else {
+            throw Refusal(400, "Bad limit: \"\(limitText)\" is not an integer")
+        }
         guard ["0", "f", "false"].contains(request.query["connect"]?.lowercased() ?? "0") else {
             throw Refusal(501, "Patina has no service mesh")
         }
@@ -123,7 +127,9 @@ extension ConsulHandler {
     }
 
     private static func definition(_ entry: PreparedQuerySet.Entry) -> JSONValue {
-        let indexes: [JSONValue.Member] = [.init("CreateIndex", .unsigned(entry.createIndex)), .init("ModifyIndex", .unsigned(entry.modifyIndex))]
+        let indexes: [JSONValue.Member] = [
+            .init("CreateIndex", .unsigned(entry.createIndex)), .init("ModifyIndex", .unsigned(entry.modifyIndex)),
+        ]
         return .object(entry.query.members + indexes)
     }
 
@@ -137,7 +143,9 @@ extension ConsulHandler {
     }
 
     private func queryResponse(_ body: JSONValue, _ request: ConsulRequest, index: UInt64) -> Response {
-        Response(status: 200, contentType: "application/json", fields: Self.catalogueFields(request, index: index), body: Self.json(body, request))
+        Response(
+            status: 200, contentType: "application/json", fields: Self.catalogueFields(request, index: index),
+            body: Self.json(body, request))
     }
 
     private static func queryRefusal(_ error: PreparedQueryError) -> Refusal {

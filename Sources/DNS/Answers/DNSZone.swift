@@ -97,7 +97,9 @@ struct DNSZone {
         return answer
     }
 
-    private mutating func find(_ name: DNSName, _ type: DNSType, _ question: Question, _ version: UInt64, _ client: Address?) -> PreparedAnswer? {
+    private mutating func find(_ name: DNSName, _ type: DNSType, _ question: Question, _ version: UInt64, _ client: Address?)
+        -> PreparedAnswer?
+    {
         let labels = name.labels
         let zone: DNSName
         var rest: [String]

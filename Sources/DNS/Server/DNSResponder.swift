@@ -29,7 +29,8 @@ final class DNSResponder {
     }
 
     /// Passes the response to `send`, now or later. Packets that are not queries get none.
-    func answer(_ packet: UnsafeRawBufferPointer, over transport: DNSReply.Transport, from client: Address? = nil, _ send: @escaping Sender) {
+    func answer(_ packet: UnsafeRawBufferPointer, over transport: DNSReply.Transport, from client: Address? = nil, _ send: @escaping Sender)
+    {
         let query: DNSQuery
         do throws(DNSQuery.Fault) {
             query = try DNSQuery(packet)

@@ -92,6 +92,7 @@ extension ScriptRun {
     func incomparable(_ left: ScriptValue, _ right: ScriptValue, _ position: ScriptPosition) -> Unwind {
         let (first, second) = ((left.comparand ?? left).typeName, (right.comparand ?? right).typeName)
         return fail(
-            .mismatchedType, "these values of the types \(first) and \(second) cannot be compared: convert one, or compare in SQL", position)
+            .mismatchedType, "these values of the types \(first) and \(second) cannot be compared: convert one, or compare in SQL", position
+        )
     }
 }

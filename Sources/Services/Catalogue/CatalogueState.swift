@@ -407,7 +407,7 @@ struct CatalogueState {
         let host = hosts[name]
         let address = host?.record?.address ?? ""
         return ServiceNode(
-            name: name, address: address.isEmpty ? host?.member?.address.host ?? "" : address, 
+            name: name, address: address.isEmpty ? host?.member?.address.host ?? "" : address,
             meta: ServiceNode.meta(host?.record?.meta ?? [], region: host?.member?.region), member: host?.member
         ).with(host?.record?.details, host?.indexes)
     }

@@ -94,7 +94,9 @@ package struct PreparedQuery: Hashable, Sendable {
     /// The definition as Consul reports it, without its indexes.
     package var members: [JSONValue.Member] {
         func list(_ texts: [String]) -> JSONValue { texts.isEmpty ? .null : .array(texts.map { .string($0) }) }
-        func map(_ entries: [MetaEntry]) -> JSONValue { entries.isEmpty ? .null : .object(entries.map { .init($0.key, .string($0.value)) }) }
+        func map(_ entries: [MetaEntry]) -> JSONValue {
+            entries.isEmpty ? .null : .object(entries.map { .init($0.key, .string($0.value)) })
+        }
         let template = JSONValue.members(
             ("Type", .string(isTemplate ? Self.templateType : "")), ("Regexp", .string(regexp)),
             ("RemoveEmptyTags", .boolean(removesEmptyTags)))
@@ -136,7 +138,9 @@ private struct QueryFields {
         _ key: String, _ kind: String, or empty: Field, _ convert: (JSONValue) -> Field?
     ) throws(PreparedQueryError) -> Field {
         let value = take(key)
-        guard let field = value.isNull ? empty : convert(value) else { throw PreparedQueryError(.malformed, "\(path)\(key) must be \(kind)") }
+        guard let field = value.isNull ? empty : convert(value) else {
+            throw PreparedQueryError(.malformed, "\(path)\(key) must be \(kind)")
+        }
         return field
     }
 

@@ -17,7 +17,8 @@ struct QueryTemplate: Sendable {
         guard let invalid else { return }
         throw PreparedQueryError(
             .invalid,
-            "failed compiling template: Bad format '\(invalid)' in Service: use ${name.full}, ${name.prefix}, ${name.suffix} or ${match(N)}")
+            "failed compiling template: Bad format '\(invalid)' in Service: use ${name.full}, ${name.prefix}, ${name.suffix} or ${match(N)}"
+        )
     }
 
     /// - Parameter name: starts with the template's name, in any case.

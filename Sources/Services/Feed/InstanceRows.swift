@@ -58,7 +58,8 @@ package struct InstanceRows: ServiceInstanceSource {
         case .hostName(let name):
             func isLetter(_ byte: UInt8) -> Bool { byte &- 0x30 < 10 || (byte | 0x20) &- 0x61 < 26 || byte == UInt8(ascii: "_") }
             let bytes = name.utf8
-            let isValid = bytes.count <= 254 && bytes.prefix(1).allSatisfy(isLetter) && bytes.allSatisfy { isLetter($0) || ".-".utf8.contains($0) }
+            let isValid =
+                bytes.count <= 254 && bytes.prefix(1).allSatisfy(isLetter) && bytes.allSatisfy { isLetter($0) || ".-".utf8.contains($0) }
             return isValid ? name : nil
         case .unknown: return nil
         }

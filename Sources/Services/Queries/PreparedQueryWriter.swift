@@ -59,7 +59,8 @@ package struct PreparedQueryWriter: Sendable {
         }
         // For a new name, the primary key decides between concurrent requests at this host.
         let conflict = old.contains(key) ? " ON CONFLICT (name) DO UPDATE SET definition = excluded.definition" : ""
-        let put = Statement("INSERT INTO consul_queries (name, definition) VALUES (?, ?)\(conflict)", .positional([.text(key), .text(json)]))
+        let put = Statement(
+            "INSERT INTO consul_queries (name, definition) VALUES (?, ?)\(conflict)", .positional([.text(key), .text(json)]))
         do throws(StoreError) {
             try await registry.writeQueries(old.filter { $0 != key }.map(Self.deletion) + [put], keys: old + [key])
         } catch {

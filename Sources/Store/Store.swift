@@ -131,7 +131,7 @@ public final class Store: TransactionOwner {
             keySource = try KeySource(connection, context, actor: actor, generation: generation, wall: options.wallClock())
             isEmpty = identity.isEmpty
             let catalog = try opener.openCatalog(isEmpty: isEmpty)
-            options.giveRetentions(to: catalog)
+            options.configure(catalog)
             try ExactValues.watch(catalog.tables, connection, isFresh: true)
             let pages: PageWatch? = if case .file = location, !options.simulated { PageWatch(reservation?.readWitness()) } else { nil }
             files = try FileGuard(connection, lock: lock, fileLock: fileLock, pages: pages)

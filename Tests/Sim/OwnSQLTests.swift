@@ -48,6 +48,19 @@ import Testing
         #expect(try FileAccess.read(ScenarioLibrary.root + "../docs/guides/application-design.md").contains("mistakes/\(name).toml"))
     }
 
+    @Test("own SQL: the latest write wins only if its writer has the setting, whose tables must exist")
+    func latestWriteWins() throws {
+        let path = "\(ScenarioLibrary.root)mistakes/later-write-lost-repaired.toml"
+        let text = try FileAccess.read(path)
+        let without = try Scenario.parse(text + "[[node.where]]\nselect = \"node:1\"\ndb.latest_write_wins = []\n", file: path)
+        let failed = Simulation(scenario: without, seed: 1).run().checks.filter { !$0.valid }
+        #expect(failed.map(\.name) == ["at-rest empty (the features are off)"])
+        for (wrong, message) in [("[\"flag\"]", "the schema has no table \"flag\""), ("[1]", "must be a list of tables")] {
+            let error = #expect(throws: ScenarioError.self) { try Scenario.parse(text.replacing("[\"flags\"]", with: wrong), file: path) }
+            #expect(error?.description.contains(message) == true)
+        }
+    }
+
     @Test(
         "own SQL: each kind of rule objects, and says where, when and to which rows",
         arguments: [

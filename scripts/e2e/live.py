@@ -315,7 +315,8 @@ def test_many_faults(workspace):
 
 def test_own_sql(workspace: Workspace) -> None:
     """Transactions and rules in SQL come to the same verdicts on agents as simulated, from the same files."""
-    for name, holds in (("read-then-write", False), ("clocks-as-versions", False), ("unique-names-repaired", True)):
+    for name, holds in (("read-then-write", False), ("clocks-as-versions", False), ("unique-names-repaired", True),
+                        ("later-write-lost-repaired", True)):
         scenario = f"scenarios/mistakes/{name}.toml"
         rule, tally, *_ = json.loads(live(workspace, scenario, "--json", *WIDE, expect=None).stdout)["checks"]
         simulated = run([workspace.patina, "sim", "run", scenario, "--json"], cwd=workspace.root, timeout=60, expect=0 if holds else 1)
@@ -323,7 +324,8 @@ def test_own_sql(workspace: Workspace) -> None:
         check_equal((tally["name"], tally["valid"]), ("own SQL runs", True), f"{name}: {tally['detail']}")
         if holds:
             # A busy machine may not have come to rest.
-            check(rule["valid"] is not False and "violated a constraint" in tally["detail"], f"{name}: {rule}, {tally}")
+            check(rule["valid"] is not False, f"{name}: {rule}")
+            check("violated a constraint" in tally["detail"] or name != "unique-names-repaired", f"{name}: {tally}")
         else:
             check(rule["valid"] is False and "invariant is violated" in rule["detail"], f"{name}: {rule}")
 

@@ -86,6 +86,13 @@ public enum Settings {
             if let tables = try reader.strings(key) { new.database.store.localKeys = tables }
         },
         Setting(
+            "db.latest_write_wins", ours: true, "[]",
+            "tables in which the [latest write wins](../getting-started/consistency.md#latest-write-wins) a conflict, instead of the cell "
+                + "that was changed more often. Every node that writes to the table needs this setting"
+        ) { (reader, key, new) throws(ConfigurationError) in
+            if let tables = try reader.strings(key) { new.database.store.latestWriteWins = tables }
+        },
+        Setting(
             "db.subscriptions_path", "\"/var/lib/patina/subscriptions\"", fallback: "next to the database",
             "the directory for the change log of [subscriptions](../internals/subscriptions.md)"
         ) { (reader, key, new) throws(ConfigurationError) in new.database.subscriptionsPath = try reader.string(key) },

@@ -69,6 +69,7 @@ struct AgentFiles: Sendable {
         of node: Int, _ plan: LivePlan, _ addresses: LoopbackPlan, allowDestructiveSchema: Bool
     ) throws(LiveError) {
         let machine = plan.settings[node].machine
+        let latest = plan.settings[node].latestWriteWins.map(TOMLText.quote).joined(separator: ", ")
         let bootstrap = plan.contacts[node].map { TOMLText.quote(addresses.advertised($0).description) }.joined(separator: ", ")
         let region =
             plan.scenario.topology.region(of: node).flatMap { machine.knowsRegion ? "\nregion = " + TOMLText.quote($0.name) : nil } ?? ""
@@ -78,7 +79,7 @@ struct AgentFiles: Sendable {
             path = \(TOMLText.quote(database(node)))
             schema_paths = [\(TOMLText.quote(folder(node) + "/schema"))]
             synchronous = \(TOMLText.quote(machine.synchronous.rawValue))
-            allow_destructive_schema = \(allowDestructiveSchema)
+            allow_destructive_schema = \(allowDestructiveSchema)\(latest.isEmpty ? "" : "\nlatest_write_wins = [\(latest)]")
 
             [api]
             bind_addr = \(TOMLText.quote(addresses.bound(node).description))

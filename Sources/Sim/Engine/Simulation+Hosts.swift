@@ -33,6 +33,7 @@ extension Simulation {
         options.reversesTies = mutant == .tieBreakReversed
         options.synchronous = host.settings.machine.synchronous
         options.tombstoneRetention = mutant == .tombstonesHasty ? .seconds(1) : host.settings.machine.tombstoneRetention
+        options.latestWriteWins = host.settings.latestWriteWins
         options.awaitsCatchUp = true
         options.leavesCheckpoints = scenario.hasDisks
         options.home = scenario.hasDisks ? Int64(host.index) : nil

@@ -190,16 +190,16 @@ struct CaptureBuffer {
             }
         }
         if moved {
-            recordMove(values, table, index: index, rowid: rowid, newRowid: newRowid)
+            recordMove(values, table, index: index, rowid: rowid, newRowid: newRowid, scope: scope)
             return
         }
         let length = bytes.count
         let key = appendKey(table) { values.oldKey($0) }
         let start = bytes.count
         if let scope {
-            for number in scope.columns { recordChange(values, table, number) }
+            for number in scope.columns { recordChange(values, table, number, isAssigned: true) }
         } else {
-            for number in table.capture.indices { recordChange(values, table, number) }
+            for number in table.capture.indices { recordChange(values, table, number, isAssigned: false) }
         }
         guard bytes.count > start else {
             bytes.removeSubrange(length...)
@@ -209,20 +209,23 @@ struct CaptureBuffer {
     }
 
     @inline(__always)
-    private mutating func recordChange(_ values: HookValues, _ table: Table, _ number: Int) {
+    private mutating func recordChange(_ values: HookValues, _ table: Table, _ number: Int, isAssigned: Bool) {
         let (isChanged, value) = values.change(number, of: table)
-        guard isChanged else { return }
+        guard isChanged || isAssigned && table.isStamped else { return }
         appendVarint(UInt64(number), to: &bytes)
         append(value, number, of: table)
     }
 
-    private mutating func recordMove(_ values: HookValues, _ table: Table, index: Int, rowid: Int64, newRowid: Int64) {
+    private mutating func recordMove(
+        _ values: HookValues, _ table: Table, index: Int, rowid: Int64, newRowid: Int64, scope: UpdatedColumns.Scope?
+    ) {
         let key = appendKey(table) { values.oldKey($0) }
         let newKey = appendKey(table, isNew: true) { values.updated($0) }
         let start = bytes.count
         for number in table.capture.indices {
             let (isChanged, value) = values.change(number, of: table)
-            appendVarint(UInt64(number) << 1 | (isChanged ? 1 : 0), to: &bytes)
+            let isWritten = isChanged || table.isStamped && scope?.columns.contains(number) == true
+            appendVarint(UInt64(number) << 1 | (isWritten ? 1 : 0), to: &bytes)
             append(value, number, of: table)
         }
         append(

@@ -40,7 +40,8 @@ struct TransactionFolder {
         if usesIndex { index.reserve(events.count) }
     }
 
-    mutating func fold() throws(StoreError) -> FoldedTransaction {
+    /// - Parameter stamp: for the cells of tables in which the latest write wins; nil if there are no such tables.
+    mutating func fold(stamp: WriteStamp?) throws(StoreError) -> FoldedTransaction {
         for position in events {
             let event = buffer.events[position]
             try ahead.reach(position, buffer, tables, clocks)
@@ -55,7 +56,20 @@ struct TransactionFolder {
             }
         }
         if reachedLimit { try checkLimit() }
+        if let stamp { raiseColumnVersions(to: stamp) }
         return result
+    }
+
+    /// A column version that is already greater stays, so a write beats those that its node has seen, whatever the clocks say.
+    @inline(never)
+    private mutating func raiseColumnVersions(to stamp: WriteStamp) {
+        for row in result.rows.indices where tables[result.rows[row].table].isStamped {
+            materialize(row)
+            for cell in result.rows[row].cells.indices where result.wrote(result.rows[row].cells[cell].clock) {
+                let counted = result.rows[row].cells[cell].clock.columnVersion
+                result.rows[row].cells[cell].clock.columnVersion = max(counted, stamp.columnVersion)
+            }
+        }
     }
 
     /// Refuses counters that peers would reject.

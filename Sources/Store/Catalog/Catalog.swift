@@ -18,6 +18,8 @@ final class Catalog {
     /// The totals of held values and rows.
     var held = HeldTotals()
     var mayHaveHeldRows = false
+    /// The latest write wins in at least one table.
+    @exclusivity(unchecked) var hasStampedTables = false
     /// False as long as there never was a tombstone with a `HashedKey`.
     var mayHaveHashedKeys = false
     /// A merge has received such a tombstone, and the background search for its row is not scheduled yet.

@@ -73,6 +73,8 @@ final class Table {
     var mayHaveHeld = false
     /// Remote changes are deferred (`PauseState`). Every merge path has to check this.
     var isPaused = false
+    /// The latest write wins: every cell that a local statement assigns gets a `WriteStamp`, even if its value stays the same.
+    @exclusivity(unchecked) var isStamped = false
     /// Nil when tombstones are kept forever, and on reading connections.
     ///
     /// With a retention, every insertion leaves a sentinel. Otherwise no trace of the insertion would remain once all columns are

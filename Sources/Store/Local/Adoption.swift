@@ -34,7 +34,7 @@ struct Adoption {
     }
 
     private mutating func finishVersion() throws(StoreError) {
-        let outcome = try writer.flush([])
+        let outcome = try writer.flush([], areNew: false)
         // Memory is updated before the commit, so that the next version gets the next number. `Store.write` undoes that on failure.
         writer.committed(outcome)
         replica.context.beginTransaction()

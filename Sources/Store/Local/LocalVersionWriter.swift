@@ -18,8 +18,11 @@ final class LocalVersionWriter {
     }
 
     /// Turns the captured changes into a version with clocks, a key list and chunks. The caller commits.
-    func flush(_ results: [StatementResult]) throws(StoreError) -> TransactionOutcome {
-        let timestamp = replica.clock.tick(wall: replica.options.wallClock())
+    ///
+    /// - Parameter areNew: false for rows that were written at an unknown earlier time, and so must not count as the latest writes.
+    func flush(_ results: [StatementResult], areNew: Bool = true) throws(StoreError) -> TransactionOutcome {
+        let wall = replica.options.wallClock()
+        let timestamp = replica.clock.tick(wall: wall)
         var outcome = TransactionOutcome(results: results, version: nil, timestamp: timestamp, chunks: [])
         forgottenHeld = HeldTotals()
         if !context.buffer.isEmpty {
@@ -27,11 +30,12 @@ final class LocalVersionWriter {
             replica.tally?.enter(site: replica.ownSite, timestamp)
             context.setCapturing(false)
             let chunkBytes = replica.options.limits.chunkBytes / (chaos.point(.chunksSmall) ? 16 : 1)
+            let stamp = areNew && replica.catalog.hasStampedTables ? WriteStamp(replica.clock, wall: wall) : nil
             // A transaction this large would fill the overlay by itself, so its clocks go straight to their tables.
             if context.buffer.events.count > overlayLimit / 4 {
-                try flushInParts(next, chunkBytes: chunkBytes, &outcome)
+                try flushInParts(next, stamp, chunkBytes: chunkBytes, &outcome)
             } else {
-                try flushAtOnce(next, chunkBytes: chunkBytes, &outcome)
+                try flushAtOnce(next, stamp, chunkBytes: chunkBytes, &outcome)
             }
             context.setCapturing(true)
             if !replica.pauses.active.isEmpty { PauseMark.add(to: &outcome.chunks, of: replica.pauses.active) }
@@ -40,12 +44,14 @@ final class LocalVersionWriter {
         return outcome
     }
 
-    private func flushAtOnce(_ next: UInt64, chunkBytes: Int, _ outcome: inout TransactionOutcome) throws(StoreError) {
+    private func flushAtOnce(
+        _ next: UInt64, _ stamp: WriteStamp?, chunkBytes: Int, _ outcome: inout TransactionOutcome
+    ) throws(StoreError) {
         let clocks = replica.clocks
         var folder = TransactionFolder(
             context.buffer, tables: replica.catalog.tables, clocks: clocks, site: replica.ownSite, version: next,
             marksInsertions: replica.options.forgetsDeletions)
-        let folded = try folder.fold()
+        let folded = try folder.fold(stamp: stamp)
         if chaos.point(.foldedEarly) { try clocks.flushOverlay() } else { try flushOverlayIfNeeded(rows: folded.rows.count) }
         let writer = TransactionWriter(
             buffer: context.buffer, folded: folded, tables: replica.catalog.tables, clocks: clocks, chunkBytes: chunkBytes, logsClocks: true
@@ -99,7 +105,9 @@ final class LocalVersionWriter {
 
     /// Writes a large transaction part by part: each part's clocks and chunks are finished before the next part is read. Memory use thus
     /// stays close to the size of the capture buffer.
-    private func flushInParts(_ next: UInt64, chunkBytes: Int, _ outcome: inout TransactionOutcome) throws(StoreError) {
+    private func flushInParts(
+        _ next: UInt64, _ stamp: WriteStamp?, chunkBytes: Int, _ outcome: inout TransactionOutcome
+    ) throws(StoreError) {
         let (buffer, clocks) = (context.buffer, replica.clocks)
         try clocks.flushOverlay()
         var keys = KeyPageWriter(connection, site: replica.ownSite, version: next)
@@ -111,7 +119,7 @@ final class LocalVersionWriter {
             var folder = TransactionFolder(
                 buffer, part, from: sequence, tables: replica.catalog.tables, clocks: clocks, site: replica.ownSite, version: next,
                 marksInsertions: replica.options.forgetsDeletions)
-            let folded = try folder.fold()
+            let folded = try folder.fold(stamp: stamp)
             sequence = folded.nextSequence
             let writer = TransactionWriter(
                 buffer: buffer, folded: folded, tables: replica.catalog.tables, clocks: clocks, chunkBytes: chunkBytes, logsClocks: false)

@@ -82,7 +82,7 @@ struct UnsentRows {
 
     private func finishVersion() throws(StoreError) {
         // Memory is updated before the commit, so that the next version gets the next number. `Store.write` undoes that on failure.
-        writer.committed(try writer.flush([]))
+        writer.committed(try writer.flush([], areNew: false))
         replica.context.beginTransaction()
     }
 }

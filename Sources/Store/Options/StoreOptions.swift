@@ -33,6 +33,9 @@ public struct StoreOptions: Sendable {
     /// Tables in which a row inserted without a key gets SQLite's usual key, the greatest plus 1. Use this only where a single node
     /// inserts, because two nodes would pick the same key. Names compare without regard to case.
     public var localKeys: [String] = []
+    /// Tables in which the latest of two concurrent writes to a cell wins, instead of the cell that was changed more often. Every node that
+    /// writes to such a table needs the setting. Names compare without regard to case.
+    public var latestWriteWins: [String] = []
     /// The tables that the store creates when they are first needed, one per file. An error about a conflicting declaration explains that.
     public var builtInTables: [SchemaFile] {
         get { builtIn.entries.map(\.file) }
@@ -90,6 +93,15 @@ public struct StoreOptions: Sendable {
     var coalescesWALWrites = true
 
     public init() {}
+
+    /// Applies the settings for single tables to a newly loaded catalog.
+    func configure(_ catalog: Catalog) {
+        giveRetentions(to: catalog)
+        for name in latestWriteWins {
+            guard let table = catalog.table(named: name) else { continue }
+            (table.isStamped, catalog.hasStampedTables) = (true, true)
+        }
+    }
 
     func keepsNumbering(of table: String) -> Bool {
         !localKeys.isEmpty && localKeys.contains { $0.lowercased() == table.lowercased() }

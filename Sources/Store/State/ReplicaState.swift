@@ -75,7 +75,7 @@ final class ReplicaState {
         connection.dropStatements()
         visibleSchemas.forget()
         catalog = try Catalog.load(from: connection)
-        options.giveRetentions(to: catalog)
+        options.configure(catalog)
         clocks.noteTombstones()
         if pauses.isPausing { markPausedTables() }
         try ExactValues.watch(catalog.tables, connection, isFresh: false)

@@ -14,15 +14,17 @@ final class HistoryRun {
     private var stores: [Store] = []
     private var anchors: [MemoryAnchor] = []
     private let clock = ManualClock()
+    /// The tables in which the latest write wins, by index.
+    private let stamped: [Int]
     private let name: String
     private let directory: String?
     /// Chunks as they were written, by writer; version 1 first.
     private var written: [[[Chunk]]]
 
     /// The first difference between the stores and the oracle; nil when there is none.
-    static func difference(_ history: History, mutation: OracleMutation? = nil) -> String? {
+    static func difference(_ history: History, mutation: OracleMutation? = nil, stamped: [Int] = []) -> String? {
         do {
-            let run = try HistoryRun(history, mutation)
+            let run = try HistoryRun(history, mutation, stamped)
             defer { run.close() }
             return try run.run()
         } catch {
@@ -30,7 +32,8 @@ final class HistoryRun {
         }
     }
 
-    private init(_ history: History, _ mutation: OracleMutation?) throws {
+    private init(_ history: History, _ mutation: OracleMutation?, _ stamped: [Int]) throws {
+        self.stamped = stamped
         self.history = history
         name = "history-\(Self.runs.add(1, ordering: .relaxed).newValue)-\(ProcessInfo.processInfo.processIdentifier)"
         let actors = (0..<history.nodes).map { (node: Int) -> ActorID in
@@ -38,6 +41,7 @@ final class HistoryRun {
             return ActorID(high: first << 56 | 0x4000, low: 0x8000_0000_0000_0000)
         }
         oracle = Oracle(tables: HistoryTables.tables, actors: actors, mutation: mutation)
+        oracle.latestWriteWins = Set(stamped)
         written = actors.map { _ in [] }
         directory = history.inFiles ? NSTemporaryDirectory() + name : nil
         if let directory { try FileManager.default.createDirectory(atPath: directory, withIntermediateDirectories: true) }
@@ -54,10 +58,14 @@ final class HistoryRun {
         options.identity = oracle.actors[node]
         options.limits.chunkBytes = history.chunkBytes
         options.unfoldedClocks = history.unfolded
-        let clock = clock
-        options.wallClock = { clock.nanoseconds }
+        options.latestWriteWins = stamped.map { HistoryTables.tables[$0].name }
+        let (clock, skew) = (clock, skew(of: node))
+        options.wallClock = { clock.nanoseconds + skew }
         return try Store(directory.map { .file("\($0)/\(node).db") } ?? .memory(name: "\(name)-\(node)"), options: options)
     }
+
+    /// Stamps are tested with clocks that are too far apart for one hybrid clock to follow another.
+    private func skew(of node: Int) -> Int64 { stamped.isEmpty ? 0 : Int64(node) * 1_000_000_000 }
 
     private func close() {
         for store in stores { store.close() }
@@ -108,6 +116,7 @@ final class HistoryRun {
 
     private func transact(_ node: Int, _ statements: [OracleStatement]) -> String? {
         guard !statements.isEmpty else { return nil }
+        oracle.now = clock.nanoseconds + skew(of: node)
         let expected: Result<OracleVersion?, OracleRefusal>
         do throws(OracleRefusal) { expected = .success(try oracle.transact(node: node, statements)) } catch { expected = .failure(error) }
         do {

@@ -28,6 +28,14 @@ struct OracleTests {
         }
     }
 
+    @Test("oracle: the same with tables in which the latest write wins, next to ordinary ones")
+    func stampedHistories() {
+        for seed in Self.seeds where seed % Self.parts == 0 {
+            let stamped = HistoryTables.tables.indices.filter { (UInt64($0) + seed / Self.parts) % 3 != 0 }
+            #expect(HistoryRun.difference(History(seed: seed), stamped: stamped) == nil, "seed \(seed)")
+        }
+    }
+
     @Test("oracle: a mistake in the model is noticed", arguments: OracleMutation.allCases)
     func mutations(mutation: OracleMutation) {
         let noticed = (0..<200 as Range<UInt64>).contains { HistoryRun.difference(History(seed: $0), mutation: mutation) != nil }

@@ -13,6 +13,10 @@ public struct Oracle {
     public let actors: [ActorID]
     /// Versions by writer; version 1 first.
     public private(set) var versions: [[OracleVersion]]
+    /// The tables in which the latest write wins, by index.
+    package var latestWriteWins: Set<Int> = []
+    /// The writer's time for the next transaction, in nanoseconds since 1970. Only those tables use it.
+    package var now: Int64 = 0
     private var rule: OracleRule
     private var nodes: [Node]
 
@@ -44,6 +48,7 @@ public struct Oracle {
         var transaction = OracleTransaction(
             tables: tables, writer: node, version: number, mutation: rule.mutation, committed: { before.row($0, at: node) },
             known: { table in before.nodes[node].names.filter { $0.table == table } })
+        transaction.stamping = (latestWriteWins, UInt64(now / 1_000_000 * 1_024 + now / 1_000 % 1_000))
         do throws(OracleRefusal) {
             for statement in statements { try transaction.run(statement) }
         } catch {

@@ -18,6 +18,8 @@ struct OracleTransaction {
     private let committed: (OracleRowName) -> OracleRow
     /// The rows of a table that the node knows.
     private let known: (Int) -> [OracleRowName]
+    /// The tables in which the latest write wins, and the least column version of the cells that this transaction writes there.
+    var stamping: (tables: Set<Int>, time: UInt64) = ([], 0)
     private var state = State()
     private var savepoints: [(number: Int, state: State)] = []
 
@@ -38,10 +40,11 @@ struct OracleTransaction {
         state.touched.compactMap { name in
             guard let row = state.rows[name] else { return nil }
             let sentinel = row.sentinel.flatMap { isOwn($0) ? $0.sequence : nil }
+            let least = stamping.tables.contains(name.table) ? stamping.time : 0
             let cells = row.cells.enumerated().compactMap { column, cell -> OracleEvent.Cell? in
                 guard let cell, isOwn(cell.origin) else { return nil }
                 return OracleEvent.Cell(
-                    column: column, columnVersion: cell.columnVersion, sequence: cell.origin.sequence, value: cell.value)
+                    column: column, columnVersion: max(cell.columnVersion, least), sequence: cell.origin.sequence, value: cell.value)
             }
             if sentinel == nil, cells.isEmpty { return nil }
             return OracleEvent(row: name, writer: writer, version: version, length: row.length, sentinel: sentinel, cells: cells)
@@ -148,7 +151,7 @@ struct OracleTransaction {
             let value = values.first { $0.column == column }?.value ?? before
             if !values.contains(where: { $0.column == column }) { continue }
             let isChange = OracleValueOrder.isChange(before, value)
-            guard isChange || mutation == .countUnchanged else { continue }
+            guard isChange || stamping.tables.contains(name.table) || mutation == .countUnchanged else { continue }
             new.cells[column] = OracleRow.Cell(columnVersion: (old?.columnVersion ?? 0) + 1, value: value, origin: next())
         }
         put(name, new)

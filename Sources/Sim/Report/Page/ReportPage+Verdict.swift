@@ -120,7 +120,7 @@ extension ReportPage {
         let hint =
             "A transaction reads and writes only one node’s replica, and replicas are merged later, column by column. Merging "
             + "does not enforce your invariants: one that holds in every transaction can still break after a merge. "
-            + "docs/guides/application-design.md describes ten common mistakes and how to fix them."
+            + "docs/guides/application-design.md describes common mistakes and how to fix them."
         let isRuleBroken = failed.contains { section(of: $0)?.finding != nil }
         return """
             <section id="transactions"><h3>What the clients did</h3><p>Placeholders in braces are filled in for each client.</p>

@@ -9,6 +9,8 @@ public struct NodeSettings: Hashable, Sendable {
     public var sync = SyncConfiguration()
     public var limits = Limits()
     public var machine = Machine()
+    /// The tables in which the latest write wins, as with an agent's `db.latest_write_wins`.
+    package var latestWriteWins: [String] = []
 
     public init() {}
 
@@ -104,15 +106,17 @@ struct NodeKey: Sendable {
     let text: @Sendable (NodeSettings) -> String
 
     /// All keys, in the order of the canonical form.
-    static let all: [NodeKey] = membership + broadcast + sync + limits + machine + network
+    static let all: [NodeKey] = membership + broadcast + sync + limits + machine + database + network
 
     private static let copyKey = "sync.copy_above"
     private static let conditionsKey = "swim.conditions"
     private static let coldKey = "transport.cold"
+    static let latestWriteKey = "db.latest_write_wins"
 
     /// The canonical form omits newer keys unless they are set, so that existing scenarios keep their hashes.
     func isPrinted(of settings: NodeSettings) -> Bool {
         if name == Self.conditionsKey { return settings.machine.reportsHealth }
+        if name == Self.latestWriteKey { return !settings.latestWriteWins.isEmpty }
         if name.hasPrefix("network.") { return text(settings) != text(NodeSettings()) }
         if name == Self.coldKey { return settings.machine.isCold }
         return name != Self.copyKey || settings.machine.copies || settings.sync.copyBytes == 0
@@ -230,6 +234,17 @@ struct NodeKey: Sendable {
         flag(coldKey, \.machine.isCold),
     ]
 
+    private static let database: [NodeKey] = [
+        NodeKey(name: latestWriteKey, example: "a list of tables, like [\"flags\"]") { value, settings in
+            // A single name needs no brackets, which a shell would need quoted in `--set`.
+            let values = if case .array(let values) = value { values } else { [value] }
+            settings.latestWriteWins = values.compactMap { if case .string(let name) = $0 { name } else { nil } }
+            return settings.latestWriteWins.count == values.count
+        } text: {
+            "[\($0.latestWriteWins.map(TOMLText.quote).joined(separator: ", "))]"
+        }
+    ]
+
     private static let network: [NodeKey] = [
         bandwidth("network.uplink", \.machine.uplink),
         bandwidth("network.downlink", \.machine.downlink),
@@ -331,7 +346,7 @@ struct NodeKey: Sendable {
                 try read(entry.value, at: inner, prefix: name + ".", in: source, into: &settings, written: &written)
             } else {
                 // At the top level, suggest group names as well as keys.
-                let groups = ["swim", "broadcast", "sync", "limits", "disk", "clock", "cpu", "transport", "network", "where"]
+                let groups = ["swim", "broadcast", "sync", "limits", "db", "disk", "clock", "cpu", "transport", "network", "where"]
                 let near = Spelling.nearest(to: name, among: all.map(\.name) + (prefix.isEmpty ? groups : []))
                 throw source.error(at: inner, "unknown key \"\(name)\" in [node]", suggestion: near)
             }

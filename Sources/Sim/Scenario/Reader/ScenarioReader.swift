@@ -108,6 +108,7 @@ package struct ScenarioReader {
         try validate(scenario)
         try validateTogether(scenario)
         try validateLightNodes(scenario)
+        try validateLatestWriteWins(scenario, &probes)
         return scenario
     }
 

@@ -13,6 +13,7 @@ import subprocess
 import sys
 import time
 
+import beside_consul
 from common import Workspace, arguments, machine, milliseconds, percentile, print_fragment
 
 import consul
@@ -149,8 +150,23 @@ def is_missed(value, goal):
     return found > bound if goal.startswith("≤") else found < bound
 
 
+def side_by_side(parsed):
+    """Prints the comparison with a real Consul. Its goals are aims, and do not affect the exit code."""
+    workspace = Workspace(parsed.patina)
+    try:
+        rows = list(beside_consul.compare(workspace, parsed.consul, parsed.seconds, parsed.moves))
+    finally:
+        workspace.close()
+    version = run([parsed.consul, "version"]).stdout.splitlines()[0]
+    text = f"{machine()}. Three agents and three servers of {version}, with default durability. Consul's requests go to its leader."
+    print_fragment("Side by side with Consul", text, ["Measurement", "Patina", "Consul", "Ratio", "Goal"], rows)
+
+
 def main():
-    parsed = arguments(__doc__, seconds=(10, "of each load"), moves=(200, "registrations"), only=("", "one of dns, http, waiting, bridge"))
+    parsed = arguments(__doc__, seconds=(10, "of each load"), moves=(200, "registrations"), only=("", "one of dns, http, waiting, bridge"),
+                       consul=("", "a consul executable: measure side by side with it instead"))
+    if parsed.consul:
+        return side_by_side(parsed)
     rows = []
     workspace = Workspace(parsed.patina)
     try:

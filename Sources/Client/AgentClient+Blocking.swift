@@ -12,20 +12,23 @@ extension AgentClient {
 
     /// The blocking form of `query`.
     package func rows(of statement: Statement, timeout: Duration? = nil) throws(AgentClientError) -> BlockingRows {
-        let (response, place) = try open(.query(statement, timeout: timeout))
+        var code: ErrorCode?
+        return try rows(of: statement, timeout: timeout, code: &code)
+    }
+
+    /// Like `rows(of:timeout:)`, with the agent's code if it refuses the query.
+    package func rows(of statement: Statement, timeout: Duration?, code: inout ErrorCode?) throws(AgentClientError) -> BlockingRows {
+        let (response, place) = try send(.query(statement, timeout: timeout))
+        code = response.head.errorCode
+        guard response.head.status == 200 else { throw .refusal(response.head, try response.whole(place), place) }
         return try BlockingRows(response, place)
     }
 
     /// The blocking form of `changes`. It does not reconnect.
     package func changeLines(after last: UInt64?, tables: [String]) throws(AgentClientError) -> ChangeLines {
-        let (response, place) = try open(ChangeCursor.request(after: last, tables: tables))
-        return ChangeLines(response, place)
-    }
-
-    private func open(_ request: AgentRequest) throws(AgentClientError) -> (BlockingResponse, String) {
-        let (response, place) = try send(request)
+        let (response, place) = try send(ChangeCursor.request(after: last, tables: tables))
         guard response.head.status == 200 else { throw .refusal(response.head, try response.whole(place), place) }
-        return (response, place)
+        return ChangeLines(response, place)
     }
 
     private func send(_ request: AgentRequest) throws(AgentClientError) -> (BlockingResponse, String) {

@@ -6,6 +6,8 @@ final class TableClient {
     let number: UInt64
     let table: String
     let sink: any TableSink
+    /// `sink`, if it wants rows.
+    let rowSink: (any RowTableSink)?
     /// A turn has started with no older transaction still running. That turn takes the last commit that may not have recorded this table's
     /// rows.
     var isSettled = false
@@ -18,6 +20,7 @@ final class TableClient {
         self.number = number
         self.table = table
         self.sink = sink
+        rowSink = sink as? any RowTableSink
     }
 
     func end(_ reason: SubscriptionEnd) { if isOpen { sink.end(reason) } else { sink.refuse(reason.refusal) } }
@@ -80,6 +83,12 @@ extension Subscriptions {
             return end(client, "the table was dropped", code: .noSuchTable)
         }
         if changed.missesRows(of: client.table) { return end(client, "too many rows changed to list them: read the table again") }
+        if let sink = client.rowSink {
+            // A commit that changes the schema does not record its rows.
+            if changed.changesSchema { return end(client, "the schema has changed: read the table again") }
+            for table in changed.tables where table.table.name == client.table { sink.take(table.rows, columns: table.table.columns) }
+            return
+        }
         let keys = changed.keys(of: client.table)
         guard !keys.isEmpty else { return }
         guard var waiting = client.waiting else { return send(keys, to: client) }

@@ -62,8 +62,10 @@ OFFERED = {
     "catalog.deregister": lambda: c.catalog.deregister("db1"),
     "status.leader": lambda: c.status.leader(),
     "status.peers": lambda: c.status.peers(),
+    "kv.put": lambda: c.kv.put("colour", "blue", flags=3),
+    "kv.get": lambda: c.kv.get("colour")[1]["Value"] == b"blue",
+    "kv.delete": lambda: c.kv.delete("colour") and c.kv.get("colour")[1] is None,
     # What is never there.
-    "kv.get": lambda: c.kv.get("colour")[1] is None,
     "event.list": lambda: c.event.list()[1] == [],
     "session.list": lambda: c.session.list()[1] == [],
     "coordinate.nodes": lambda: c.coordinate.nodes()[1] == [],

@@ -27,15 +27,15 @@ def test_py_consul(workspace: Workspace) -> None:
     agent = Finder(workspace, "hub").start().find()
     print("    " + run([workspace.root / ".venv" / "bin" / "python3", "-P",
                         workspace.root / "scripts" / "e2e" / "py_consul.py", agent.consul_port]).stdout.strip())
-    for method, path in (("PUT", "kv/x"), ("DELETE", "kv/x"), ("GET", "kv/"), ("PUT", "session/create"), ("PUT", "txn")):
+    for method, path in (("PUT", "kv/x?cas=0"), ("PUT", "kv/x?acquire=s"), ("PUT", "session/create"), ("PUT", "txn")):
         status, _, content, _ = recorded.ask(agent.consul_port, {"method": method, "path": f"/v1/{path}"}, {})
         check(status == 501 and "Patina has no" in content, f"{method} {path}: {status} {content}")
     # A key that is not there is waited for, or consul-template would ask again and again.
     # Its `ls` and `tree` ask for all below a name, which may be empty.
-    for query, least in (("a/key", 0), ("a/key?index=1&wait=500ms", 480), ("a/key?recurse=", 0), ("?recurse=", 0),
-                         ("a?keys&separator=/", 0)):
-        status, headers, content, milliseconds = recorded.ask(agent.consul_port, {"path": f"/v1/kv/{query}"}, {})
-        check_equal((status, headers.get("x-consul-index"), "no key-value store" in content), (404, "1", True), f"{query}: {content}")
+    memory: dict[str, str] = {}
+    for query, least in (("a/key", 0), ("a/key?index={index}&wait=500ms", 480), ("a/key?recurse=", 0), ("a?keys&separator=/", 0)):
+        status, headers, content, milliseconds = recorded.ask(agent.consul_port, {"path": f"/v1/kv/{query}"}, memory)
+        check_equal((status, "x-consul-index" in headers, content), (404, True, ""), query)
         check(milliseconds >= least, f"a missing key is waited for: {milliseconds} ms")
 
 

@@ -43,10 +43,6 @@ STANDARD = {
 }
 
 
-# Consul says nothing more of a key that is not there; we say why.
-NO_KEYS = {"kv-missing"}
-
-
 class Finder(Agent):
     """An agent at which services are found. It makes the tables for them."""
 
@@ -105,7 +101,7 @@ def test_recorded_answers(workspace):
     wait_until(lambda: len(agent.ask("catalog/service/web")[0]) == 6, 10, "the services are there")
     found = {**recorded.play_http(client, agent.consul_port, "shop"), **recorded.play_dns(agent.dns_port, "shop")}
     standard = ("an operation, or a version of EDNS, that is not known is said to be so", "a name that others end with is there")
-    report(found, NO_KEYS.union(*(STANDARD[reason] for reason in standard)))
+    report(found, set().union(*(STANDARD[reason] for reason in standard)))
 
 
 test_recorded_answers.seconds = 180

@@ -243,6 +243,7 @@ def test_consul(workspace: Workspace) -> None:
     host = Host(workspace, db="write_log = \"1h\"", lines=f'[api.consul]\naddr = "127.0.0.1:{port}"')
     reader, writer = host.create("reader", "--read", SERVICES), host.create("writer", "--write", SERVICES)
     partial = host.create("partial", "--read", "consul_services", "--write", "consul_services")
+    key_reader, key_writer = host.create("key-reader", "--read", "consul_kv"), host.create("key-writer", "--write", "consul_kv")
     host.create("ops", "--administer", "--read", "*")
     host.agent.start()
     curl = Curl(workspace, port, VERSIONS[0])
@@ -259,18 +260,25 @@ def test_consul(workspace: Workspace) -> None:
         ("catalog/deregister", {"Node": "far"}), ("agent/service/register", {"Name": "old"}), ("agent/service/deregister/old", None)]
     reads = """catalog/datacenters catalog/services catalog/nodes catalog/service/web catalog/node/n catalog/node-services/n
         catalog/connect/web health/service/web health/checks/web health/node/n health/state/any health/connect/web health/ingress/web
-        kv/key status/leader status/peers agent/members agent/self agent/services agent/checks agent/service/web event/list
+        status/leader status/peers agent/members agent/self agent/services agent/checks agent/service/web event/list
         agent/health/service/id/web agent/health/service/name/web session/list coordinate/nodes""".split()
     cases = [(f"PUT /v1/{path}", body, writer, reader) for path, body in writes] + [(f"GET /v1/{p}", None, reader, writer) for p in reads]
     for request, body, good, bad in cases:
         for token, words in ((None, "ACL not found"), (good[:-1], "ACL not found"), (bad, "lacks the right"), (partial, "consul_checks")):
             answer = ask(token, request, body)
             check(answer[0] == 403 and words in answer[1], f"{request}: {answer}")
-        check_equal(ask(good, request, body)[0], 404 if "/kv/" in request else 200, request)
+        check_equal(ask(good, request, body)[0], 200, request)
+    for request in ("PUT /v1/kv/a", "GET /v1/kv/a", "GET /v1/kv/?keys", "GET /v1/%6Bv/?recurse", "DELETE /v1/kv/a",
+                    "DELETE /v1/kv/?recurse"):
+        good, bad = (key_reader, key_writer) if request.startswith("GET") else (key_writer, key_reader)
+        for token in (None, bad, reader, writer):
+            check_equal(ask(token, request)[0], 403, request)
+        check_equal(ask(good, request)[0], 200, request)
+    check_equal(ask(key_reader, "GET /v1/catalog/services")[0], 403, "a token for keys reads no services")
     check_equal(curl.ask(f"GET /v1/catalog/services?token={reader}")[0], 200, "a token in the query")
     check_equal(curl.ask("GET /v1/catalog/services", None, [f"authorization: Bearer {reader}"])[0], 200, "a bearer token")
     logged = host.curl("ops").ask("POST /v1/queries", "SELECT * FROM __patina_writes")[1]
-    check('"writer"' in logged and "consul_services" in logged, f"the log of writes: {logged}")
+    check(all(word in logged for word in ('"writer"', "consul_services", '"key-writer"')), f"the log of writes: {logged}")
 
     waiting = curl.follow(f"GET /v1/health/service/web?index={2**62}&wait=10m&token={reader}")
     ask(reader, "GET /v1/catalog/services")

@@ -22,6 +22,8 @@ struct MemoryBudget: Hashable, Sendable {
     let resultBytes: Int
     /// The limit for changes queued for subscriptions, and for remote changes queued for the store.
     let waitingBytes: Int
+    /// The limit for values of the key-value store in memory.
+    var keyValueBytes: Int { min(64 << 20, available.bytes / 16) }
     /// The limit for response bytes queued for one slow client.
     let answerBytes: Int
     /// Set if the configured values exceed the available memory.

@@ -26,6 +26,7 @@ let startRuntime: NodeStarter = { configuration, logger in
         quic: QUICConfiguration(bind: configuration.gossip.bind, security: QUICSecurity(configuration.gossip.security)))
     runtime.store = configuration.database.store
     runtime.store.builtIn = ServiceTables.builtIn
+    runtime.store.latestWriteWins += BuiltInTable.all.filter(\.latestWriteWins).map(\.name)
     runtime.writer = configuration.database.writer
     runtime.subscriptionsPath = configuration.database.subscriptionsPath
     runtime.maintenance = configuration.database.maintenance

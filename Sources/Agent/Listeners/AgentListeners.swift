@@ -32,6 +32,7 @@ struct AgentListeners: Sendable {
     private let context: ListenerContext
     private let listeners: [any FrontEndListener]
     private let services: Task<Void, Never>
+    private let keyPurge: Task<Void, Never>
     private let certificates: CertificateMonitor
     private let templates: Monitor<AgentTemplates?>
 
@@ -91,13 +92,17 @@ struct AgentListeners: Sendable {
         }
         let services = await ServiceTableMaintenance.start(context)
         for warning in await UnknownTables.warnings(of: tokens, at: node) { log.logger(label: "patina.agent").warning("\(warning)") }
+        for warning in await UnknownTables.warnings(ofLatestWriteWins: configuration.database.store.latestWriteWins, at: node) {
+            log.logger(label: "patina.agent").warning("\(warning)")
+        }
         certificates.start()
         Task { await registry.start() }
+        let keyPurge = Task { await KeyValuePurge.run(node, logger: log.logger(label: "patina.services")) }
         var addresses = AgentAddresses(gossip: node.gossipAddress, adminSocket: socket.path)
         for listener in listeners { listener.addAddresses(to: &addresses) }
         return AgentListeners(
             addresses: addresses, configuration: reload, socket: socket, context: context, listeners: listeners, services: services,
-            certificates: certificates, templates: templates)
+            keyPurge: keyPurge, certificates: certificates, templates: templates)
     }
 
     /// Adds failing templates to this host's health problems. Templates start after the API that they query.
@@ -135,6 +140,7 @@ struct AgentListeners: Sendable {
         certificates.stop()
         await context.registry.stop()
         services.cancel()
+        keyPurge.cancel()
         let answered = OneShot<Void>()
         Task { [listeners, loop = context.loop] in
             await withDiscardingTaskGroup { group in

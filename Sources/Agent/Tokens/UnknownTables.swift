@@ -4,8 +4,8 @@ import PatinaServices
 import PatinaStore
 import PatinaTOML
 
-/// Warns about tokens that name tables which do not exist. This is not an error, because a right may be granted before its table is
-/// created, but a typo would otherwise show up only as a denied request.
+/// Warns about tokens and settings that name tables which do not exist. This is not an error, because the table may be created later, but a
+/// typo would otherwise show up only as a denied request or a lost write.
 package enum UnknownTables {
     /// The maximum number of tables listed. The rest are only counted.
     static let namedLimit = 10
@@ -22,6 +22,22 @@ package enum UnknownTables {
     /// Checks against the database, which also has tables and views that no schema file defines.
     static func warnings(of tokens: TokenRegistry?, at backend: any SQLProvider) async -> [String] {
         guard let rights = tokens?.rights, rights.contains(where: { !named(in: $0).isEmpty }) else { return [] }
+        guard let names = await tables(at: backend) else { return [] }
+        return warnings(of: rights, among: names, place: "the database does not have")
+    }
+
+    /// Checks the tables of `db.latest_write_wins` against the database.
+    static func warnings(ofLatestWriteWins listed: [String], at backend: any SQLProvider) async -> [String] {
+        guard !listed.isEmpty, let names = await tables(at: backend) else { return [] }
+        let builtIn = ServiceTables.files.flatMap(\.tableNames) + BuiltInTable.all.map(\.name)
+        let known = (names + builtIn).map(folded).filter { !$0.contains("__patina") }.sorted()
+        return listed.filter { !known.contains(folded($0)) }.map { table in
+            let advice = Spelling.nearest(to: folded(table), among: known).map { "; did you mean \($0)?" } ?? ""
+            return "db.latest_write_wins names the table \(table), which the database does not have\(advice)"
+        }
+    }
+
+    private static func tables(at backend: any SQLProvider) async -> [String]? {
         var names: [String] = []
         do throws(StoreError) {
             let query = Statement("SELECT name FROM sqlite_schema WHERE type IN ('table', 'view')")
@@ -29,8 +45,8 @@ package enum UnknownTables {
             while let rows = try await batches.next() {
                 for case .text(let name) in rows.joined() { names.append(String(decoding: name, as: UTF8.self)) }
             }
-        } catch { return [] }
-        return warnings(of: rights, among: names, place: "the database does not have")
+        } catch { return nil }
+        return names
     }
 
     private static func warnings(of tokens: [Rights], among tables: [String], place: String) -> [String] {

@@ -4,6 +4,18 @@ import PatinaServices
 import PatinaWeb
 import Synchronization
 
+/// Data in memory whose parts have indexes, so that a client can wait for a part to change.
+protocol BlockingQuerySource: Sendable {
+    associatedtype Topic: Sendable
+
+    /// Calls `wake` once when the topic changes. Returns a handle for `forget`, or nil if the topic's index already exceeds `index`.
+    func wait(for topic: Topic, beyond index: UInt64, _ wake: @escaping @Sendable () -> Void) -> UInt64?
+    @discardableResult func forget(_ number: UInt64, of topic: Topic) -> Bool
+}
+
+extension ServiceCatalogue: BlockingQuerySource {}
+extension KeyValueMirror: BlockingQuerySource {}
+
 /// A blocking query of Consul's API: a request that is answered when its topic changes or its wait time expires.
 ///
 /// `Sendable` is unchecked because `deadline` is confined to the event loop.
@@ -22,10 +34,10 @@ final class BlockingQuery: @unchecked Sendable {
     /// Call once, on the event loop.
     ///
     /// - Returns: false if the topic has already changed, in which case `answer` is not called.
-    func wait(
-        for topic: CatalogueTopic, beyond index: UInt64, in catalogue: ServiceCatalogue, atMost duration: Duration, on loop: EventLoop
+    func wait<Source: BlockingQuerySource>(
+        for topic: Source.Topic, beyond index: UInt64, in source: Source, atMost duration: Duration, on loop: EventLoop
     ) -> Bool {
-        let number = catalogue.wait(for: topic, beyond: index) { [self] in
+        let number = source.wait(for: topic, beyond: index) { [self] in
             end(isWoken: true)
             // Otherwise the timer would retain the request until it fires.
             loop.execute { [self] in deadline?.cancel() }
@@ -33,13 +45,13 @@ final class BlockingQuery: @unchecked Sendable {
         guard let number else { return false }
         exchange.onGone { [self] in
             if isAnswered.exchange(true, ordering: .relaxed) { return }
-            catalogue.forget(number, of: topic)
+            source.forget(number, of: topic)
             loop.execute { [self] in deadline?.cancel() }
         }
         // Jitter keeps clients that started together from returning together.
         let extra = Duration.nanoseconds(Int64.random(in: 0...duration.nanoseconds / 16))
         deadline = loop.schedule(after: duration + extra) { [self] in
-            catalogue.forget(number, of: topic)
+            source.forget(number, of: topic)
             end(isWoken: false)
         }
         return true

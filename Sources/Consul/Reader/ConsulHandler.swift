@@ -12,6 +12,7 @@ struct ConsulHandler: WebHandler {
 
     let reader: ConsulReader
     let registry: ServiceRegistry
+    let keys: KeyValueStore
     /// The event loop of the connections.
     let loop: EventLoop
     let authenticator: Authenticator
@@ -19,9 +20,9 @@ struct ConsulHandler: WebHandler {
     let budget: ResponseBudget
 
     /// The maximum size of a request body.
-    private static let bodyLimit = 512 << 10
+    private static let bodyLimit = KeyValueTable.valueBytes
     /// Larger responses are streamed in pieces of this size, with backpressure.
-    private static let pieceBytes = 256 << 10
+    static let pieceBytes = 256 << 10
     /// Responses about at most this many instances are built directly on the event loop.
     private static let fewInstances = 500
 
@@ -35,6 +36,7 @@ struct ConsulHandler: WebHandler {
         if let page = head.foreignPage, page.isCertain || head.method != .get {
             return .refuse(Self.text(Refusal(403, "cross-site browser requests may not use this API")))
         }
+        if KeyValueRequest.covers(path) { return acceptKeyRequest(head, path: path) }
         if ConsulAction(path) != nil { return checkMethod(head, "PUT", isWanted: head.method == .put) }
         let match = ConsulRoute.match(path)
         if !match.isOffered(to: head), let reason = UnsupportedConsulRoutes.reason(path) {
@@ -55,7 +57,7 @@ struct ConsulHandler: WebHandler {
         return checkMethod(head, "GET", isWanted: head.method == .get)
     }
 
-    private func checkMethod(_ head: RequestHead, _ method: String, isWanted: Bool) -> Acceptance {
+    func checkMethod(_ head: RequestHead, _ method: String, isWanted: Bool) -> Acceptance {
         let allowed = HeaderField("allow", "OPTIONS,\(method)")
         if isWanted {
             do throws(Refusal) { _ = try admit(head) } catch { return .refuse(Self.text(error)) }
@@ -66,7 +68,10 @@ struct ConsulHandler: WebHandler {
     }
 
     func tooLarge(_ head: RequestHead, limit: Int) -> Response {
-        Self.text(Refusal(413, "Request body too large, max size: \(limit) bytes"))
+        guard KeyValueRequest.covers(head.path), let length = head.contentLength else {
+            return Self.text(Refusal(413, "Request body too large, max size: \(limit) bytes"))
+        }
+        return Self.text(Refusal(413, "Request body(\(length) bytes) too large, max size: \(limit) bytes."))
     }
 
     private static func unknown(_ path: String) -> Response {
@@ -87,7 +92,8 @@ struct ConsulHandler: WebHandler {
         guard let principal = authenticator.authenticate(token: token) else { throw Refusal(403, "ACL not found") }
         guard case .named(let bearer) = principal else { return nil }
         let caller = ServiceCaller(bearer)
-        if let reason = caller.refusal(isWriting: head.method != .get) { throw Refusal(403, "Permission denied: \(reason)") }
+        let tables = KeyValueRequest.covers(QueryPairs.decoded(head.path[...])) ? [KeyValueTable.name] : nil
+        if let reason = caller.refusal(isWriting: head.method != .get, tables: tables) { throw Refusal(403, "Permission denied: \(reason)") }
         return caller
     }
 
@@ -100,6 +106,7 @@ struct ConsulHandler: WebHandler {
         do throws(Refusal) { caller = authenticator.hasNamedTokens ? try admit(request.head) : nil } catch {
             return exchange.respond(Self.text(error))
         }
+        if KeyValueRequest.covers(path) { return answerKeyRequest(request, path: path, exchange, for: caller) }
         if let action = ConsulAction(path) { return perform(action, request, exchange, for: caller) }
         let exchange = caller.map { exchange.relayed(revokedBy: $0.watch) } ?? exchange
         guard case .route(let route) = ConsulRoute.match(path) else { preconditionFailure("a path without a route was refused before") }
@@ -126,11 +133,6 @@ struct ConsulHandler: WebHandler {
     private func respond(_ call: ConsulCall, _ exchange: Exchange, isKnown: Bool) {
         // The counts depend on both instances and checks, which no single topic covers.
         let index = call.route == .tallies ? reader.catalogue.version + 1 : reader.catalogue.index(of: call.topic)
-        if case .key = call.route {
-            // On 404, applications fall back to their default for the key and go on to register their services.
-            return exchange.respond(
-                Self.text(Refusal(404, UnsupportedConsulRoutes.reason(call.path) ?? ""), fields: Self.stateFields(index: index)))
-        }
         let fields = Self.catalogueFields(call.request, index: index) + (call.request.isCached ? Self.cacheFields(isKnown) : [])
         let signature = call.request.signature(of: call.path)
         let known = bodies.body(signature, asOf: index)
@@ -196,7 +198,7 @@ struct ConsulHandler: WebHandler {
 
     // MARK: Response formats
 
-    private static let defaultFields = [HeaderField("vary", "Accept-Encoding"), HeaderField("x-consul-default-acl-policy", "allow")]
+    static let defaultFields = [HeaderField("vary", "Accept-Encoding"), HeaderField("x-consul-default-acl-policy", "allow")]
 
     static func response(
         _ status: Int, contentType: StaticString? = nil, fields: [HeaderField] = [], _ body: [UInt8] = []
@@ -229,7 +231,7 @@ struct ConsulHandler: WebHandler {
     }
 
     /// The headers that identify the catalog state of a response.
-    private static func stateFields(index: UInt64, _ more: [HeaderField] = []) -> [HeaderField] {
+    static func stateFields(index: UInt64, _ more: [HeaderField] = []) -> [HeaderField] {
         [
             HeaderField("x-consul-index", "\(index)"), HeaderField("x-consul-knownleader", "true"),
             HeaderField("x-consul-lastcontact", "0"),

@@ -26,18 +26,22 @@ struct ConsulReader: Sendable {
         case .node(let name), .nodeServices(let name): .node(catalogue.node(name)?.name ?? name)
         case .health(let name): .health(name.lowercased())
         case .checks, .nodeChecks, .state, .tallies: .checks
-        case .events, .others, .key: .nothing
+        case .events, .others: .nothing
         case .datacenters, .leader, .peers, .members, .agent, .agentServices, .agentChecks, .agentService,
             .serviceHealth, .serviceHealthByName:
             nil
         }
     }
 
-    /// Validates a request before it reads or blocks.
-    func check(_ route: ConsulRoute, _ request: ConsulRequest) throws(Refusal) {
+    func checkDatacenter(_ request: ConsulRequest) throws(Refusal) {
         if let wanted = request.query["dc"], !wanted.isEmpty, wanted.lowercased() != datacenter.lowercased() {
             throw Refusal(500, "No path to datacenter")
         }
+    }
+
+    /// Validates a request before it reads or blocks.
+    func check(_ route: ConsulRoute, _ request: ConsulRequest) throws(Refusal) {
+        try checkDatacenter(request)
         switch route {
         case .service(""), .health(""), .checks(""): throw Refusal(400, "Bad request: Missing service name")
         case .node(""), .nodeServices(""), .nodeChecks(""): throw Refusal(400, "Bad request: Missing node name")
@@ -119,7 +123,7 @@ struct ConsulReader: Sendable {
         case .agentChecks:
             let own = catalogue.checks(on: host).filter { $0.id != "serfHealth" }
             return .object(try passed(own.map(ownDocuments.ownCheck)).map { .init($0["CheckID"]?.string ?? "", $0) })
-        case .agentService, .serviceHealth, .serviceHealthByName, .key: preconditionFailure("handled by ConsulHandler")
+        case .agentService, .serviceHealth, .serviceHealthByName: preconditionFailure("handled by ConsulHandler")
         }
     }
 

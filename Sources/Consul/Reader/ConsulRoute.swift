@@ -16,8 +16,6 @@ enum ConsulRoute: Hashable, Sendable {
     case tallies
     // Lists of unsupported features, which are always empty
     case mesh, events, others
-    /// A key or key prefix, which never exists.
-    case key(String)
     // The local agent
     case leader, peers, members, agent, agentServices, agentChecks
     case agentService(String)
@@ -29,7 +27,7 @@ enum ConsulRoute: Hashable, Sendable {
         ("catalog/service/", { .service($0) }), ("catalog/node/", { .node($0) }), ("catalog/node-services/", { .nodeServices($0) }),
         ("catalog/connect/", { _ in .mesh }), ("health/service/", { .health($0) }), ("health/checks/", { .checks($0) }),
         ("health/node/", { .nodeChecks($0) }), ("health/state/", { .state($0) }), ("health/connect/", { _ in .mesh }),
-        ("health/ingress/", { _ in .mesh }), ("kv/", { .key($0) }),
+        ("health/ingress/", { _ in .mesh }),
         ("agent/service/", { .agentService($0) }),
         ("agent/health/service/id/", { .serviceHealth(id: $0) }), ("agent/health/service/name/", { .serviceHealthByName($0) }),
     ]
@@ -50,10 +48,6 @@ enum ConsulRoute: Hashable, Sendable {
         /// Whether this request is supported. Other methods on the same path may belong to an unsupported feature.
         func isOffered(to head: RequestHead) -> Bool {
             switch self {
-            case .route(.key(let name)):
-                let query = QueryPairs(head.query)
-                // A recursive read finds no keys either.
-                return head.method == .get && (!name.isEmpty || query["recurse"] != nil || query["keys"] != nil)
             case .route: return [.get, .head, .options].contains(head.method)
             case .moved, .unknown: return false
             }

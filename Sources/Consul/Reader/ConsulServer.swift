@@ -11,6 +11,7 @@ public final class ConsulServer: Sendable {
 
     /// - Parameters:
     ///   - registry: receives the registrations of local applications.
+    ///   - keys: the key-value store, which the caller runs.
     ///   - host: the name of this host.
     ///   - datacenter: the datacenter name reported to clients.
     ///   - authenticator: checks the token of every request.
@@ -18,13 +19,13 @@ public final class ConsulServer: Sendable {
     ///   - answerBytes: the memory budget for large responses. The response cache gets half as much again.
     ///   - loop: serves the connections, and must outlive the server.
     package init(
-        _ catalogue: ServiceCatalogue, _ registry: ServiceRegistry, host: String, datacenter: String, authenticator: Authenticator,
+        _ catalogue: ServiceCatalogue, _ registry: ServiceRegistry, keys: KeyValueStore, host: String, datacenter: String, authenticator: Authenticator,
         names: ServerNames?, answerBytes: Int, loop: EventLoop, logger: Logger
     ) {
         let reader = ConsulReader(catalogue: catalogue, host: host, datacenter: datacenter, given: registry.given)
         server = WebServer(
             handler: ConsulHandler(
-                reader: reader, registry: registry, loop: loop, authenticator: authenticator,
+                reader: reader, registry: registry, keys: keys, loop: loop, authenticator: authenticator,
                 bodies: ResponseCache(limit: answerBytes / 2), budget: ResponseBudget(limit: answerBytes)), names: names, loop: loop,
             logger: logger)
     }

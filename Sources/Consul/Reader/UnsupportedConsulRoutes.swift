@@ -1,12 +1,10 @@
 /// The parts of Consul's API that Patina does not implement. They return an explicit error, because clients would take an empty response to
-/// mean that the feature exists but has no data. The exception is reading a KV key: it returns 404, so that applications fall back to their
-/// defaults.
+/// mean that the feature exists but has no data.
 enum UnsupportedConsulRoutes {
     /// Paths below `/v1/` with their messages. A path that ends in a slash is a prefix.
     private static let parts: [(path: String, reason: String)] = [
-        ("kv/", "Patina has no key-value store. Keep shared data in tables instead: see docs/reference/http-api.md"),
-        ("txn", "Patina has no key-value transactions. Use SQL transactions instead: see docs/reference/http-api.md"),
-        ("session/", "Patina has no sessions and no locks"), ("query", "Patina has no prepared queries"),
+        ("txn", "Patina has no key-value transactions, because they need consensus: see docs/guides/key-value-store.md"),
+        ("session/", sessions), ("query", "Patina has no prepared queries"),
         ("query/", "Patina has no prepared queries"),
         ("event/", "Patina has no events"), ("acl/", accessRules), ("agent/token/", accessRules),
         ("connect/", mesh), ("agent/connect/", mesh), ("catalog/gateway-services/", mesh), ("config", mesh), ("config/", mesh),
@@ -16,6 +14,8 @@ enum UnsupportedConsulRoutes {
         ("agent/join/", agent), ("agent/force-leave/", agent), ("agent/leave", agent), ("agent/reload", agent), ("agent/metrics", agent),
         ("agent/metrics/", agent), ("agent/monitor", agent), ("agent/host", agent), ("agent/version", agent), ("internal/", servers),
     ]
+    static let sessions = "Patina has no sessions and no locks: without consensus, two hosts could grant the same lock"
+    static let checkAndSet = "Patina has no check-and-set: without consensus, two hosts could accept conflicting writes"
     private static let accessRules = "Patina has no ACL API: create tokens with `patina token create`, see docs/guides/security.md"
     private static let mesh = "Patina has no service mesh"
     private static let servers = "Patina has no server nodes to operate: all hosts are equal"

@@ -192,6 +192,18 @@ package protocol AwaitingTableSink: TableSink {
     func tableWasCreated()
 }
 
+/// A `TableSink` that receives whole rows instead of keys, so that it need not query them. It cannot apply backpressure.
+package protocol RowTableSink: TableSink {
+    /// - Parameter rows: in commit order. A changed key appears as a deletion and an insertion.
+    func take(_ rows: [CommittedChanges.Row], columns: [String])
+}
+
+extension RowTableSink {
+    package func send(_ changes: [ChangedKey], resume: @escaping @Sendable () -> Void) -> RowSinkState {
+        preconditionFailure("a sink for rows is never sent keys")
+    }
+}
+
 /// The key of a row that was written or deleted.
 public struct ChangedKey: Hashable, Sendable {
     public var isDeleted: Bool

@@ -8,17 +8,21 @@ import PatinaStore
 package struct BuiltInTable: Sendable {
     package let name: String
     package let sql: String
+    /// The latest write wins in this table, whatever `db.latest_write_wins` says.
+    package let latestWriteWins: Bool
 
-    package init(name: String, sql: String) {
+    package init(name: String, sql: String, latestWriteWins: Bool = false) {
         self.name = name
         self.sql = sql
+        self.latestWriteWins = latestWriteWins
     }
 
     package var file: SchemaFile { SchemaFile(path: "the built-in table \(name)", text: sql) }
 
     /// One line for each table.
     package static let all: [BuiltInTable] = [
-        .details
+        .details,
+        .keyValues,
     ]
 
     /// What was registered beyond the columns of the service tables.
@@ -34,4 +38,16 @@ package struct BuiltInTable: Sendable {
             );
 
             """)
+
+    /// Consul's key-value store, as `KeyValueTable` describes.
+    package static let keyValues = BuiltInTable(
+        name: "consul_kv",
+        sql: """
+            CREATE TABLE consul_kv (
+                key TEXT NOT NULL PRIMARY KEY,
+                value TEXT,
+                deleted_at INTEGER
+            );
+
+            """, latestWriteWins: true)
 }

@@ -130,7 +130,9 @@ public struct CatalogueFeed: Sendable {
     private static func narrow(_ query: String, to keys: ArraySlice<[Value]>, of columns: [String]) -> Statement {
         let key = "(\(columns.map { _ in "?" }.joined(separator: ", ")))"
         let list = repeatElement(key, count: keys.count).joined(separator: ", ")
-        return Statement("\(query) WHERE (\(columns.joined(separator: ", "))) IN (VALUES \(list))", .positional(keys.flatMap(\.self)))
+        // Without the SELECT, SQLite 3.40 scans the whole table as soon as there are two keys.
+        let condition = "(\(columns.joined(separator: ", "))) IN (SELECT * FROM (VALUES \(list)))"
+        return Statement("\(query) WHERE \(condition)", .positional(keys.flatMap(\.self)))
     }
 
     private func read(_ table: CatalogueTable) async throws(CatalogueError) {

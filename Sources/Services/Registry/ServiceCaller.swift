@@ -13,9 +13,11 @@ package struct ServiceCaller: Sendable {
     package init(_ bearer: TokenBearer) { self.bearer = bearer }
 
     /// Why the caller may not read or change the catalog, or nil if it may.
-    package func refusal(isWriting: Bool) -> String? {
+    ///
+    /// - Parameter tables: the tables of the request, if they are not those of the catalog.
+    package func refusal(isWriting: Bool, tables: [String]? = nil) -> String? {
         let allowed = isWriting ? bearer.rights.write : bearer.rights.read
-        let lacking = Self.tables.filter { !allowed.covers(table: $0) }
+        let lacking = (tables ?? Self.tables).filter { !allowed.covers(table: $0) }
         guard !lacking.isEmpty else { return nil }
         return "the token \(bearer.rights.name) lacks the right \(isWriting ? "write" : "read") for \(lacking.joined(separator: ", "))"
     }

@@ -1,0 +1,188 @@
+import PatinaAccess
+import PatinaCore
+import PatinaFeeds
+import PatinaIO
+import PatinaLogging
+import PatinaStore
+import Synchronization
+
+/// Why the key-value store cannot read or write.
+package struct KeyValueError: Error, Hashable {
+    package let reason: String
+    init(_ reason: String) { self.reason = reason }
+}
+
+/// The key-value store behind Consul's API. Writes go to `KeyValueTable`, and reads come from a `KeyValueMirror` of it.
+package final class KeyValueStore: Sendable {
+    private static let timeout = Duration.seconds(30)
+    /// How long a request waits for the mirror.
+    private static let mirrorTimeout = Duration.seconds(10)
+    /// The pause before the table is loaded again after a failure.
+    private static let retryPause = Duration.seconds(5)
+
+    package let mirror: KeyValueMirror
+    private let node: any SQLProvider
+    private let wallClock: @Sendable () -> Int64
+    /// The first read waits for the mirror, because the node may have received its first rows only a moment ago.
+    private let wasRead = Atomic(false)
+
+    /// - Parameters:
+    ///   - valueBytes: the memory for values. Others are read from the table.
+    ///   - wallClock: milliseconds since 1970.
+    package init(_ node: any SQLProvider, valueBytes: Int, wallClock: @escaping @Sendable () -> Int64) {
+        self.node = node
+        self.wallClock = wallClock
+        mirror = KeyValueMirror(KeyValueIndex.Limits(valueBytes: valueBytes), wallClock: wallClock)
+    }
+
+    // MARK: Reading
+
+    /// Nil if the caller has to wait for `listing(of:)`.
+    package func promptListing(of topic: KeyValueTopic) -> KeyValueListing? {
+        wasRead.load(ordering: .relaxed) ? mirror.listing(of: topic) : nil
+    }
+
+    package func listing(of topic: KeyValueTopic) async throws(KeyValueError) -> KeyValueListing {
+        if let listing = promptListing(of: topic) { return listing }
+        guard await waitForMirror(), let listing = mirror.listing(of: topic) else {
+            throw KeyValueError(mirror.failure ?? "the keys are still being loaded: retry later")
+        }
+        wasRead.store(true, ordering: .relaxed)
+        return listing
+    }
+
+    /// An entry's value, from the table if it is not in memory. Nil if the key has been deleted since.
+    package func cell(of entry: KeyValueEntry) async throws(KeyValueError) -> KeyValueCell? {
+        if let cell = entry.cell { return cell }
+        var cell: KeyValueCell?
+        do throws(StoreError) {
+            try await node.sql(for: .anonymous).forEachBatch(ofBuiltIn: KeyValueTable.query(key: entry.key), timeout: Self.timeout) {
+                cell = KeyValueCell(stored: $0[0][1])
+            }
+        } catch {
+            throw KeyValueError("\(error)")
+        }
+        return cell
+    }
+
+    // MARK: Writing
+
+    /// Stores a value, or deletes the key if `cell` is nil.
+    package func write(_ cell: KeyValueCell?, to key: [UInt8]) async throws(KeyValueError) {
+        guard cell == nil || mirror.hasRoom(for: key) else { throw KeyValueError("the key-value store is full: delete some keys") }
+        try await commit(KeyValueTable.write(cell, to: key, now: wallClock()))
+    }
+
+    package func delete(prefix: [UInt8]) async throws(KeyValueError) {
+        try await commit([KeyValueTable.deletion(ofPrefix: prefix, now: wallClock())])
+    }
+
+    /// Returns when reads at this agent see the transaction. The caller is already authorized, so only its name is passed on.
+    private func commit(_ statements: [Statement]) async throws(KeyValueError) {
+        let sql = node.sql(for: ServiceCaller.writer.map { .unrestricted(name: $0) } ?? .anonymous)
+        do throws(StoreError) { _ = try await sql.transact(statements, timeout: Self.timeout) } catch { throw KeyValueError("\(error)") }
+        // After a timeout the next read has to wait instead.
+        if await !waitForMirror() { wasRead.store(false, ordering: .relaxed) }
+    }
+
+    // MARK: Following the table
+
+    /// Waits until the mirror has all earlier commits, or has failed. Returns false on timeout.
+    private func waitForMirror() async -> Bool {
+        // A subscription starts only after the earlier commits were delivered to the existing ones.
+        let barrier = SubscriptionBarrier()
+        let unsubscribe = node.sql(for: .anonymous).subscribe(toTable: KeyValueTable.name, into: barrier)
+        defer { unsubscribe() }
+        guard await barrier.passed.wait(atMost: Self.mirrorTimeout) != nil else { return false }
+        return await mirror.outcome.wait(atMost: Self.mirrorTimeout) != nil
+    }
+
+    /// Keeps the mirror up to date until the task is cancelled.
+    package func run(logger: Logger) async {
+        var logged: String?
+        while !Task.isCancelled {
+            let sink = KeyValueSink(mirror)
+            let unsubscribe = node.sql(for: .anonymous).subscribe(toTable: KeyValueTable.name, into: sink)
+            if await sink.hasTable.wait() == true { await load() }
+            if mirror.failure == nil { _ = await sink.ended.wait() }
+            unsubscribe()
+            let failure = mirror.failure
+            defer { logged = failure }
+            guard let failure, !Task.isCancelled else { continue }
+            if failure != logged { logger.warning("failed to load the key-value store; retrying", metadata: ["reason": "\(failure)"]) }
+            try? await Task.sleep(for: Self.retryPause)
+        }
+    }
+
+    private func load() async {
+        do throws(StoreError) {
+            try await node.sql(for: .anonymous).forEachBatch(ofBuiltIn: KeyValueTable.query(prefix: []), timeout: Self.timeout) { rows in
+                mirror.load(rows.compactMap { KeyValueSink.change(key: $0[0], value: $0[1]) })
+            }
+            mirror.finishLoading()
+        } catch {
+            mirror.fail("\(error)")
+        }
+    }
+}
+
+/// Passes the committed rows of the table to the mirror, on the subscription thread.
+private final class KeyValueSink: RowTableSink, AwaitingTableSink {
+    /// Completed when the subscription was accepted or refused.
+    let hasTable = OneShot<Bool>()
+    /// Completed when it is time to subscribe again.
+    let ended = OneShot<Void>()
+    private let mirror: KeyValueMirror
+
+    init(_ mirror: KeyValueMirror) { self.mirror = mirror }
+
+    /// Nil for a key that is not text, which only SQL can write.
+    static func change(key: Value, value: Value) -> KeyValueMirror.Change? {
+        guard case .text(let key) = key else { return nil }
+        return (key, KeyValueCell(stored: value))
+    }
+
+    func open(_ id: SubscriptionID) {
+        mirror.beginLoading()
+        hasTable.complete(true)
+    }
+
+    func refuse(_ refusal: SubscriptionRefusal) {
+        if refusal.code == .noSuchTable {
+            mirror.beginLoading()
+            mirror.finishLoading()
+        } else {
+            mirror.fail(refusal.description)
+        }
+        hasTable.complete(false)
+    }
+
+    func take(_ rows: [CommittedChanges.Row], columns: [String]) {
+        // A table of this name with other columns fails to load.
+        guard let key = columns.firstIndex(of: "key"), let value = columns.firstIndex(of: "value") else { return }
+        mirror.apply(rows.compactMap { Self.change(key: ($0.after ?? $0.before)?[key] ?? .null, value: $0.after?[value] ?? .null) })
+        if mirror.failure != nil { ended.complete(()) }
+    }
+
+    func tableWasCreated() { startOver() }
+
+    func end(_ reason: SubscriptionEnd) {
+        // Any other reason means that the node is shutting down.
+        if case .failed = reason { startOver() }
+    }
+
+    private func startOver() {
+        mirror.invalidate()
+        ended.complete(())
+    }
+}
+
+/// A subscriber that only waits for its subscription to start.
+private final class SubscriptionBarrier: RowTableSink {
+    let passed = OneShot<Void>()
+
+    func open(_ id: SubscriptionID) { passed.complete(()) }
+    func refuse(_ refusal: SubscriptionRefusal) { passed.complete(()) }
+    func take(_ rows: [CommittedChanges.Row], columns: [String]) {}
+    func end(_ reason: SubscriptionEnd) {}
+}

@@ -28,7 +28,7 @@ struct ConsulReader: Sendable {
         case .node(let name), .nodeServices(let name): .node(catalogue.node(name)?.name ?? name)
         case .health(let name): .health(name.lowercased())
         case .checks, .nodeChecks, .state, .tallies: .checks
-        case .events, .others, .key: .nothing
+        case .events, .others: .nothing
         case .datacenters, .leader, .peers, .members, .agent, .agentServices, .agentChecks, .agentService,
             .serviceHealth, .serviceHealthByName:
             nil
@@ -124,7 +124,7 @@ struct ConsulReader: Sendable {
         case .agentChecks:
             let own = catalogue.checks(on: host).filter { $0.id != "serfHealth" }
             return .object(try passed(own.map(ownDocuments.ownCheck)).map { .init($0["CheckID"]?.string ?? "", $0) })
-        case .agentService, .serviceHealth, .serviceHealthByName, .key: preconditionFailure("handled by ConsulHandler")
+        case .agentService, .serviceHealth, .serviceHealthByName: preconditionFailure("handled by ConsulHandler")
         }
     }
 

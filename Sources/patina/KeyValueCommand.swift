@@ -95,7 +95,8 @@ struct KeyValuePut: ParsableCommand {
         guard !segments.contains(where: { [[], [0x2E], [0x2E, 0x2E]].contains($0) }),
             !key.unicodeScalars.contains(where: { $0.value < 0x20 || $0.value == 0x7F || $0 == "\u{FFFD}" })
         else {
-            throw ValidationError("A key must be UTF-8 without control characters, and have no leading slash and no empty, '.' or '..' part.")
+            throw ValidationError(
+                "A key must be UTF-8 without control characters, and have no leading slash and no empty, '.' or '..' part.")
         }
     }
 
@@ -168,6 +169,8 @@ extension RowPrinter {
 extension KeyValueCell {
     fileprivate func row(key: [UInt8], _ format: FormatOptions) -> [JSONValue] {
         let form = format.form ?? .table
-        return [CellText.cell(.text(key), for: form), .unsigned(flags), CellText.cell(text == nil ? .blob(value) : .text(value), for: form)]
+        return [
+            CellText.cell(.text(key), for: form), .unsigned(flags), CellText.cell(text == nil ? .blob(value) : .text(value), for: form),
+        ]
     }
 }

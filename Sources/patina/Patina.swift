@@ -23,7 +23,8 @@ struct Patina: ParsableCommand {
             CommandSection(
                 "Getting started", subcommands: [Dev.self, InitCommand.self, AgentCommand.self, StatusCommand.self, VersionCommand.self]),
             CommandSection("Data", subcommands: [Query.self, Execute.self, FeedCommand.self, SchemaCommand.self, TableCommand.self]),
-            CommandSection("Service discovery", subcommands: [ServiceCommand.self, KeyValueCommand.self, TemplateCommand.self, ConsulCommand.self]),
+            CommandSection(
+                "Service discovery", subcommands: [ServiceCommand.self, KeyValueCommand.self, TemplateCommand.self, ConsulCommand.self]),
             CommandSection("Simulation and testing", subcommands: [Sim.self, Live.self, Compare.self]),
             CommandSection(
                 "Operations",

@@ -25,8 +25,10 @@ struct LatestWriteTests {
     func conflicts() throws {
         let upsert = "INSERT INTO flags VALUES (ID, 10, 'new') ON CONFLICT (id) DO UPDATE SET rollout = excluded.rollout"
         let cases: [(earlier: [String], later: String, row: [String])] = [
-            (["UPDATE flags SET rollout = 40 WHERE id = ID", "UPDATE flags SET rollout = 50 WHERE id = ID"],
-             "UPDATE flags SET rollout = 0 WHERE id = ID", ["0|bot"]),
+            (
+                ["UPDATE flags SET rollout = 40 WHERE id = ID", "UPDATE flags SET rollout = 50 WHERE id = ID"],
+                "UPDATE flags SET rollout = 0 WHERE id = ID", ["0|bot"]
+            ),
             // The present value is written again, but a column that is not assigned is not.
             (["UPDATE flags SET rollout = 50, owner = 'a' WHERE id = ID"], "UPDATE flags SET rollout = 10 WHERE id = ID", ["10|a"]),
             (["UPDATE flags SET rollout = 50, owner = 'a' WHERE id = ID"], upsert, ["10|a"]),

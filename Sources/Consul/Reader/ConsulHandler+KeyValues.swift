@@ -48,7 +48,9 @@ extension ConsulHandler {
         }
     }
 
-    private func write(_ exchange: Exchange, for caller: ServiceCaller?, _ isPretty: Bool, _ body: @escaping @Sendable () async throws -> Void) {
+    private func write(
+        _ exchange: Exchange, for caller: ServiceCaller?, _ isPretty: Bool, _ body: @escaping @Sendable () async throws -> Void
+    ) {
         Task {
             do {
                 if authenticator.isOpen { try await body() } else { try await ServiceCaller.writing(for: caller, body) }

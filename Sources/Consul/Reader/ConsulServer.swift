@@ -20,7 +20,8 @@ public final class ConsulServer: Sendable {
     ///   - answerBytes: the memory budget for large responses. The response cache gets half as much again.
     ///   - loop: serves the connections, and must outlive the server.
     package init(
-        _ catalogue: ServiceCatalogue, _ registry: ServiceRegistry, keys: KeyValueStore, host: String, datacenter: String, dns: Address? = nil,
+        _ catalogue: ServiceCatalogue, _ registry: ServiceRegistry, keys: KeyValueStore, host: String, datacenter: String,
+        dns: Address? = nil,
         authenticator: Authenticator,
         names: ServerNames?, answerBytes: Int, loop: EventLoop, logger: Logger
     ) {

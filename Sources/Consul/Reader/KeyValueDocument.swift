@@ -40,7 +40,10 @@ struct KeyValueDocument {
     mutating func add(_ entry: KeyValueEntry, _ cell: KeyValueCell?) {
         if case .keys(let separator) = form { return add(key: entry.key, separator) }
         guard let cell else { return }
-        guard form == .entries else { return (raw, isEmpty) = (cell.value, false) }
+        guard form == .entries else {
+            (raw, isEmpty) = (cell.value, false)
+            return
+        }
         beginElement()
         member("{", "LockIndex")
         writer.raw("0")

@@ -22,7 +22,8 @@ package struct KeyValueCell: Hashable, Sendable {
         switch stored {
         case .null: return nil
         case .blob(let bytes) where bytes.count >= Self.headerBytes && bytes.starts(with: Self.signature):
-            self.init(Array(bytes[Self.headerBytes...]), flags: bytes[Self.signature.count..<Self.headerBytes].reduce(0) { $0 << 8 | UInt64($1) })
+            self.init(
+                Array(bytes[Self.headerBytes...]), flags: bytes[Self.signature.count..<Self.headerBytes].reduce(0) { $0 << 8 | UInt64($1) })
         case .text(let bytes), .blob(let bytes): self.init(bytes)
         case .integer(let number): self.init(Array("\(number)".utf8))
         case .real(let number): self.init(Array("\(number)".utf8))

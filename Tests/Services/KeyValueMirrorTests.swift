@@ -14,7 +14,7 @@ struct KeyValueMirrorTests {
         (Array(key.utf8), value.map { KeyValueCell(Array($0.utf8), flags: flags) })
     }
 
-    private func loaded(_ limits: KeyValueIndex.Limits = .init(valueBytes: 1_000), now: Int64 = 1, _ keys: String...) -> KeyValueMirror {
+    private func loaded(_ keys: String..., limits: KeyValueIndex.Limits = .init(valueBytes: 1_000), now: Int64 = 1) -> KeyValueMirror {
         let mirror = KeyValueMirror(limits) { now }
         mirror.beginLoading()
         mirror.load(keys.map { change($0, "1") })
@@ -59,7 +59,8 @@ struct KeyValueMirrorTests {
         #expect(try #require(mirror.listing(of: key("a/1"))?.entries.first).createIndex > second.modifyIndex)
         #expect(contents(mirror, "a") == ["a/1=3", "a/2=1"])
         // A key may have been deleted while the agent was down.
-        #expect(loaded(now: 2).wait(for: key("a/1"), beyond: try #require(mirror.listing(of: prefix(""))).index) {} == nil)
+        let last = try #require(mirror.listing(of: prefix(""))).index
+        #expect(loaded(now: 2).wait(for: key("a/1"), beyond: last) {} == nil)
     }
 
     @Test("keys: nothing is served while loading, a change beats the row that is read, and unchanged keys keep their indexes")
@@ -83,7 +84,7 @@ struct KeyValueMirrorTests {
 
     @Test("keys: values, deleted keys and keys are bounded")
     func limits() throws {
-        let mirror = loaded(.init(valueBytes: 4, keyBytes: 700, deletedKeys: 1), "a", "b", "c")
+        let mirror = loaded("a", "b", "c", limits: .init(valueBytes: 4, keyBytes: 700, deletedKeys: 1))
         mirror.apply([change("d", "large")])
         #expect(contents(mirror) == ["a=1", "b=1", "c=1", "d=?"])
         let before = try #require(mirror.listing(of: key("d"))).index

@@ -56,6 +56,8 @@ def test_api(workspace: Workspace) -> None:
     for query, keys in (("a?keys", ["a/b", "a/c/d", "a/c/e", "ab"]), ("a?keys&separator=/", ["a/", "ab"]),
                         ("a/?keys&seperator=/", ["a/b", "a/c/"]), ("a?keys&separator=c/", ["a/b", "a/c/", "ab"])):
         check_equal(call(agent, "GET", query).json, keys, query)
+    for prefix, name in (("%C3%A9", "\u00e9 +"), ("e%CC%81", "e\u0301 +")) * 2:
+        check_equal(call(agent, "GET", f"{prefix}?keys").json, [name], "keys that differ only in their bytes")
     check_equal(len(call(agent, "GET", "?recurse").json), len(values), "a list that is streamed")
 
     for method, path, status, text in (

@@ -1,4 +1,5 @@
 import PatinaIO
+import PatinaJSON
 import PatinaServices
 import PatinaWeb
 
@@ -10,6 +11,13 @@ extension ConsulHandler {
         let isPretty: Bool
 
         var emptyDocument: KeyValueDocument { KeyValueDocument(topic, form, isPretty: isPretty) }
+
+        /// The key of a list in the response cache. Base64 keeps prefixes apart that are equal as strings.
+        var signature: String? {
+            guard case .prefix(let prefix) = topic else { return nil }
+            let kind = if case .keys(let separator) = form { "keys " + Base64.text(separator) } else { "entries" }
+            return (isPretty ? "pretty " : "") + kind + " " + Base64.text(prefix)
+        }
     }
 
     /// Responses about at most this many keys are built on the calling thread.
@@ -85,6 +93,10 @@ extension ConsulHandler {
     /// Nil if the response is large, or needs a value that is not in memory.
     private func shortResponse(to read: KeyRead, _ listing: KeyValueListing) -> Response? {
         guard listing.entries.count <= Self.fewKeys else { return nil }
+        let signature = listing.entries.isEmpty ? nil : read.signature
+        if let signature, let body = bodies.body(signature, asOf: listing.index) {
+            return Self.response(200, contentType: "application/json", fields: Self.stateFields(index: listing.index), body)
+        }
         var document = read.emptyDocument
         var bytes = 0
         for entry in listing.entries {
@@ -93,7 +105,9 @@ extension ConsulHandler {
         }
         guard bytes <= Self.pieceBytes else { return nil }
         for entry in listing.entries { document.add(entry, entry.cell) }
-        return response(to: read, &document, index: listing.index)
+        let response = response(to: read, &document, index: listing.index)
+        if let signature { bodies.keep(response.body, signature, asOf: listing.index) }
+        return response
     }
 
     private func response(to read: KeyRead, _ document: inout KeyValueDocument, index: UInt64) -> Response {

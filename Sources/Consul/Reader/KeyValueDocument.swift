@@ -16,7 +16,7 @@ struct KeyValueDocument {
     private let form: KeyValueForm
     private let prefixBytes: Int
     private let isPretty: Bool
-    private var writer = JSONWriter()
+    private var writer: JSONWriter
     private var raw: [UInt8] = []
     /// The previous element of a list of keys.
     private var lastName: ArraySlice<UInt8>?
@@ -24,6 +24,7 @@ struct KeyValueDocument {
     private(set) var isEmpty = true
 
     init(_ topic: KeyValueTopic, _ form: KeyValueForm, isPretty: Bool) {
+        writer = JSONWriter(capacity: form == .raw ? 0 : 512)
         self.form = form
         self.isPretty = isPretty
         prefixBytes = if case .prefix(let prefix) = topic { prefix.count } else { 0 }

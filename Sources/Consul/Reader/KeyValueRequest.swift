@@ -20,6 +20,9 @@ enum KeyValueRequest: Sendable {
 
     /// Where Consul redirects a path with empty, `.` or `..` segments, encoded; nil if the path is in canonical form.
     static func redirection(of path: String) -> String? {
+        // Nearly every path has neither two slashes in a row nor a segment that starts with a dot.
+        let pairs = zip(path.utf8, path.utf8.dropFirst())
+        guard path == root || pairs.contains(where: { $0 == slash && ($1 == slash || $1 == UInt8(ascii: ".")) }) else { return nil }
         var segments: [Substring.UTF8View] = []
         for segment in path[...].utf8.split(separator: slash) where !segment.elementsEqual(".".utf8) {
             if segment.elementsEqual("..".utf8) { _ = segments.popLast() } else { segments.append(segment) }

@@ -1,7 +1,10 @@
 /// Read-only access to a node's state, for health checks, status pages and metrics.
 package protocol Telemetry: Sendable {
-    /// Whether the node has received everything that its peers had when it started. Once true, it stays true.
+    /// Whether queries see everything that the node's peers had when it started. Once true, it stays true.
     func hasCaughtUp() async -> Bool
+
+    /// How far the node's knowledge of its cluster can be trusted.
+    var availability: AvailabilityBoard { get }
 
     /// Returns the node's current state, or nil after shutdown.
     ///
@@ -10,6 +13,9 @@ package protocol Telemetry: Sendable {
 }
 
 extension Telemetry {
+    /// A node without a cluster is never in doubt.
+    package var availability: AvailabilityBoard { AvailabilityBoard() }
+
     /// Returns a snapshot without optional sections.
     package func snapshot() async -> TelemetrySnapshot? { await snapshot(including: []) }
 }

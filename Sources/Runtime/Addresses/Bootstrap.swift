@@ -95,6 +95,20 @@ struct BootstrapResolver: Sendable {
         }
     }
 
+    /// Whether the list is empty or names only this node, which makes it the first of its cluster.
+    ///
+    /// - Parameters:
+    ///   - resolved: the addresses of each entry. An entry that is missing here may name any node.
+    ///   - bound: the address of the node's socket.
+    func namesOnlyThisNode(_ resolved: [[Address]], bound: Address) -> Bool {
+        func isOwn(_ address: Address) -> Bool {
+            address == own || address == bound
+                || (bound.isWildcard && address.port == bound.port && (address.isLoopback || address.isOfThisMachine))
+        }
+        return resolved.count == entries.count
+            && resolved.allSatisfy { $0.contains(where: isOwn) && $0.allSatisfy { isOwn($0) || (isIPv4Only && $0.ipv4 == nil) } }
+    }
+
     /// The result of resolving the list once.
     struct Resolution: Sendable {
         /// In the order of the entries, without duplicates.

@@ -14,6 +14,8 @@ final class BootstrapLoop: @unchecked Sendable {
     private let logger: Logger
     private var isResolving = false
     private var isStopped = false
+    /// All names have resolved at least once.
+    private var hasResolved = false
     private var delivered: [Address]
     private var failures = RepeatedFailureLog()
     private var next: Deadline?
@@ -60,6 +62,10 @@ final class BootstrapLoop: @unchecked Sendable {
         for (host, reason) in resolution.failures {
             guard let line = failures.line("\(reason)", of: host, ["host": "\(host)"], now: .now) else { continue }
             logger.warning("failed to resolve a bootstrap name", metadata: line)
+        }
+        if !hasResolved, resolution.failures.isEmpty, let bound = driver.running?.transport.localAddress {
+            hasResolved = true
+            if resolver.namesOnlyThisNode(resolution.entries, bound: bound) { driver.foundToBeFirst() }
         }
         // Keep the known addresses while the resolver is unavailable.
         guard !resolution.addresses.isEmpty, resolution.addresses != delivered else { return }

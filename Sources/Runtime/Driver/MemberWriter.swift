@@ -16,7 +16,10 @@ final class MemberWriter: @unchecked Sendable {
     private let logger: Logger
     private var waiting: MemberChanges?
     private var isWriting = false
-    private var hasFailed = false
+    private(set) var hasFailed = false
+
+    /// The table has all changes.
+    var isIdle: Bool { !isWriting }
 
     init(_ writer: WriterThread, loop: EventLoop, logger: Logger) {
         self.writer = writer

@@ -66,7 +66,7 @@ extension NodeDriver {
     private func condition(now: Instant) -> NodeHealth {
         var condition = NodeHealth()
         condition.build = configuration.build
-        condition.hasCaughtUp = monitor?.catchUp == .caughtUp
+        condition.hasCaughtUp = availability?.readiness.hasReceivedAll == true
         condition.behind = ownHealth.lagMeter.behind
         condition.missingVersions = ownHealth.lacking(hasCaughtUp: condition.hasCaughtUp)
         condition.lag99 = monitor?.lag99(now: now)

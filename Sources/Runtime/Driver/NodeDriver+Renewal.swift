@@ -91,6 +91,7 @@ extension NodeDriver {
         forgetNode(missing: others.isEmpty ? [.unmet] : others.map(\.record.actor))
         ownHealth.lagMeter = ReplicationLagMeter()
         compression?.renew(cluster: network)
+        availability?.restart(movingTo: isMoving ? network : nil)
         show(MemberChanges(forgotten: others.map(\.record.actor)))
         deliver(.started)
         // The persisted member list is the old node's, and an operator who sets a cluster ID often restarts the agent next.

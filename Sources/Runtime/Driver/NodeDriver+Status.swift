@@ -38,10 +38,10 @@ extension NodeDriver {
     /// True while no other member is present.
     var isAlone: Bool { (running?.node.status.aliveMembers ?? 0) <= 1 }
 
-    /// Whether this node has received everything that its peers knew when it started, or has found no peer.
-    var hasCaughtUp: Bool {
-        loop.preconditionCurrent()
-        return monitor?.isReady(isAlone: isAlone, now: .now) ?? false
+    /// Handles a bootstrap list whose names have resolved to this node alone.
+    func foundToBeFirst() {
+        availability?.foundToBeFirst()
+        if availability?.readiness.isStandalone == true { expectsOthers = false }
     }
 
     var observation: NodeObservation {
@@ -49,12 +49,11 @@ extension NodeDriver {
             members: members, isAlone: isAlone, expectsOthers: expectsOthers, addressHolder: running?.node.addressHolder,
             foreignNode: running?.node.stranger, addressHint: addressMonitor?.hint, waitingVersions: running?.writer.waitingVersions ?? 0,
             waitingReason: running?.writer.waitingReason, heldValues: running?.writer.heldValues ?? 0,
-            audit: running?.node.auditStatus ?? AuditStatus())
+            audit: running?.node.auditStatus ?? AuditStatus(), restriction: availability?.restriction)
     }
 
     /// The status without its health problems; nil unless the driver is running.
     func status() -> TelemetrySnapshot? {
-        let isReady = hasCaughtUp
         guard let monitor else { return nil }
         var status = running?.status
         if let ledger = running?.node.ledger, let reports = configuration.quarantine?.reports {
@@ -64,7 +63,7 @@ extension NodeDriver {
         status?.counters = monitor.counters
         status?.copy = monitor.snapshots.progress
         if let compression { status?.compression = compression.counters }
-        status?.hasCaughtUp = isReady && monitor.catchUp == .caughtUp
+        status?.hasCaughtUp = availability?.readiness.hasCaughtUp == true
         return status
     }
 }

@@ -27,6 +27,7 @@ final class NodeDriver: @unchecked Sendable {
         /// `Store.problems`
         var storeProblems: [String] = []
         var dictionaries = DictionaryFiles()
+        var memory: ClusterMemory?
     }
 
     struct Running {
@@ -54,6 +55,8 @@ final class NodeDriver: @unchecked Sendable {
     /// Nil when `running` is.
     var monitor: NodeMonitor?
     var history: MemberHistory?
+    private(set) var availability: AvailabilityTracker?
+    let link = AvailabilityLink()
     private(set) var leads: ClockSkewDetector
     /// True while a node that is about to be replaced leaves its cluster, so that its notices are not mistaken for a shutdown.
     var isRenewing = false
@@ -71,8 +74,8 @@ final class NodeDriver: @unchecked Sendable {
     private var alarm: (at: Instant, deadline: Deadline)?
     private var waits = VersionWaits()
     private(set) var addressMonitor: AdvertisedAddressMonitor?
-    /// True if bootstrap entries are configured, or the previous run knew other members.
-    private(set) var expectsOthers = false
+    /// True if the bootstrap list names other nodes, or the previous run knew other members.
+    var expectsOthers = false
     /// The metrics that the driver accumulates.
     private(set) var counted = NodeMetrics()
     private var isRepeatingAudit = false
@@ -94,7 +97,8 @@ final class NodeDriver: @unchecked Sendable {
     func start(_ start: Start, in cluster: UInt16) {
         loop.preconditionCurrent()
         precondition(running == nil, "a driver must be started only once")
-        expectsOthers = start.members.contains { $0.actor != start.node.actor } || !configuration.bootstrap.isEmpty
+        let isFirst = start.resolver.namesOnlyThisNode(start.resolver.literalEntries, bound: start.transport.localAddress)
+        expectsOthers = start.members.contains { $0.actor != start.node.actor } || !isFirst
         addressMonitor = AdvertisedAddressMonitor(
             bound: start.transport.localAddress, isChoosing: configuration.advertised == nil, bootstrap: start.resolver.literalEntries,
             driver: self, logger: logger)
@@ -121,9 +125,11 @@ final class NodeDriver: @unchecked Sendable {
             start.node, ledger: start.ledger, members: start.members, absentVersions: start.absentVersions, wall: systemWallClock(),
             now: .now)
         bootstrap = BootstrapLoop(start.resolver, driver: self, configuration: configuration, logger: logger)
-        loop.schedule(after: NodeMonitor.peerDiscoveryTimeout) { [weak self] in self?.warnIfAlone() }
+        availability = AvailabilityTracker(start, isFirst: isFirst, driver: self)
+        loop.schedule(after: Readiness.aloneTimeout) { [weak self] in self?.warnIfAlone() }
         checkCertificates()
         deliver(.started)
+        availability?.update()
         bootstrap?.resolve()
         addressMonitor?.start()
     }
@@ -134,7 +140,7 @@ final class NodeDriver: @unchecked Sendable {
         running?.recorder?.end()
         running?.snapshots.stop()
         running = nil
-        monitor = nil
+        (monitor, availability) = (nil, nil)
         compression = nil
         bootstrap?.stop()
         bootstrap = nil
@@ -323,7 +329,7 @@ final class NodeDriver: @unchecked Sendable {
         compression?.show(changes)
         monitor?.origins.show(changes)
         history?.show(changes) { running?.node.member($0) }
-        running?.members.show(changes)
+        availability?.show(changes)
     }
 
     /// Runs a task on the writer, a reader or the snapshot thread.
@@ -395,7 +401,8 @@ final class NodeDriver: @unchecked Sendable {
         case .absentVersionsChanged: passOnAbsentVersions()
         case .resolveClone(let resolution): if let writer = running?.writer { carryOut(resolution, writer, logger) }
         case .audited: if monitor?.auditLog.isBehind == true { repeatAuditLater() }
-        case .caughtUp, .foreignNodeSeen, .snapshot: break
+        case .caughtUp: availability?.caughtUp()
+        case .foreignNodeSeen, .snapshot: break
         }
     }
 

@@ -83,7 +83,8 @@ extension NodeDriver {
             return Symptom(.cutOff, "\(text); start its agent, or check the network between the two hosts")
         }
         if let apart = leads.symptom(among: observation.members, now: now) { sample.symptoms.append(apart) }
-        sample.hasCaughtUp = monitor.catchUp == .caughtUp
+        sample.symptoms += availability?.symptoms ?? []
+        sample.hasCaughtUp = availability?.readiness.hasReceivedAll == true
         (sample.behind, sample.missingVersions) = (ownHealth.lagMeter.behind, ownHealth.missingVersions)
         sample.repaired = observation.audit.repaired
         sample.hasLeft = left.current != nil

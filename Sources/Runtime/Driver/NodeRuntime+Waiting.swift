@@ -1,11 +1,24 @@
+import PatinaAccess
 import PatinaIO
 import PatinaProtocol
 import PatinaStore
 
 /// Waits for versions to arrive here or to reach other members.
 extension NodeRuntime {
-    /// Whether this node has received everything that its peers knew when it started. Once true, it stays true.
-    public func hasCaughtUp() async -> Bool { await ask { $0.hasCaughtUp } ?? false }
+    /// How long `hasCaughtUp` waits for a node without peers, which is ready as soon as its services are loaded.
+    private static let standaloneTimeout = Duration.seconds(2)
+
+    /// Whether queries see everything that this node's peers knew when it started. Once true, it stays true.
+    public func hasCaughtUp() async -> Bool {
+        guard let readiness = await ask({ $0.availability?.readiness }) ?? nil else { return false }
+        guard !readiness.isReady, readiness.isStandalone else { return readiness.isReady }
+        return await driver.link.ready.wait(atMost: Self.standaloneTimeout) != nil
+    }
+
+    package var availability: AvailabilityBoard { driver.link.board }
+
+    /// Sets the work that must run each time the node catches up, before it counts as synced and ready.
+    package func prepare(with work: @escaping @Sendable () async -> Void) { driver.link.preparation.complete(work) }
 
     /// Waits until the versions are visible to local queries. Returns false after `timeout`.
     public func waitUntilSeen(_ versions: [ActorVersion], timeout: Duration) async -> Bool {

@@ -104,7 +104,7 @@ public final class NodeRuntime: Sendable {
         var storeOptions = configuration.store
         storeOptions.limits = configuration.limits
         storeOptions.leavesCheckpoints = true
-        storeOptions.awaitsCatchUp = true
+        (storeOptions.awaitsCatchUp, storeOptions.remembersCluster) = (true, true)
         storeOptions.feed = subscriptions.feed
         let opened: WriterThread.Opened
         do {
@@ -134,7 +134,8 @@ public final class NodeRuntime: Sendable {
                 node: configuration.node(opened, in: cluster, address: address, bootstrap: resolver.literal), ledger: opened.ledger,
                 members: opened.members, transport: transport, writer: opened.writer, readers: readers, resolver: resolver,
                 recorder: recorder, absentVersions: opened.absentVersions, keptFiles: opened.keptFiles, storeProblems: opened.problems,
-                dictionaries: DictionaryFiles(configuration.compression) { logger.warning("\($0)") })
+                dictionaries: DictionaryFiles(configuration.compression) { logger.warning("\($0)") },
+                memory: opened.memory)
             try await loop.submit { [adoption = applied.adoption] in
                 driver.start(start, in: cluster)
                 if let adoption { driver.adopted(adoption) }

@@ -53,6 +53,9 @@ public struct RuntimeConfiguration: Sendable {
     public var limits = Limits()
     package var compression = CompressionSettings()
     package var healthSettings = HealthSettings()
+    package var availability = AvailabilitySettings()
+    /// The owner will call `NodeRuntime.prepare(with:)`, and the node is not ready before that.
+    package var awaitsPreparation = false
     /// Nil: crashes are not recorded, and the process keeps its signal handlers.
     package var quarantine: Quarantine?
     /// How often bootstrap names are resolved, normally and while this node is alone.

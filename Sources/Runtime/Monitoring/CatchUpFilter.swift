@@ -18,9 +18,12 @@ struct CatchUpFilter {
     /// The unreachable members. Their writes may arrive before the gossip that they are back.
     private var away: Set<ActorID> = []
     /// When the last message from any peer arrived.
-    private var heardAt: Instant?
+    private(set) var heardAt: Instant?
 
     mutating func caughtUp(at now: Instant) { since = now }
+
+    /// Like `caughtUp`, but only the first call has an effect.
+    mutating func beginCounting(at now: Instant) { if since == nil { caughtUp(at: now) } }
 
     /// Records that the process could not receive anything before `now`.
     mutating func stalled(until now: Instant) { if since != nil { since = now } }

@@ -7,19 +7,6 @@ import PatinaStore
 ///
 /// It is a plain value without a loop, lock or clock, and never affects the node.
 struct NodeMonitor {
-    /// Whether the node has caught up with its peers since startup.
-    enum CatchUpState: Equatable {
-        case wanted(since: Instant)
-        /// The node found no peer, and continues alone.
-        case missing
-        /// The node has caught up, or expects no peers.
-        case caughtUp
-    }
-
-    /// A node that finds no peer within this time is considered ready.
-    static let peerDiscoveryTimeout = Duration.seconds(10)
-
-    private(set) var catchUp: CatchUpState
     var counters = NodeCounters()
     var catchUpFilter = CatchUpFilter()
     var origins = OriginLags()
@@ -50,7 +37,6 @@ struct NodeMonitor {
         self.actor = actor
         self.bound = bound
         self.logger = logger
-        catchUp = expectsOthers ? .wanted(since: now) : .caughtUp
         if !expectsOthers { catchUpFilter.caughtUp(at: now) }
     }
 
@@ -96,11 +82,6 @@ struct NodeMonitor {
 
     mutating func observe(_ notification: NodeNotification, now: Instant) {
         switch notification {
-        case .caughtUp:
-            guard catchUp != .caughtUp else { return }
-            catchUp = .caughtUp
-            catchUpFilter.caughtUp(at: now)
-            logger.info("caught up with the cluster")
         case .foreignNodeSeen(let address): foreignNodes.update(with: address, logger)
         case .audited(let status): auditLog.update(with: status, now: now, logger)
         case .resolveClone(let resolution):
@@ -115,7 +96,7 @@ struct NodeMonitor {
                 "another process has this node's actor ID: the machine or its database was cloned",
                 metadata: ["address": "\(address)", "actor": "\(actor)", "consequence": "\(loser) takes a new actor ID"])
         case .snapshot(let news): snapshots.observe(news, now: now, logger)
-        case .absentVersionsChanged: break
+        case .caughtUp, .absentVersionsChanged: break
         }
     }
 
@@ -148,16 +129,6 @@ struct NodeMonitor {
     }
 
     // MARK: Queries
-
-    /// Whether the node has received everything that its peers knew when it started, or has given up looking for peers.
-    mutating func isReady(isAlone: Bool, now: Instant) -> Bool {
-        guard case .wanted(let since) = catchUp else { return true }
-        guard isAlone, now - since >= Self.peerDiscoveryTimeout else { return false }
-        catchUp = .missing
-        catchUpFilter.caughtUp(at: now)
-        logger.info("no other member was found; continuing with the local data")
-        return true
-    }
 
     func lag99(now: Instant) -> Duration? { lag.percentile99(now: now) }
 

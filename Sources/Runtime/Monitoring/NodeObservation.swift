@@ -19,11 +19,13 @@ struct NodeObservation {
     /// The number of held values and rows, which the tables cannot store as written.
     var heldValues = 0
     var audit = AuditStatus()
+    /// What the node does not do until it has found a peer.
+    var restriction: String?
 
     /// The likely reason why no peer responds; nil if one does, or none is expected.
     var isolationProblem: String? {
         guard isAlone, expectsOthers else { return nil }
-        return addressHint.map { "\(silence); \($0)" } ?? silence
+        return [silence, addressHint, restriction].compactMap(\.self).joined(separator: "; ")
     }
 
     private var silence: String {

@@ -70,6 +70,7 @@ final class WriterThread: Sendable {
         var problems: [String]
         /// `Store.notes`
         var notes: [String]
+        var memory: ClusterMemory
     }
 
     /// The interval between checks that the database files still exist: while idle, and while writing.
@@ -135,7 +136,8 @@ final class WriterThread: Sendable {
         var opened = Opened(
             writer: self, actor: store.actor, generation: store.generation, ledger: store.ledger, members: try store.members(),
             readers: try store.readers(), life: store.life, former: store.former, absentVersions: try store.absentVersions(),
-            damagedLog: store.damagedLog, keptFiles: store.keptFiles, problems: store.problems, notes: store.notes)
+            damagedLog: store.damagedLog, keptFiles: store.keptFiles, problems: store.problems, notes: store.notes,
+            memory: try ClusterMemory(of: store))
         if store.leavesCheckpoints { opened.checkpointer = Handover(try store.makeCheckpointer()) }
         return opened
     }

@@ -5,7 +5,7 @@ import PatinaCore
 /// It changes only the backup, in a transaction. The original's actor stays in the site table like any other, with all its versions.
 struct BackupIdentity {
     /// The key in `__patina_meta` that marks a backup. Such a database gets its own actor when it is opened.
-    static let copyKey = "copy"
+    static let copyKey = Bookkeeping.copyKey
     /// The key whose value is not 0 between a restore and the next opening. The next version must then be above every number that the actor
     /// may have used since the backup.
     static let restoredKey = "restored"

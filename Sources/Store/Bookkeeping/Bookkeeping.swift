@@ -8,6 +8,8 @@ enum Bookkeeping {
     static let versionBits: UInt64 = 44
     static let siteLimit = 1 << 19
     static let lastVersion: UInt64 = (1 << versionBits) - 1
+    /// The key in `__patina_meta` that marks a backup. Such a database gets its own actor when it is opened.
+    static let copyKey = "copy"
     /// The key in `__patina_meta` whose value is not 0 between a restore from a backup and the next opening.
     static let restoredKey = "restored"
     /// The key in `__patina_meta` of `CatchUpRecord.Stored.catchUpAt`.

@@ -2,7 +2,8 @@ import PatinaCore
 
 /// Maintains `__patina_members`, which exposes the node's view of the membership to queries. The table is not replicated.
 ///
-/// It is emptied whenever the database is opened. A member gets its row when the running node first learns of it.
+/// A member gets its row when the running node first learns of it. The rows of the previous run are kept only with
+/// `StoreOptions.remembersCluster`.
 enum MembersTable {
     static let definition = create("CREATE TABLE")
     /// For a read-only connection to a database of an older format.
@@ -17,6 +18,32 @@ enum MembersTable {
 
     /// Removes all rows, since the previous run's view is out of date.
     static func empty(_ connection: Connection) throws(StoreError) { try connection.execute("DELETE FROM __patina_members") }
+
+    /// Keeps the previous run's rows. This node is alive, and the members that were alive are suspected until the node hears of them.
+    ///
+    /// - Parameter now: milliseconds since 1970.
+    static func reopen(_ connection: Connection, now: Int64) throws(StoreError) {
+        try connection.execute(
+            """
+            UPDATE __patina_members SET state = iif(actor = (\(SiteTable.ownActor)), 'alive', 'suspect'), since = \(now), rtt_class = NULL
+            WHERE state IN ('alive', 'suspect') OR actor = (\(SiteTable.ownActor))
+            """)
+    }
+
+    /// All rows, each with its `since`. Of the attributes they have only the host and the region.
+    static func read(_ connection: Connection) throws(StoreError) -> [(row: MemberChanges.Row, since: Int64)] {
+        let rows = try connection.prepareUncached("SELECT actor, address, generation, host, region, state, since FROM __patina_members")
+        var found: [(row: MemberChanges.Row, since: Int64)] = []
+        while try rows.step() {
+            guard let actor = ActorID(bytes: rows.bytes(0)), let address = Address(rows.text(1)),
+                let state = Member.State.allCases.first(where: { name(of: $0) == rows.text(5) })
+            else { continue }
+            let attributes = MemberAttributes(host: rows.isNull(3) ? nil : rows.text(3), region: rows.isNull(4) ? nil : rows.text(4))
+            let record = MemberRecord(actor: actor, address: address, generation: rows.unsigned(2))
+            found.append((MemberChanges.Row(record: record, state: state, attributes: attributes, roundTripClass: nil), rows.integer(6)))
+        }
+        return found
+    }
 
     /// Replaces the rows of `target` with those of `source`.
     static func copy(from source: Connection, to target: Connection) throws(StoreError) {

@@ -127,14 +127,19 @@ struct DatabaseOpener {
         do throws(StoreError) {
             let isOurs = try connection.integer("SELECT count(*) FROM sqlite_schema WHERE type = 'table' AND name = '__patina_meta'") > 0
             if !isOurs { try create() }
+            if options.remembersCluster { try SyncMark.open(connection, isNew: !isOurs) }
             // A backup has no actor of its own until it is opened.
             if isOurs, try Bookkeeping.readMeta(connection, BackupIdentity.copyKey) != nil {
                 let identity = if let given = options.identity { given } else { try Self.freshIdentity() }
                 try BackupIdentity.give(connection, identity, generation: 0, isRestored: false)
             }
             try DatabaseFormat.migrate(connection)
-            try MembersTable.empty(connection)
             try leaveIdentityToClone()
+            if options.remembersCluster {
+                try MembersTable.reopen(connection, now: options.wallClock() / 1_000_000)
+            } else {
+                try MembersTable.empty(connection)
+            }
             guard let site = try Bookkeeping.readMeta(connection, "site"),
                 let generation = try Bookkeeping.readMeta(connection, "generation")
             else {

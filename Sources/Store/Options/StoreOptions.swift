@@ -30,6 +30,8 @@ public struct StoreOptions: Sendable {
     /// If true, the engine calls `Store.noteProgress`, and tombstones are kept until it reports that the node has caught up. Otherwise the
     /// store can only infer that from its gaps.
     package var awaitsCatchUp = false
+    /// If true, opening keeps the rows of `__patina_members` and maintains the `SyncMark`. The engine must then update those rows.
+    package var remembersCluster = false
     /// Tables in which a row inserted without a key gets SQLite's usual key, the greatest plus 1. Use this only where a single node
     /// inserts, because two nodes would pick the same key. Names compare without regard to case.
     public var localKeys: [String] = []

@@ -1,0 +1,13 @@
+/// The settings of readiness and of isolation, from an agent's `[gossip]` section.
+package struct AvailabilitySettings: Hashable, Sendable {
+    /// If false, a node is also ready after `Readiness.aloneTimeout` without a peer, and does not wait for schema files.
+    package var isStrict = true
+    /// Members that are lost within this time count as lost at once.
+    package var isolationWindow = Duration.seconds(30)
+    /// How long an isolated node serves the last known health.
+    package var lastKnownTime = Duration.seconds(300)
+    /// How long it then returns errors, before it accepts the loss.
+    package var errorTime = Duration.seconds(300)
+
+    package init() {}
+}

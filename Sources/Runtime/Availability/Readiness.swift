@@ -1,0 +1,121 @@
+import PatinaProtocol
+import PatinaStore
+
+/// Decides whether a node has ever synced with its cluster, and whether it has caught up since it started. It is a pure state machine.
+///
+/// The protocol only reports that the versions have arrived. Before either state is reached, the members must be in their table, and a
+/// *preparation* must have run, in which the agent loads the new rows into its service catalog.
+struct Readiness {
+    /// Without `isStrict`, a node that finds no peer is ready after this time.
+    static let aloneTimeout = Duration.seconds(10)
+    /// How long a restored first node waits for its former peers, which call their bootstrap addresses every 5 to 10 seconds.
+    static let restoredTimeout = Duration.seconds(15)
+    /// How long a preparation waits for the members' host names. Very old releases never send one.
+    static let namesTimeout = Duration.seconds(2)
+
+    /// The state of the node, as far as readiness depends on it.
+    struct Facts {
+        var isAlone: Bool
+        /// `__patina_members` is up to date, and has the attributes of all present members.
+        var areMembersListed: Bool
+        /// The number of versions that are deferred until the schema accepts them.
+        var deferredVersions: Int
+    }
+
+    private enum Preparation { case alone, withPeers, obsolete }
+
+    private let isStrict: Bool
+    /// The previous run knew other members.
+    private let hasContacts: Bool
+    private var cluster: UInt16
+    private var startedAt: Instant
+    /// The bootstrap list names no other node.
+    private var isFirst = false
+    private var hasMetPeers = false
+    private var dueSince: Instant?
+    private var preparation: Preparation?
+    /// The mark that the database should have.
+    private(set) var mark: SyncMark
+    /// The node has received its peers' versions, or has stopped waiting for peers.
+    private(set) var isCurrent = false
+    /// A preparation has finished since the node joined this cluster.
+    private(set) var isPrepared = false
+    /// A preparation has finished after the node received its peers' versions.
+    private var isPreparedWithPeers = false
+    /// Once true, it stays true.
+    private(set) var isReady = false
+
+    /// - Parameters:
+    ///   - mark: the stored mark.
+    ///   - isFirst: the bootstrap list is empty or has only this node's address.
+    init(mark: SyncMark?, cluster: UInt16, isFirst: Bool, hasContacts: Bool, isStrict: Bool, now: Instant) {
+        self.isStrict = isStrict
+        self.hasContacts = hasContacts
+        self.cluster = cluster
+        self.isFirst = isFirst
+        startedAt = now
+        switch mark {
+        // A database without a mark is assumed to have synced, unless it is known to have had no peer to sync with.
+        case nil: self.mark = isFirst && !hasContacts ? .never : .cluster(cluster)
+        case .cluster(let other)? where other != cluster: self.mark = .never
+        case let mark?: self.mark = mark
+        }
+    }
+
+    // MARK: Results
+
+    var hasSynced: Bool { isFirst || isPrepared || mark == .cluster(cluster) }
+
+    /// The node has no peers to wait for.
+    var isStandalone: Bool { isFirst && !hasContacts && mark != .restored }
+
+    /// The node has everything that its peers had, although the schema may defer some of it.
+    var hasReceivedAll: Bool { isStandalone || isPreparedWithPeers }
+
+    /// Unlike `isReady`, this is false for a node that gave up on its peers.
+    var hasCaughtUp: Bool { isStandalone || (isPreparedWithPeers && isReady) }
+
+    /// Whether the passing of time, or a change of the facts, can change the results.
+    var needsClock: Bool { dueSince != nil || (isPrepared && !isReady) || (!isCurrent && peerTimeout != nil) }
+
+    /// How long the node waits for a peer; nil if it waits for ever.
+    private var peerTimeout: Duration? {
+        if isStandalone { return .zero }
+        if !isStrict { return Self.aloneTimeout }
+        return isFirst && !hasContacts ? Self.restoredTimeout : nil
+    }
+
+    // MARK: Inputs
+
+    /// The names in the bootstrap list have resolved to this node alone.
+    mutating func foundToBeFirst() { isFirst = true }
+
+    /// The protocol has stored everything that the peers had.
+    mutating func caughtUp(now: Instant) { (hasMetPeers, isCurrent, dueSince) = (true, true, now) }
+
+    /// The node has moved to another cluster, with which it has not synced.
+    mutating func move(to cluster: UInt16, now: Instant) {
+        (self.cluster, mark, startedAt) = (cluster, .never, now)
+        (hasMetPeers, isCurrent, isPrepared, dueSince) = (false, false, false, nil)
+        if preparation != nil { preparation = .obsolete }
+    }
+
+    /// - Returns: true if a preparation must start now. Call `prepared` when it has finished.
+    mutating func advance(to now: Instant, _ facts: Facts) -> Bool {
+        if !isCurrent, let peerTimeout, facts.isAlone || isStandalone, now - startedAt >= peerTimeout { (isCurrent, dueSince) = (true, now) }
+        if isPrepared, facts.deferredVersions == 0 || !isStrict || isStandalone { isReady = true }
+        guard let dueSince, preparation == nil, facts.areMembersListed || now - dueSince >= Self.namesTimeout else { return false }
+        (self.dueSince, preparation) = (nil, hasMetPeers ? .withPeers : .alone)
+        return true
+    }
+
+    mutating func prepared() {
+        guard let finished = preparation.take(), finished != .obsolete else { return }
+        isPrepared = true
+        if finished == .withPeers {
+            (mark, isPreparedWithPeers) = (.cluster(cluster), true)
+        } else if isFirst, mark == .restored {
+            mark = .never
+        }
+    }
+}

@@ -114,7 +114,7 @@ public struct Agent: Sendable {
         let templates: AgentTemplates
         let consul: Task<Void, Never>?
         do throws(AgentError) {
-            consul = try configuration.startConsulSync(listeners.addresses, log.logger(label: "patina.consul"))
+            consul = try configuration.startConsulSync(listeners.addresses, problem: listeners.consulProblem, log.logger(label: "patina.consul"))
             templates = try AgentTemplates.start(
                 configuration, listeners.addresses, listeners.tokens, node.quarantine, log.logger(label: "patina.templates"))
         } catch {

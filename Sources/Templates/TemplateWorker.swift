@@ -18,6 +18,8 @@ public final class TemplateWorker: Sendable {
     static let debounce = Duration.milliseconds(2)
     /// How often the template's files are polled.
     static let pollInterval = Duration.milliseconds(500)
+    /// A shorter `RenderingHold` is normal at a start, and is not reported.
+    static let quietHold = Duration.seconds(5)
     /// Between attempts, doubled each time.
     static let pauses = Duration.milliseconds(250)...Duration.seconds(30)
 
@@ -60,6 +62,7 @@ public final class TemplateWorker: Sendable {
     private func run(_ gate: RenderingGuard) {
         let renderer = TemplateRenderer(rule, pool: pool)
         let database = WatchingDatabase(client, wakeup)
+        let guarded = GuardedRenderer(client, database)
         var output = TemplateOutput(rule)
         var looks = DestinationPoller()
         // The problems of the last attempt, so that they are not reported again.
@@ -71,6 +74,7 @@ public final class TemplateWorker: Sendable {
                 continue
             }
             var retry: Instant?
+            var hold: RenderingHold?
             var pending: [TemplateEvent] = []
             func reportOnce(_ event: TemplateEvent) {
                 if !reported.contains(event) { report(event) }
@@ -81,11 +85,14 @@ public final class TemplateWorker: Sendable {
                 try renderer.load()
                 database.beginRendering()
                 defer { database.endRendering() }
-                let text = try renderer.render(from: database) { [report] in report(.printed($0)) }
+                let outcome = try guarded.render(renderer) { [report] in report(.printed($0)) }
                 for warning in renderer.warnings { reportOnce(.warned(warning)) }
                 if !database.subscriptionWarnings.isEmpty { reportOnce(.warned(database.subscriptionWarnings.joined(separator: "\n"))) }
                 gate.end()
-                try publish(text, &output)
+                switch outcome {
+                case .text(let text): try publish(text, &output)
+                case .held(let reason): hold = reason
+                }
                 pause = Self.pauses.lowerBound
                 failure.withLock { $0 = nil }
             } catch {
@@ -97,12 +104,29 @@ public final class TemplateWorker: Sendable {
             }
             if output.isEdited { reportOnce(editNotice) }
             reported = pending
+            if let hold {
+                wait(during: hold)
+                continue
+            }
             waitForChange(renderer, &output, &looks, retry) { [editNotice, report] in
                 guard !reported.contains(editNotice) else { return }
                 reported.append(editNotice)
                 report(editNotice)
             }
         }
+    }
+
+    /// Changes of the data do not matter meanwhile, because the next rendering reads all of it.
+    private func wait(during hold: RenderingHold) {
+        var reportAt: Instant? = .now + Self.quietHold
+        repeat {
+            let next = Instant.now + (reportAt == nil ? Self.pollInterval : RenderingHold.pollInterval)
+            while !wakeup.isOver, Instant.now < next { _ = wakeup.wait(until: next) }
+            if let due = reportAt, next >= due {
+                reportAt = nil
+                report(.warned(hold.description(of: rule.destination)))
+            }
+        } while !wakeup.isOver && RenderingHold(asking: client) == hold
     }
 
     private var editNotice: TemplateEvent {
@@ -156,7 +180,7 @@ extension TemplateRule {
     ) throws(TemplateError) -> [String] {
         let renderer = TemplateRenderer(self)
         try renderer.load()
-        let text = try renderer.render(from: PlainDatabase(client), print: print)
+        let text = try GuardedRenderer(client, PlainDatabase(client)).renderSoon(renderer, print: print)
         var output = TemplateOutput(self)
         _ = try output.write(text)
         do throws(TemplateError) {
@@ -185,7 +209,7 @@ extension TemplateRule {
     ) throws(TemplateError) -> String {
         let renderer = TemplateRenderer(self)
         try renderer.load()
-        let text = try renderer.render(from: PlainDatabase(client), print: print)
+        let text = try GuardedRenderer(client, PlainDatabase(client)).renderSoon(renderer, print: print)
         for warning in renderer.warnings { warn(warning) }
         let present = TemplateOutput(self).present
         return TextDifference.unified(present.map { String(decoding: $0, as: UTF8.self) }, text, path: destination)

@@ -18,7 +18,8 @@ struct ConsulSync: ParsableCommand {
         abstract: "Replicate the services and health checks of the local Consul agent until stopped.",
         discussion: """
             The command polls the Consul agent that consul.client names, and writes the tables consul_services and consul_checks through \
-            the local Patina agent. While Consul is unavailable, the rows stay unchanged. See docs/guides/service-discovery.md.
+            the local Patina agent. While Consul is unavailable, the rows stay, and the host gets a critical check after \
+            consul.critical_after_secs. See docs/guides/service-discovery.md.
             """)
 
     @OptionGroup(title: "Global options") var global: GlobalOptions

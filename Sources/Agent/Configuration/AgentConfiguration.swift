@@ -38,6 +38,7 @@ public struct AgentConfiguration: Sendable {
     var metrics = MetricsConfiguration()
     /// `[troubles]`
     var healthSettings = HealthSettings()
+    var availability = AvailabilitySettings()
     var certificateDays = defaultCertificateDays
     static let defaultCertificateDays = 14
     /// The file itself contains a token. Tokens from the environment do not count.
@@ -193,6 +194,8 @@ public struct AgentConfiguration: Sendable {
     public struct Consul: Hashable, Sendable {
         /// The agent syncs the services of the local Consul agent.
         public var isCopied = false
+        /// How long Consul may be unreadable before the host gets a critical check; nil for no limit.
+        var criticalAfter: Duration? = .seconds(30)
         /// Consul's address or host name, and port.
         public var address = "127.0.0.1:8501"
         public var token: String?

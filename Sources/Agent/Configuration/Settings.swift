@@ -21,7 +21,7 @@ public enum Settings {
         Section(name: "db", settings: database), Section(name: "api", settings: api),
         Section(name: "api.tls", isOptional: true, settings: apiTLS),
         Section(name: "api.consul", isOptional: true, settings: ServiceSettings.consul),
-        Section(name: "api.dns", isOptional: true, settings: ServiceSettings.dns), Section(name: "gossip", settings: gossip),
+        Section(name: "api.dns", isOptional: true, settings: ServiceSettings.dns), Section(name: "gossip", settings: gossip + availability),
         Section(name: "gossip.compression", settings: compression),
         Section(name: "gossip.tls", settings: tls), Section(name: "perf", settings: performance + syncPauses),
         Section(name: "reaper", settings: reaper), Section(name: "admin", settings: admin),
@@ -286,6 +286,12 @@ public enum Settings {
             "consul.sync", ours: true, "false",
             "if `true`, the agent [syncs the services](../guides/service-discovery.md) of the local Consul agent, like `patina consul sync`"
         ) { (reader, key, new) throws(ConfigurationError) in new.consul.isCopied = try reader.boolean(key) ?? false },
+        Setting(
+            "consul.critical_after_secs", ours: true, "30",
+            "seconds that the Consul agent may be unreadable before the sync marks this host as critical, up to 86400; 0 for never"
+        ) { (reader, key, new) throws(ConfigurationError) in
+            if let seconds = try reader.integer(key, in: 0...86_400) { new.consul.criticalAfter = seconds == 0 ? nil : .seconds(seconds) }
+        },
         Setting(
             "consul.datacenter", ours: true, "\"dc1\"",
             "the datacenter name that `[api.consul]` and `[api.dns]` report"

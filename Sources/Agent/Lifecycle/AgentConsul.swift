@@ -30,11 +30,15 @@ extension AgentConfiguration {
             throw .configuration(key: consul.tls == nil ? "consul.client.address" : "consul.client.tls", reason: "\(error)")
         }
         // Use the advertised host name, so that the rows can be joined with the members table.
-        return ConsulBridge(ConsulAgent(place, token: consul.token), client: client, node: gossip.knownName, report: report)
+        var bridge = ConsulBridge(ConsulAgent(place, token: consul.token), client: client, node: gossip.knownName, report: report)
+        bridge.criticalAfter = consul.criticalAfter
+        return bridge
     }
 
     /// Starts the sync if `consul.sync` is set. It runs until the returned task is cancelled.
-    func startConsulSync(_ addresses: AgentAddresses, _ logger: Logger) throws(AgentError) -> Task<Void, Never>? {
+    ///
+    /// - Parameter problem: receives the health problem while Consul is unreadable.
+    func startConsulSync(_ addresses: AgentAddresses, problem: Monitor<String?>, _ logger: Logger) throws(AgentError) -> Task<Void, Never>? {
         guard consul.isCopied else { return nil }
         if consul.address.hasSuffix(":0") {
             // Port 0 is unreachable, but that should not keep the agent from starting.
@@ -42,7 +46,7 @@ extension AgentConfiguration {
                 "Consul sync is disabled: port 0 is not reachable", metadata: ["consul.client.address": "\(consul.address)"])
             return nil
         }
-        let bridge = try consulBridge(try api.client(at: addresses)) { event in
+        var bridge = try consulBridge(try api.client(at: addresses)) { event in
             switch event {
             case .copied(let rows): logger.debug("synced services from Consul", metadata: ["rows": "\(rows)"])
             case .failed(let reason):
@@ -51,6 +55,7 @@ extension AgentConfiguration {
             case .leftOut(let text): logger.warning("\(text)")
             }
         }
-        return Task { await bridge.run() }
+        bridge.problem = problem
+        return Task { [bridge] in await bridge.run() }
     }
 }

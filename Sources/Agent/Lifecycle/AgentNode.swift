@@ -15,6 +15,9 @@ protocol AgentNode: NodeAccess {
     /// Advertises `external`, or else one of the machine's addresses. Returns the new address, or nil if it has not changed.
     func advertise(_ external: Address?) async -> Address?
 
+    /// Sets the work that must run each time the node catches up, before it counts as synced and ready.
+    func prepare(with work: @escaping @Sendable () async -> Void)
+
     /// Adds a source of health problems to the node's own.
     func addHealthCheck(_ symptoms: @escaping @Sendable () -> [Symptom])
 
@@ -29,6 +32,7 @@ extension AgentNode {
     var quarantine: Quarantine? { nil }
     func ping() async {}
     func advertise(_ external: Address?) async -> Address? { nil }
+    func prepare(with work: @escaping @Sendable () async -> Void) {}
     func addHealthCheck(_ symptoms: @escaping @Sendable () -> [Symptom]) {}
 }
 

@@ -39,6 +39,7 @@ let startRuntime: NodeStarter = { configuration, logger in
     runtime.store.takeOver = .logging(to: logger, for: runtime)
     runtime.sync = configuration.gossip.sync
     runtime.healthSettings = configuration.healthSettings
+    (runtime.availability, runtime.awaitsPreparation) = (configuration.availability, true)
     runtime.quarantine = Quarantine(
         database: configuration.database.path, templates: configuration.templates.map { ($0.source, $0.destination) }, logger: logger)
     runtime.quic.source = configuration.gossip.source

@@ -28,6 +28,8 @@ struct AgentListeners: Sendable {
 
     let addresses: AgentAddresses
     let configuration: ConfigurationReload
+    /// The health problem of the sync from Consul, which starts after the API that it writes to.
+    let consulProblem: Monitor<String?>
     private let socket: AdminSocket
     private let context: ListenerContext
     private let listeners: [any FrontEndListener]
@@ -68,14 +70,15 @@ struct AgentListeners: Sendable {
             throw error
         }
         let failed = FailedListeners()
-        let templates = Monitor<AgentTemplates?>(nil)
+        let (templates, consulProblem) = (Monitor<AgentTemplates?>(nil), Monitor<String?>(nil))
         let context = ListenerContext(
             node: node, configuration: configuration, log: log, loop: loop, identity: identity,
             statusCollector: ClusterStatusCollector(backend: node, certificates: { certificates.inUse }), tokens: tokens,
             registry: registry,
-            catalogue: ServiceCatalogue(now: unixMilliseconds()), certificates: certificates, failedListeners: failed)
+            catalogue: ServiceCatalogue(now: unixMilliseconds(), availability: node.availability), certificates: certificates, failedListeners: failed)
         node.addHealthCheck {
-            certificates.symptoms + (templates.withLock { $0 }?.problems ?? []).map { Symptom(.other, $0) }
+            let consul: [Symptom] = consulProblem.withLock { $0 }.map { [Symptom(.other, $0, about: "consul")] } ?? []
+            return certificates.symptoms + consul + (templates.withLock { $0 }?.problems ?? []).map { Symptom(.other, $0) }
                 + (registry.problems.withLock { $0 } + failed.problems + (tokens?.problems ?? [])).map { Symptom(.other, $0) }
         }
         var listeners: [any FrontEndListener] = []
@@ -93,10 +96,11 @@ struct AgentListeners: Sendable {
         for warning in await UnknownTables.warnings(of: tokens, at: node) { log.logger(label: "patina.agent").warning("\(warning)") }
         certificates.start()
         Task { await registry.start() }
+        node.prepare { await registry.prepare() }
         var addresses = AgentAddresses(gossip: node.gossipAddress, adminSocket: socket.path)
         for listener in listeners { listener.addAddresses(to: &addresses) }
         return AgentListeners(
-            addresses: addresses, configuration: reload, socket: socket, context: context, listeners: listeners, services: services,
+            addresses: addresses, configuration: reload, consulProblem: consulProblem, socket: socket, context: context, listeners: listeners, services: services,
             certificates: certificates, templates: templates)
     }
 

@@ -63,6 +63,7 @@ package struct HostSetup {
         if invitation.bootstrap.isEmpty {
             outcome.notes.append("warning: the invitation names no other host: add one to gossip.bootstrap")
         }
+        outcome.notes.append("copy the schema files of the other hosts to this one first: it is not ready without them")
         return outcome
     }
 

@@ -173,6 +173,21 @@ extension AgentCall<Bool> {
     static var ready: AgentCall { AgentCall(request: .success(.get("/v1/ready"))) { $0["ready"] == .boolean(true) } }
 }
 
+/// How far an agent's answers can be trusted.
+package struct AgentAvailability: Hashable, Sendable {
+    package var hasSynced: Bool
+    package var doubtsMembers: Bool
+}
+
+extension AgentCall<AgentAvailability> {
+    /// Agents up to 0.2.0 send neither field.
+    package static var availability: AgentCall {
+        AgentCall(request: .success(.get("/v1/ready", ["details=true"]))) {
+            AgentAvailability(hasSynced: $0["synced"] != .boolean(false), doubtsMembers: $0["members_in_doubt"] == .boolean(true))
+        }
+    }
+}
+
 /// An agent's health statistics.
 public struct AgentHealth: Hashable, Sendable {
     /// The number of known versions that the node lacks.

@@ -16,7 +16,8 @@ public enum ConsulEvent: Sendable, Hashable {
 
 /// Syncs the services and checks of the local Consul agent into the replicated tables, until its task is cancelled.
 ///
-/// It polls once a second, and immediately when Consul's servers report a change. If Consul cannot be read, no rows are changed.
+/// It polls once a second, and immediately when Consul's servers report a change. If Consul cannot be read, its rows stay, and the
+/// host gets a critical check after a while.
 public struct ConsulBridge: Sendable {
     /// The polling interval.
     static let interval: Duration = .seconds(1)
@@ -24,6 +25,11 @@ public struct ConsulBridge: Sendable {
     static let longestPause: Duration = .seconds(5)
     /// The delay after a blocking query that failed or returned early without a change.
     static let serverPause: Duration = .seconds(10)
+
+    /// How long Consul may be unreadable before the host gets a critical check; nil for no limit.
+    package var criticalAfter: Duration? = .seconds(30)
+    /// Receives the health problem while Consul is unreadable.
+    package var problem = Monitor<String?>(nil)
 
     private let consul: ConsulAgent
     private let mirror: ConsulMirror
@@ -51,10 +57,11 @@ public struct ConsulBridge: Sendable {
         var pause = Self.interval
         var lastError: String?
         var leftOut: [String] = []
+        var outage = ConsulOutage(criticalAfter: criticalAfter)
         while !Task.isCancelled {
             wakeup.prepare()
             do throws(ConsulError) {
-                let services = try await consul.services()
+                let services = try await read(&outage)
                 for text in services.oddities where !leftOut.contains(text) { report(.leftOut(text)) }
                 leftOut = services.oddities
                 let rows = try await copy(services)
@@ -68,6 +75,20 @@ public struct ConsulBridge: Sendable {
                 pause = min(pause * 2, Self.longestPause)
             }
             await wakeup.wait(atMost: pause)
+        }
+    }
+
+    private func read(_ outage: inout ConsulOutage) async throws(ConsulError) -> ConsulServices {
+        defer { problem.withLock { [text = outage.problem(at: .now)] in $0 = text } }
+        do throws(ConsulError) {
+            let services = try await consul.services()
+            outage.succeeded()
+            return services
+        } catch {
+            outage.failed(at: .now)
+            // A failed write is repeated with the next poll.
+            if outage.isCritical(at: .now), !Task.isCancelled { try? await mirror.markOutage(now: unixMilliseconds()) }
+            throw error
         }
     }
 

@@ -9,6 +9,9 @@ struct ConsulMirror: Sendable {
     /// The minimum interval between writes for a failing check whose output keeps changing.
     static let textPause: Duration = .seconds(15)
 
+    /// The ID of the host check that fails while Consul is unreadable.
+    static let outageCheck = "_consul_agent"
+
     let client: AgentClient
     /// The name of this host in its rows.
     let node: String
@@ -40,6 +43,16 @@ struct ConsulMirror: Sendable {
         }
         if !statements.isEmpty { try await client.execute(statements) }
         return statements.count
+    }
+
+    /// Adds a critical check to a host that has mirrored services. The next `update` removes it.
+    func markOutage(now: Int64) async throws(AgentClientError) {
+        let sql = """
+            INSERT INTO consul_checks (node, id, name, status, output, updated_at)
+            SELECT ?1, ?2, 'Consul agent', 'critical', 'The Consul agent cannot be read, so the results of its checks are out of date', ?3
+            WHERE EXISTS (SELECT 1 FROM consul_services WHERE node = ?1 AND source IS NULL) ON CONFLICT (node, id) DO NOTHING
+            """
+        try await client.execute([Statement(sql, .positional([Value(text: node), Value(text: Self.outageCheck), .integer(now)]))])
     }
 
     /// Whether a check's row needs no update. The output of passing checks is ignored, because it tends to change on every run.
@@ -78,8 +91,7 @@ struct ConsulMirror: Sendable {
             guard !row.isCurrent, present[row.id].map({ $0[1] == .integer(1) }) ?? true else { continue }
             statements.append(Statement(put, .positional([Value(text: node), Value(text: row.id)] + row.values + [.integer(now)])))
         }
-        guard deletes else { return statements }
-        for id in present.keys.sorted() where !known.contains(id) && present[id]?[1] == .integer(1) {
+        for id in present.keys.sorted() where !known.contains(id) && present[id]?[1] == .integer(1) && (deletes || id == Self.outageCheck) {
             let delete = "DELETE FROM \(table) WHERE node = ? AND id = ? AND source IS NULL"
             statements.append(Statement(delete, .positional([Value(text: node), Value(text: id)])))
         }

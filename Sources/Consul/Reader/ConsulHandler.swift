@@ -100,13 +100,14 @@ struct ConsulHandler: WebHandler {
         do throws(Refusal) { caller = authenticator.hasNamedTokens ? try admit(request.head) : nil } catch {
             return exchange.respond(Self.text(error))
         }
+        if mustAwaitSync(path) { return exchange.respond(noLeaderResponse) }
         if let action = ConsulAction(path) { return perform(action, request, exchange, for: caller) }
         let exchange = caller.map { exchange.relayed(revokedBy: $0.watch) } ?? exchange
         guard case .route(let route) = ConsulRoute.match(path) else { preconditionFailure("a path without a route was refused before") }
         do throws(Refusal) {
             let wanted = try ConsulRequest(request.head)
             try reader.check(route, wanted)
-            guard reader.catalogue.isLoaded else { throw Refusal(500, "No cluster leader") }
+            guard reader.catalogue.isLoaded else { throw .noLeader }
             if try waitForService(route, wanted, exchange) { return }
             if let answer = try agentAnswer(route, wanted) { return exchange.respond(answer) }
             guard let topic = reader.topic(of: route) else { return exchange.respond(try plainAnswer(route, wanted)) }
@@ -124,14 +125,16 @@ struct ConsulHandler: WebHandler {
 
     /// Slow responses are built in a task, so that they do not block the event loop.
     private func respond(_ call: ConsulCall, _ exchange: Exchange, isKnown: Bool) {
+        // The node may have moved to another cluster while the query was blocked.
+        if mustAwaitSync(call.path) { return exchange.respond(noLeaderResponse) }
         // The counts depend on both instances and checks, which no single topic covers.
         let index = call.route == .tallies ? reader.catalogue.version + 1 : reader.catalogue.index(of: call.topic)
         if case .key = call.route {
             // On 404, applications fall back to their default for the key and go on to register their services.
             return exchange.respond(
-                Self.text(Refusal(404, UnsupportedConsulRoutes.reason(call.path) ?? ""), fields: Self.stateFields(index: index)))
+                Self.text(Refusal(404, UnsupportedConsulRoutes.reason(call.path) ?? ""), fields: stateFields(index: index)))
         }
-        let fields = Self.catalogueFields(call.request, index: index) + (call.request.isCached ? Self.cacheFields(isKnown) : [])
+        let fields = catalogueFields(call.request, index: index) + (call.request.isCached ? Self.cacheFields(isKnown) : [])
         let signature = call.request.signature(of: call.path)
         let known = bodies.body(signature, asOf: index)
         let make = { @Sendable () throws(Refusal) -> [UInt8] in
@@ -211,6 +214,7 @@ struct ConsulHandler: WebHandler {
 
     /// Consul's catalog routes send state headers with errors too.
     private func refusal(_ refusal: Refusal, _ route: ConsulRoute) -> Response {
+        if refusal == .noLeader { return noLeaderResponse }
         switch route {
         case .services, .nodes, .service, .node, .nodeServices:
             return Self.text(refusal, fields: refusal.status == 500 && !refusal.text.isEmpty ? Self.unknownState : [])
@@ -224,16 +228,8 @@ struct ConsulHandler: WebHandler {
     ]
 
     /// The headers of a catalog response, in the order that Consul's own client library requires.
-    private static func catalogueFields(_ request: ConsulRequest, index: UInt64) -> [HeaderField] {
-        defaultFields + stateFields(index: index, [HeaderField("x-consul-effective-consistency", request.consistency)])
-    }
-
-    /// The headers that identify the catalog state of a response.
-    private static func stateFields(index: UInt64, _ more: [HeaderField] = []) -> [HeaderField] {
-        [
-            HeaderField("x-consul-index", "\(index)"), HeaderField("x-consul-knownleader", "true"),
-            HeaderField("x-consul-lastcontact", "0"),
-        ] + more + [HeaderField("x-consul-query-backend", "blocking-query")]
+    private func catalogueFields(_ request: ConsulRequest, index: UInt64) -> [HeaderField] {
+        Self.defaultFields + stateFields(index: index, [HeaderField("x-consul-effective-consistency", request.consistency)])
     }
 
     private static func cacheFields(_ isKnown: Bool) -> [HeaderField] {

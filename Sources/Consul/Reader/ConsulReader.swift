@@ -87,7 +87,9 @@ struct ConsulReader: Sendable {
             let nodes = catalogue.nodes().filter { isWanted?($0) ?? true }
             return .array(try passed(sorted(nodes, by: request, { $0 }).map(documents.node)))
         case .service(let name):
-            return .array(try passed(instances(name, request, isWanted).map(documents.catalogueEntry)))
+            let all = (catalogue.service(name)?.registered ?? []).filter(Self.instanceFilter(request))
+            if all.contains(where: \.lacksHost) { throw .noLeader }
+            return .array(try passed(sorted(all, by: request) { $0.node }.map(documents.catalogueEntry)))
         case .node(let name):
             guard let node = catalogue.node(name) else { return .null }
             let services = try passed(catalogue.instances(on: name).map(documents.service))
@@ -98,7 +100,7 @@ struct ConsulReader: Sendable {
             return .members(
                 ("Node", documents.node(node)), ("Services", .array(try passed(catalogue.instances(on: name).map(documents.service)))))
         case .health(let name):
-            let wanted = instances(name, request, isWanted).filter { !request.onlyPassing || $0.health == .passing }
+            let wanted = sorted(try health(of: name, request), by: request) { $0.node }
             return .array(try passed(wanted.map(documents.healthEntry)))
         case .checks(let name):
             return try checks(catalogue.checks().filter { $0.serviceName.lowercased() == name.lowercased() })
@@ -129,19 +131,21 @@ struct ConsulReader: Sendable {
             ServiceHealth.allCases.map { health in .init(health.rawValue, .integer(Int64(instances.count { $0.health == health }))) })
     }
 
-    private func instances(
-        _ name: String, _ request: ConsulRequest, _ isWanted: ((ServiceNode) -> Bool)?
-    ) -> [ServiceView.Instance] {
-        var instances = catalogue.service(name)?.instances ?? []
-        let tags = request.query.values("tag").map { $0.lowercased() }
-        if !tags.isEmpty {
-            instances.removeAll { instance in
-                let own = instance.service.tags.map { $0.lowercased() }
-                return !tags.allSatisfy { !$0.isEmpty && own.contains($0) }
-            }
+    private func health(of service: String, _ request: ConsulRequest) throws(Refusal) -> [ServiceView.Instance] {
+        guard let view = catalogue.service(service) else { return [] }
+        guard let instances = view.instances(upTo: request.onlyPassing ? .passing : .warning, where: Self.instanceFilter(request)) else {
+            throw .noLeader
         }
-        if let isWanted { instances.removeAll { !isWanted($0.node) } }
-        return sorted(instances, by: request) { $0.node }
+        return request.onlyPassing ? instances.filter { $0.health == .passing } : instances
+    }
+
+    /// `?tag` and `?node-meta`
+    private static func instanceFilter(_ request: ConsulRequest) -> (ServiceView.Instance) -> Bool {
+        let (tags, isWanted) = (request.query.values("tag").map { $0.lowercased() }, nodeFilter(request))
+        return { instance in
+            let own = tags.isEmpty ? [] : instance.service.tags.map { $0.lowercased() }
+            return tags.allSatisfy { !$0.isEmpty && own.contains($0) } && isWanted?(instance.node) ?? true
+        }
     }
 
     /// `?node-meta=key:value`; a host must match all pairs.

@@ -167,16 +167,15 @@ struct DNSZone {
     private func answer(
         _ name: DNSName, _ service: String, _ tag: String?, _ view: ServiceView, _ type: DNSType, in zone: DNSName
     ) -> PreparedAnswer {
-        func healthy(_ isWanted: (String) -> Bool) -> [ServiceView.Instance] {
-            view.instances.filter { instance in
-                guard instance.health < (settings.onlyPassing ? .warning : .critical) else { return false }
-                return tag == nil || instance.service.tags.contains { isWanted($0.lowercased()) }
-            }
+        func healthy(_ isWanted: (String) -> Bool) -> [ServiceView.Instance]? {
+            let worst: ServiceHealth = settings.onlyPassing ? .passing : .warning
+            return view.instances(upTo: worst) { tag == nil || $0.service.tags.contains { isWanted($0.lowercased()) } }?
+                .filter { $0.health <= worst }
         }
-        let instances = healthy { $0 == tag }
+        guard let instances = healthy({ $0 == tag }) else { return .records(DNSAnswer(code: .failure, isAuthoritative: false)) }
         guard !instances.isEmpty else {
             // A tag that contains dots spans several labels, so this name may be a suffix of one.
-            let isPart = tag.map { tag in !healthy { $0.hasSuffix("." + tag) }.isEmpty } ?? false
+            let isPart = tag.map { tag in healthy { $0.hasSuffix("." + tag) }?.isEmpty != true } ?? false
             return .records(isPart ? noRecords(in: zone) : nothing(in: zone))
         }
         let ttl = settings.ttl(of: service)

@@ -16,7 +16,7 @@ final class DNSResponder {
 
     /// - Parameters:
     ///   - seed: makes the sampling of records reproducible; nil for a random seed.
-    ///   - isReady: whether the catalog has been loaded.
+    ///   - isReady: whether the catalog can answer. Other domains are forwarded regardless, because joining may depend on them.
     init(_ zone: DNSZone, _ resolvers: ResolverPool?, seed: UInt64? = nil, isReady: @escaping () -> Bool) {
         self.zone = zone
         self.resolvers = resolvers
@@ -39,7 +39,9 @@ final class DNSResponder {
         }
         func reply(_ answer: DNSAnswer) { send(DNSReply(to: query, answer, rules).bytes(over: transport), query) }
         if let code = query.refusal { return reply(DNSAnswer(code: code, isAuthoritative: false)) }
-        guard isReady() else { return reply(DNSAnswer(code: .failure, isAuthoritative: false)) }
+        if !isReady(), zone.owns(query.name) || query.name.labels.last == "arpa" {
+            return reply(DNSAnswer(code: .failure, isAuthoritative: false))
+        }
         switch zone.answer(query.name, query.type) {
         case .packed(let packed):
             switch packed.answer(to: query, rules, over: transport, addressLimit: zone.settings.addressLimit, &random) {

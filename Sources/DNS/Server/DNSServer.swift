@@ -53,7 +53,7 @@ public final class DNSServer: @unchecked Sendable {
         let zone = DNSZone(catalogue, host: host, settings: settings, now: { .now }, clock: { UInt32(truncatingIfNeeded: time(nil)) })
         guard let zone else { throw SystemError("use the domain \(settings.domain)", code: EINVAL) }
         let resolvers = settings.resolvers.isEmpty ? nil : ResolverPool(settings.resolvers, timeout: settings.resolverTimeout, on: loop)
-        responder = DNSResponder(zone, resolvers) { catalogue.isLoaded }
+        responder = DNSResponder(zone, resolvers) { catalogue.isServing }
         var system = SystemRandomNumberGenerator()
         allowance = DNSRateLimiter(salt: system.next())
     }

@@ -126,7 +126,13 @@ extension Route {
 
     private static let ready = Route(
         "/v1/ready", .harmless, lane: .status, needs: .anyToken,
-        get: Operation("Check whether the node has caught up since it started", responses: ["200": .ready, "503": .ready]) { api, call in
+        get: Operation(
+            "Check whether the node has caught up since it started",
+            parameters: [.init("details", "Also tell whether the node has synced or is isolated, always with 200", #""type": "boolean""#)],
+            responses: ["200": .ready, "503": .ready]
+        ) { api, call in
+            // Every template asks for the details, which are at hand and so need no place among the concurrent requests.
+            if try call.query.boolean("details") == true { return call.exchange.respond(api.availabilityReply()) }
             call.answer { await api.readyReply() }
         })
 

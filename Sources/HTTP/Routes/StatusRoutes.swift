@@ -56,6 +56,14 @@ extension APIHandler {
         return isReady ? .json(200, body) : .json(503, body).withErrorCode(.unavailable)
     }
 
+    func availabilityReply() -> Response {
+        let state = backend.availability.current
+        let body = JSONValue.members(
+            ("ready", .boolean(state.isReady)), ("synced", .boolean(state.hasSynced)), ("isolated", .boolean(state.isIsolated)),
+            ("members_in_doubt", .boolean(state.doubtsMembers)))
+        return .json(200, body.json())
+    }
+
     /// The node's statistics and health problems. The status is always 200; `/v1/health` gives a pass or fail.
     func statusReply() async -> Response {
         guard let status = await backend.snapshot() else { return .error(503, "the node is shutting down", code: .unavailable) }

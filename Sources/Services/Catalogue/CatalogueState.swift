@@ -26,7 +26,7 @@ struct CatalogueState {
         var index: UInt64 = 0
 
         var isEmpty: Bool { services.isEmpty && checks.isEmpty && member == nil && record == nil }
-        var isNode: Bool { member != nil || record != nil }
+        var isNode: Bool { member.map { !$0.hasLeft } ?? (record != nil) }
     }
 
     struct NodeRecord: Hashable {
@@ -75,6 +75,8 @@ struct CatalogueState {
     private var changed: Set<CatalogueTopic> = []
     /// While this is false, a host without a member may simply not have been discovered yet.
     private(set) var knowsMembers = false
+    /// Until then, instances that need such a host's address are not served.
+    var awaitsMembers = false
 
     /// The maximum number of cached views.
     static let viewLimit = 8_192
@@ -287,7 +289,7 @@ struct CatalogueState {
 
     /// Decodes only the instances on changed hosts, and reuses the previous view for the rest.
     private func instances(of service: Service) -> [ServiceView.Instance] {
-        let known = service.view?.instances ?? []
+        let known = service.view?.registered ?? []
         var next = 0
         return service.places.compactMap { place in
             // Both lists are sorted by host and ID.
@@ -354,9 +356,11 @@ struct CatalogueState {
     func node(_ name: String) -> ServiceNode {
         let host = hosts[name]
         let address = host?.record?.address ?? ""
-        return ServiceNode(
+        var node = ServiceNode(
             name: name, address: address.isEmpty ? host?.member?.address.host ?? "" : address, meta: host?.record?.meta ?? [],
             member: host?.member)
+        node.isAwaited = awaitsMembers && !knowsMembers && host?.isNode != true
+        return node
     }
 
     /// The checks that determine an instance's health: its own and its host's.
@@ -388,12 +392,11 @@ struct CatalogueState {
     /// The host's SWIM state, presented as Consul's `serfHealth` check. Nil for a host that is not a cluster member.
     func presence(of name: String) -> HealthCheck? {
         let host = hosts[name]
-        guard host?.member != nil || (host?.record == nil && knowsMembers) else { return nil }
+        guard host?.member.map({ !$0.hasLeft }) ?? (host?.record == nil && knowsMembers) else { return nil }
         let output =
             switch host?.member {
             case nil: "No member of the cluster has this host name"
             case let member? where member.isPresent: "Agent alive and reachable"
-            case let member? where member.hasLeft: "Agent has left the cluster"
             default: "Agent not live or unreachable"
             }
         return HealthCheck(

@@ -13,7 +13,7 @@ enum CatalogueTable: String, CaseIterable, Hashable, Sendable {
 
     var query: String {
         switch self {
-        case .members: "SELECT host, actor, address, region, state, rtt_class FROM __patina_members WHERE host IS NOT NULL"
+        case .members: "SELECT host, actor, address, region, state, rtt_class FROM __patina_members WHERE host IS NOT NULL ORDER BY since"
         case .nodes: "SELECT node, address, meta FROM consul_nodes"
         case .checks: "SELECT node, id, service_id, service_name, name, status, output FROM consul_checks"
         case .services: "SELECT node, id, name, tags, meta, port, address FROM consul_services"
@@ -44,7 +44,8 @@ enum CatalogueTable: String, CaseIterable, Hashable, Sendable {
         return cells
     }
 
-    /// Keyed by host name. If several members share a name, a live one is preferred, and then the lowest actor ID.
+    /// Keyed by host name. If several members share a name, the live one with the lowest actor ID is preferred, or else the last
+    /// row, which departed last.
     static func members(_ rows: [[Value]]) -> [String: ServiceNode.MemberFacts] {
         var found: [String: ServiceNode.MemberFacts] = [:]
         for row in rows {
@@ -55,7 +56,7 @@ enum CatalogueTable: String, CaseIterable, Hashable, Sendable {
                 isPresent: state == "alive" || state == "suspect", hasLeft: state == "left",
                 distance: row[5] == .null ? nil : row[5].number)
             let name = row[0].name
-            if let other = found[name], (other.isPresent ? 0 : 1, other.actor) < (facts.isPresent ? 0 : 1, facts.actor) { continue }
+            if let other = found[name], other.isPresent, !facts.isPresent || other.actor < facts.actor { continue }
             found[name] = facts
         }
         return found

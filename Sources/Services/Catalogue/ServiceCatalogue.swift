@@ -1,3 +1,4 @@
+import PatinaAccess
 import PatinaCore
 import Synchronization
 
@@ -36,6 +37,8 @@ public final class ServiceCatalogue: Sendable {
         var nextWaiter: UInt64 = 0
     }
 
+    /// The state of the node whose database the catalog mirrors.
+    package let availability: AvailabilityBoard
     private let contents: Mutex<Contents>
     private let changes = Atomic<UInt64>(0)
 
@@ -43,7 +46,15 @@ public final class ServiceCatalogue: Sendable {
     private var snapshot: CatalogueState { contents.withLock { $0.state } }
 
     /// - Parameter now: milliseconds since 1970. Indexes start there, so that they keep increasing across restarts.
-    public init(now: Int64) { contents = Mutex(Contents(state: CatalogueState(index: UInt64(max(1, now))))) }
+    public convenience init(now: Int64) { self.init(now: now, availability: AvailabilityBoard()) }
+
+    package init(now: Int64, availability: AvailabilityBoard) {
+        contents = Mutex(Contents(state: CatalogueState(index: UInt64(max(1, now)))))
+        self.availability = availability
+    }
+
+    /// Whether the catalog can answer for the whole cluster: it is loaded, and the node has synced.
+    package var isServing: Bool { isLoaded && availability.hasSynced }
 
     /// Whether the tables have been loaded. No query can be answered before that.
     public var isLoaded: Bool { contents.withLock { $0.isLoaded } }
@@ -92,7 +103,7 @@ public final class ServiceCatalogue: Sendable {
     /// All hosts, by name.
     public func nodes() -> [ServiceNode] {
         let state = snapshot
-        return state.hosts.filter { $0.value.isNode && $0.value.member?.hasLeft != true }.keys.sorted().map { state.node($0) }
+        return state.hosts.filter { $0.value.isNode }.keys.sorted().map { state.node($0) }
     }
 
     /// Looks up a host case-insensitively.

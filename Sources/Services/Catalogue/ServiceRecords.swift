@@ -102,6 +102,8 @@ public struct ServiceNode: Hashable, Sendable {
     public var address: String
     public var meta: [MetaEntry]
     public var member: MemberFacts?
+    /// The host may be a member that the node has not learned of yet.
+    var isAwaited = false
 
     /// What the node knows of the member that advertises the name.
     public struct MemberFacts: Hashable, Sendable {
@@ -115,6 +117,8 @@ public struct ServiceNode: Hashable, Sendable {
         public var hasLeft: Bool
         /// The class of its round-trip time, lower being nearer; nil if unknown.
         public var distance: Int64?
+        /// Set for a member that is down, while the node may be isolated.
+        package var doubt: HostDoubt?
 
         public init(actor: ActorID, address: Address, region: String?, isPresent: Bool, hasLeft: Bool, distance: Int64?) {
             self.actor = actor

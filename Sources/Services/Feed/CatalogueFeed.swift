@@ -15,9 +15,10 @@ public struct CatalogueFeed: Sendable {
     static let batch = 200
 
     private let backend: any NodeAccess
-    private let catalogue: ServiceCatalogue
+    let catalogue: ServiceCatalogue
     private let logger: Logger
-    private let inbox = TableInbox()
+    let inbox = TableInbox()
+    let departed = Monitor(DepartedHosts())
     private let mirrors: [any TableMirror]
 
     /// - Parameter mirrors: further tables to keep in step. The catalog counts as loaded only when they are loaded too.
@@ -30,22 +31,8 @@ public struct CatalogueFeed: Sendable {
 
     /// Runs until the task is cancelled.
     public func run() async {
-        await withTaskGroup(of: Void.self) { group in
-            group.addTask { await learnMembers() }
-            group.addTask { await follow() }
-            await group.waitForAll()
-        }
-    }
-
-    /// Right after startup the member list is incomplete, so an unknown host must not count as down until the node has caught up.
-    private func learnMembers() async {
-        while !Task.isCancelled {
-            if await backend.hasCaughtUp() { return catalogue.update { $0.membersAreKnown() } }
-            try? await Task.sleep(for: .milliseconds(100))
-        }
-    }
-
-    private func follow() async {
+        catalogue.update { $0.awaitsMembers = true }
+        catalogue.availability.observe { [inbox] in inbox.put(.rows([]), of: CatalogueTable.members.rawValue) }
         var streams: [String: @Sendable () -> Void] = [:]
         func listen(_ table: String) {
             streams[table]?()
@@ -60,23 +47,32 @@ public struct CatalogueFeed: Sendable {
                 do throws(CatalogueError) {
                     switch update {
                     case .rows(let keys): try await read(keys, ofTable: table)
-                    case .everything, .missing: try await read(nil, ofTable: table)
+                    case .everything, .missing:
+                        try await read(nil, ofTable: table)
+                        answered.insert(table)
+                    case .reload(let done):
+                        defer { done.complete(()) }
+                        for table in tables {
+                            if (try? await read(nil, ofTable: table)) != nil { answered.insert(table) } else { again(table) }
+                        }
+                        try await readMembers(areComplete: true)
+                        if answered.count == tables.count { catalogue.loaded() }
                     case .over: again(table)
                     case .again: listen(table)
                     case .asked(let keys, let done):
                         // Errors are reported through the table's subscription.
                         try? await read(keys, ofTable: table)
                         done.complete(())
-                        continue
                     }
                 } catch {
                     if logged.insert(error.reason).inserted, !Task.isCancelled {
                         logger.warning("failed to load the service catalog; retrying", metadata: ["table": table, "reason": error.reason])
                     }
+                    // A user's own table of this name may have other columns, and the catalog works without it.
+                    if table == CatalogueTable.nodes.rawValue { answered.insert(table) }
                     // The subscription of a missing table announces its creation.
                     if case .missing = update {} else { again(table) }
                 }
-                answered.insert(table)
             }
             if answered.count == tables.count { catalogue.loaded() }
         }
@@ -135,20 +131,16 @@ public struct CatalogueFeed: Sendable {
 
     private func read(_ table: CatalogueTable) async throws(CatalogueError) {
         switch table {
-        case .members: take(members: try await all(Statement(table.query)))
+        case .members: try await readMembers()
         case .nodes:
             let records = CatalogueTable.records(try await all(Statement(table.query)))
             catalogue.update { $0.setRecords(records) }
+            try await readForgottenHosts()
         case .services, .checks: try await read(Statement(table.query), of: table, insteadOf: catalogue.places(of: table))
         }
     }
 
-    private func take(members rows: [[Value]]) {
-        let members = CatalogueTable.members(rows)
-        catalogue.update { $0.setMembers(members) }
-    }
-
-    private func all(_ query: Statement) async throws(CatalogueError) -> [[Value]] {
+    func all(_ query: Statement) async throws(CatalogueError) -> [[Value]] {
         var rows: [[Value]] = []
         try await forEachBatch(of: query) { rows += $0 }
         return rows
@@ -165,14 +157,15 @@ public struct CatalogueFeed: Sendable {
     }
 
     /// Replaces the `known` rows with the query's result. It works in batches, so that lookups are not blocked for long.
-    private func read(
+    func read(
         _ query: Statement, of table: CatalogueTable, insteadOf known: [CatalogueState.Place]
     ) async throws(CatalogueError) {
         var gone = Set(known)
+        let hidden = departed.withLock { $0.names }
         try await forEachBatch(of: query) { batch in
             for part in batch.parts(of: Self.batch) {
                 if !gone.isEmpty { for row in part { gone.remove(CatalogueTable.place(row)) } }
-                catalogue.update { state in for row in part { table.put(row, into: &state) } }
+                catalogue.update { state in for row in part where hidden.isEmpty || !hidden.contains(row[0].name) { table.put(row, into: &state) } }
             }
         }
         for part in gone.sorted().parts(of: Self.batch) {

@@ -19,6 +19,8 @@ final class TableInbox: Sendable {
         case again
         /// A caller is waiting until the catalog reflects the rows with these keys.
         case asked([[Value]], OneShot<Void>)
+        /// A caller is waiting until the catalog reflects all tables.
+        case reload(OneShot<Void>)
     }
 
     /// Yields when events are waiting.
@@ -41,7 +43,7 @@ final class TableInbox: Sendable {
                     waiting[last].update = .rows([])
                     waiting[last].update = .rows(known + keys)
                     return
-                case .missing, .over, .again, .asked: break
+                case .missing, .over, .again, .asked, .reload: break
                 }
             }
             waiting.append((table, item))

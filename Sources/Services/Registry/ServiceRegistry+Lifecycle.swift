@@ -20,12 +20,21 @@ extension ServiceRegistry {
             var pause = rounds.first
             while !Task.isCancelled {
                 try? await Task.sleep(for: pause)
-                pause = rounds.pause
-                await self?.reap(at: rounds.now())
-                await self?.checkHostNames()
-                await self?.reconcileRows()
+                pause = await self?.runRound() ?? rounds.pause
             }
         }
+    }
+
+    /// - Returns: the time until the next round.
+    private func runRound() async -> Duration {
+        await reap(at: rounds.now())
+        await checkHostNames()
+        await reconcileRows()
+        await markUnregistered(isDue: hasNamesakes == true)
+        await removeForgottenHosts()
+        // After a quick rebuild, the member with this host's name is a predecessor that is about to be declared down.
+        let isEarly = firstCheck.map { rounds.now() - $0 < rounds.pause } ?? false
+        return hasLiveNamesake && isEarly ? min(rounds.pause, .seconds(1)) : rounds.pause
     }
 
     public func stop() async {

@@ -1,3 +1,4 @@
+import PatinaAccess
 import PatinaCore
 import PatinaIO
 import PatinaStore
@@ -35,7 +36,7 @@ extension ServiceRegistry {
     /// Deletes the rows under previous names, and checks whether another host uses the current name.
     func checkHostNames() async {
         // The member list is incomplete before that.
-        guard !isEnding, await backend.hasCaughtUp() else { return }
+        guard !isEnding, backend.availability.current.isCurrent else { return }
         do {
             try await carryMaintenance()
             for name in journal.hosts where name != rows.host {
@@ -66,7 +67,7 @@ extension ServiceRegistry {
         }
     }
 
-    private func deletions(under name: String, _ condition: String) -> [Statement] {
+    func deletions(under name: String, _ condition: String) -> [Statement] {
         [CatalogueTable.services, .checks].map {
             Statement("DELETE FROM \($0.rawValue) WHERE node = ? AND \(condition)", .positional([.text(name)]))
         }
@@ -97,19 +98,22 @@ extension ServiceRegistry {
             SELECT address, actor = ?2, state IN ('alive', 'suspect') FROM __patina_members WHERE host = ?1 OR actor = ?2
             ORDER BY address
             """, .positional([.text(name), own]))
-        var ownHost: String?
+        var ownAddress: Address?
         var (here, away): ([Address], [Address]) = ([], [])
         for row in try await all(query) {
             guard let address = Address(row[0].name) else { continue }
             if row[1] == .integer(1) {
-                ownHost = address.host
+                ownAddress = address
             } else if row[2] == .integer(1) {
                 here.append(address)
             } else {
                 away.append(address)
             }
         }
-        let now = rounds.now()
+        // A member with this node's own gossip address cannot be running.
+        here.removeAll { $0 == ownAddress }
+        if name == rows.host { hasLiveNamesake = !here.isEmpty }
+        let (ownHost, now) = (ownAddress?.host, rounds.now())
         let firstCheck = firstCheck ?? now
         self.firstCheck = firstCheck
         if !here.isEmpty { seenNames[name] = now }
@@ -125,7 +129,7 @@ extension ServiceRegistry {
         return (isCertain ? false : nil, nil)
     }
 
-    private func all(_ query: Statement) async throws(StoreError) -> [[Value]] {
+    func all(_ query: Statement) async throws(StoreError) -> [[Value]] {
         let batches = try await backend.sql(for: .anonymous).query(query, timeout: .seconds(30))
         var rows: [[Value]] = []
         while let batch = try await batches.next() { rows += batch }

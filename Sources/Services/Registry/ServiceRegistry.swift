@@ -21,6 +21,8 @@ public actor ServiceRegistry {
         static let previousNames = 64
         /// Statements per transaction during reconciliation.
         static let statements = 500
+        /// How long a host must be no member before its rows are deleted.
+        static let forgottenHostTime: Duration = .seconds(24 * 3_600)
     }
 
     /// The schedule of the background round that deregisters critical services and reconciles the tables.
@@ -56,6 +58,11 @@ public actor ServiceRegistry {
     public nonisolated let problems = Monitor<[String]>([])
     /// Whether other members use this host's name; nil while unknown.
     var hasNamesakes: Bool?
+    var hasLiveNamesake = false
+    /// The services that fail a check because they are not registered here.
+    var markedServices: Set<String> = []
+    /// When each host that has rows was first found to be no member.
+    var forgottenSince: [String: Instant] = [:]
     /// When each name was last seen on another member.
     var seenNames: [String: Instant] = [:]
     /// The previous run's host name, until its maintenance mode has been carried over.
@@ -150,6 +157,7 @@ public actor ServiceRegistry {
         }
         let others = (checkIDs[service.id] ?? []).subtracting(service.checks.map(\.id)).sorted()
         try await carryOut(Change(service: service, checks: service.checks, kind: .service))
+        try await unmark(service.id)
         if replacesChecks, !others.isEmpty { try await drop(others) }
     }
 

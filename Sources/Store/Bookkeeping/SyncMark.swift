@@ -30,9 +30,9 @@ package enum SyncMark: Hashable, Sendable {
     static func open(_ connection: Connection, isNew: Bool) throws(StoreError) {
         if isNew { return try never.write(connection) }
         // An import after a crash counts as restored too, but has never been opened.
-        let wasReplaced =
-            try (Bookkeeping.readMeta(connection, Bookkeeping.restoredKey) ?? 0) != 0
-            && (Bookkeeping.readMeta(connection, "generation") ?? 0) > 0
-        if try wasReplaced || Bookkeeping.readMeta(connection, Bookkeeping.copyKey) != nil { try restored.write(connection) }
+        let isRestored = try Bookkeeping.readMeta(connection, Bookkeeping.restoredKey) ?? 0 != 0
+        let wasOpened = try Bookkeeping.readMeta(connection, "generation") ?? 0 > 0
+        let isBackup = try Bookkeeping.readMeta(connection, Bookkeeping.copyKey) != nil
+        if isBackup || (isRestored && wasOpened) { try restored.write(connection) }
     }
 }

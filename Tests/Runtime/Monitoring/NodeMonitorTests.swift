@@ -21,18 +21,6 @@ import Testing
             logger: Logger(label: "test") { [lines] record in lines.all.withLock { $0.append(record.message) } })
     }
 
-    @Test("monitor: a node that finds no peer is ready after a while, and has caught up only once it has")
-    func catchUp() {
-        var watch = watch()
-        let late = Instant.zero + NodeMonitor.peerDiscoveryTimeout
-        let answers = [(true, Instant.zero), (false, late), (true, late)].map { watch.isReady(isAlone: $0, now: $1) }
-        #expect(answers == [false, false, true])
-        #expect(watch.catchUp == .missing)
-        for _ in 0..<2 { watch.observe(.caughtUp, now: late) }
-        #expect(watch.catchUp == .caughtUp)
-        #expect(lines.all.withLock { $0 } == ["no other member was found; continuing with the local data", "caught up with the cluster"])
-    }
-
     @Test("monitor: a snapshot is tracked from its first byte until it is installed, with a log line now and then")
     func copy() {
         var watch = watch()

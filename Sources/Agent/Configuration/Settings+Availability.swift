@@ -1,0 +1,27 @@
+import PatinaRuntime
+
+/// The configuration keys of readiness and isolation.
+extension Settings {
+    static let availability: [Setting] = [
+        Setting(
+            "gossip.strict_readiness", ours: true, "true",
+            "if `false`, a node is [ready](../guides/availability.md) after 10 seconds without a peer, and does not wait for schema files"
+        ) { (reader, key, new) throws(ConfigurationError) in new.availability.isStrict = try reader.boolean(key) ?? true },
+        isolationTime("window", 30, from: 1, "within which a node must lose most members to count as isolated") { $0.isolationWindow = $1 },
+        isolationTime("last_known", 300, from: 0, "for which an isolated node serves the last known healthy instances") {
+            $0.lastKnownTime = $1
+        },
+        isolationTime("error", 300, from: 0, "for which it then returns errors, before it accepts the loss") { $0.errorTime = $1 },
+    ]
+
+    private static func isolationTime(
+        _ name: String, _ usual: Int, from least: Int64, _ meaning: String,
+        _ set: @escaping @Sendable (inout AvailabilitySettings, Duration) -> Void
+    ) -> Setting {
+        Setting(
+            "gossip.isolation_\(name)_secs", ours: true, "\(usual)", "seconds \(meaning), \(least) to 86400"
+        ) { (reader, key, new) throws(ConfigurationError) in
+            if let seconds = try reader.integer(key, in: least...86_400) { set(&new.availability, .seconds(seconds)) }
+        }
+    }
+}

@@ -1,0 +1,78 @@
+import PatinaAccess
+import PatinaCore
+import PatinaStore
+
+/// Keeps rows that no agent maintains from looking healthy: those of this host's predecessor, and those of forgotten hosts.
+extension ServiceRegistry {
+    /// The prefix of the failing check of a service that has this host's name but is not registered here. The service's ID follows.
+    private static let unregistered = "_unregistered:"
+
+    /// Settles this host's rows and loads the catalog. The node calls it when it has caught up, and is not ready before it returns.
+    package func prepare() async {
+        await open()
+        await checkHostNames()
+        await reconcileRows()
+        await markUnregistered(isDue: true)
+        await feed?.reload()
+    }
+
+    /// Fails the services that `reconcileRows` has to keep although they are not registered here, because their agent may come back.
+    /// This host is alive, so they would otherwise keep their last health.
+    ///
+    /// - Parameter isDue: if false, checks are only removed.
+    func markUnregistered(isDue: Bool) async {
+        guard !isEnding, backend.availability.current.isCurrent else { return }
+        let query = Statement(
+            """
+            SELECT id, 1 FROM consul_services WHERE node = ?1 AND source = 'patina'
+            UNION ALL SELECT service_id, 0 FROM consul_checks WHERE node = ?1 AND id GLOB ?2
+            """, .positional([.text(rows.host), .text(Self.unregistered + "*")]))
+        do {
+            let found = try await all(query)
+            let stray = Set(found.filter { $0[1] == .integer(1) && !hasLiveNamesake }.map { $0[0].name }).filter { services[$0] == nil }
+            markedServices = Set(found.filter { $0[1] == .integer(0) }.map { $0[0].name })
+            for id in markedServices.subtracting(stray).sorted() { try await unmark(id) }
+            for id in isDue ? stray.subtracting(markedServices).sorted() : [] {
+                await enter(id)
+                defer { leave(id) }
+                guard services[id] == nil else { continue }
+                let result = CheckResult(.critical, "The agent on this host does not know this service, so its checks are not running")
+                try await write([rows.put(Self.unregistered + id, service: (id, nil), "Registration", result)], isShown: false)
+                markedServices.insert(id)
+            }
+        } catch {
+            if isEnding || (error as? StoreError).map(ServiceTables.isMissing) == true { return }
+            logger.warning("failed to check for services that are not registered on this host", metadata: ["reason": "\(error)"])
+        }
+    }
+
+    func unmark(_ service: String) async throws(RegistryError) {
+        guard markedServices.contains(service) else { return }
+        try await write([rows.deletion(ofCheck: Self.unregistered + service)])
+        markedServices.remove(service)
+    }
+
+    /// Deletes the rows of hosts that have been no member for `Limits.forgottenHostTime`. The member with the least actor ID does this
+    /// for all. A host that returns after all writes its rows again, and finds its maintenance mode still there.
+    func removeForgottenHosts() async {
+        let availability = backend.availability.current
+        do {
+            let least = Statement("SELECT min(actor) FROM __patina_members WHERE state IN ('alive', 'suspect')")
+            // To a node that is cut off, everyone else looks forgotten in the end.
+            guard availability.isCurrent, availability.lastContact == nil, !availability.isInMinority, !isEnding,
+                try await all(least).first?.first == .blob(backend.actor.bytes)
+            else { return forgottenSince = [:] }
+            let (names, now) = (try await all(Statement(DepartedHosts.forgottenQuery)).map { $0[0].name }, rounds.now())
+            forgottenSince = Dictionary(names.map { ($0, forgottenSince[$0] ?? now) }, uniquingKeysWith: min)
+            for (name, since) in forgottenSince where now - since >= Limits.forgottenHostTime {
+                let isMaintenance = "id = '\(Self.maintenance(of: nil))' OR id GLOB '\(Self.maintenance(of: "*"))'"
+                try await write(deletions(under: name, "source = 'patina' AND NOT (\(isMaintenance))"))
+                forgottenSince[name] = nil
+                logger.notice("removed the services of a host that is no longer a member", metadata: ["host": name])
+            }
+        } catch {
+            if isEnding || (error as? StoreError).map(ServiceTables.isMissing) == true { return }
+            logger.warning("failed to remove the services of former members", metadata: ["reason": "\(error)"])
+        }
+    }
+}

@@ -1,0 +1,127 @@
+// Goal: a node has synced, and is ready, exactly when it can know that its rows are complete.
+// Method: the state machines are given events and facts at chosen times.
+
+import PatinaProtocol
+import PatinaStore
+import Testing
+
+@testable import PatinaRuntime
+
+@Suite struct ReadinessTests {
+    private func node(_ mark: SyncMark?, isFirst: Bool = false, hasContacts: Bool = false, isStrict: Bool = true) -> Readiness {
+        Readiness(mark: mark, cluster: 7, isFirst: isFirst, hasContacts: hasContacts, isStrict: isStrict, now: .zero)
+    }
+
+    /// Advances, and finishes a preparation at once.
+    private func run(_ node: inout Readiness, at second: Int, isAlone: Bool = true, deferred: Int = 0) {
+        let facts = Readiness.Facts(isAlone: isAlone, areMembersListed: true, deferredVersions: deferred)
+        guard node.advance(to: .zero + .seconds(second), facts) else { return }
+        node.prepared()
+        _ = node.advance(to: .zero + .seconds(second), facts)
+    }
+
+    @Test("readiness: without a peer, only a database that has synced with this cluster serves, and none is ready")
+    func alone() {
+        let marks: [SyncMark?] = [.never, .restored, .cluster(8), .cluster(7), nil]
+        var nodes = marks.map { node($0) }
+        for index in nodes.indices { run(&nodes[index], at: 3_600) }
+        #expect(nodes.map(\.hasSynced) == [false, false, false, true, true])
+        #expect(!nodes.contains { $0.isReady || $0.needsClock })
+    }
+
+    @Test("readiness: a new node waits for the versions, the member names, the preparation and the schema, in that order")
+    func joining() {
+        var node = node(.never)
+        node.caughtUp(now: .zero)
+        let unlisted = Readiness.Facts(isAlone: false, areMembersListed: false, deferredVersions: 1)
+        let starts = [1, 2, 3].map { node.advance(to: .zero + .seconds($0), unlisted) }
+        #expect(starts == [false, true, false] && !node.hasSynced && node.mark == .never)
+        node.prepared()
+        run(&node, at: 4, deferred: 1)
+        #expect(node.hasSynced && node.mark == .cluster(7) && node.hasReceivedAll && !node.isReady && !node.hasCaughtUp)
+        run(&node, at: 5)
+        #expect(node.isReady && node.hasCaughtUp && !node.needsClock)
+        node.move(to: 8, now: .zero + .seconds(6))
+        #expect(node.isReady && !node.hasSynced && node.mark == .never)
+    }
+
+    @Test("readiness: a first node has synced at once, but stores that only after it has met a peer", arguments: [SyncMark.never, nil])
+    func first(mark: SyncMark?) {
+        var first = node(mark, isFirst: true)
+        #expect(first.hasSynced && first.hasCaughtUp && !first.isReady)
+        run(&first, at: 0)
+        #expect(first.isReady && !node(first.mark).hasSynced)
+        first.caughtUp(now: .zero)
+        run(&first, at: 1, isAlone: false)
+        #expect(node(first.mark).hasSynced)
+    }
+
+    @Test("readiness: a first node waits for the peers of its previous run, and for a while after a restore")
+    func formerPeers() {
+        var (restarted, restored) = (node(.cluster(7), isFirst: true, hasContacts: true), node(.restored, isFirst: true))
+        run(&restored, at: 14)
+        #expect(restored.hasSynced && !restored.isReady)
+        run(&restored, at: 15)
+        run(&restarted, at: 3_600)
+        #expect(restored.isReady && restored.mark == .never && !restarted.isReady)
+    }
+
+    @Test("readiness: without strictness, a node is ready after 10 seconds alone, but does not store that it has synced")
+    func lenient() {
+        var node = node(.never, isStrict: false)
+        run(&node, at: 9)
+        run(&node, at: 10, isAlone: false)
+        #expect(!node.hasSynced)
+        run(&node, at: 10, deferred: 1)
+        #expect(node.hasSynced && node.isReady && !node.hasCaughtUp && node.mark == .never)
+    }
+
+    @Test("readiness: a bootstrap list names only this node if every entry is known to")
+    func ownAddress() throws {
+        let (own, other, loopback) = (Address(ipv4: 0x0A00_0001, port: 1), Address(ipv4: 0x0A00_0001, port: 2), Address(ipv4: 0x7F00_0001, port: 1))
+        func isFirst(_ resolved: [[Address]], entries: Int = 1, bound: Address? = nil) -> Bool {
+            BootstrapResolver(entries: Array(repeating: .name(host: "h", port: 1), count: entries), own: own, isIPv4Only: true)
+                .namesOnlyThisNode(resolved, bound: bound ?? own)
+        }
+        #expect(isFirst([], entries: 0) && isFirst([[own, try #require(Address("[::1]:1"))]]))
+        #expect(isFirst([[loopback]], bound: Address(ipv4: 0, port: 1)))
+        #expect(!isFirst([[loopback]]) && !isFirst([[own, other]]) && !isFirst([[own]], entries: 2) && !isFirst([[]]))
+    }
+}
+
+@Suite struct MemberRosterTests {
+    private func row(_ number: UInt64, _ host: String, _ state: Member.State) -> MemberChanges.Row {
+        let record = MemberRecord(actor: ActorID(high: 0, low: number), address: Address(ipv4: 1, port: UInt16(number)), generation: 1)
+        return .init(record: record, state: state, attributes: MemberAttributes(host: host, features: .healthReports), roundTripClass: nil)
+    }
+
+    private func roster(_ rows: [MemberChanges.Row]) -> MemberRoster {
+        MemberRoster(own: ActorID(high: 0, low: 9), rows: rows.map { ($0, .zero) }, membership: MembershipConfiguration(), now: .zero)
+    }
+
+    @Test("roster: members of the previous run that stay unheard go down or leave, and are forgotten later")
+    func remembered() {
+        var roster = roster([row(1, "a", .suspect), row(2, "b", .suspect), row(3, "c", .suspect)])
+        _ = roster.show(MemberChanges(rows: [row(1, "a", .alive)]))
+        func changes(at second: Int) -> [String] {
+            let changes = roster.advance(to: .zero + .seconds(second)) { (true, $0.low == 3) }
+            return (changes.rows.map { "\($0.record.actor.low) \($0.state)" } + changes.forgotten.map { "\($0.low) forgotten" }).sorted()
+        }
+        let found = [29, 30, 3_630, 48 * 3_600 + 30].map(changes)
+        #expect(found == [[], ["2 down", "3 left"], ["3 forgotten"], ["2 forgotten"]])
+        #expect(!roster.hasRemembered && roster.expected == 1)
+    }
+
+    @Test("roster: a successor gets the name of a departed member only after it has caught up, and a namesake at once")
+    func successor() {
+        var roster = roster([row(1, "a", .down), row(2, "b", .suspect)])
+        let shown = roster.show(MemberChanges(rows: [row(3, "a", .alive), row(4, "b", .alive), row(5, "c", .alive)]))
+        #expect(shown.rows.map(\.attributes.host) == [nil, "b", "c"])
+        let released = [(5, false), (10, true), (11, true), (12, true)].map { second, hasCaughtUp in
+            roster.advance(to: .zero + .seconds(second)) { _ in (hasCaughtUp, false) }.rows.map(\.attributes.host)
+        }
+        #expect(released == [[], [], [], ["a"]])
+        let again = roster.show(MemberChanges(rows: [row(3, "a", .down), row(3, "a", .alive)]))
+        #expect(again.rows.map(\.attributes.host) == ["a", "a"])
+    }
+}

@@ -315,7 +315,8 @@ def test_many_faults(workspace):
 
 def test_own_sql(workspace: Workspace) -> None:
     """Transactions and rules in SQL come to the same verdicts on agents as simulated, from the same files."""
-    for name, holds in (("read-then-write", False), ("clocks-as-versions", False), ("unique-names-repaired", True)):
+    for name, holds in (("read-then-write", False), ("clocks-as-versions", False), ("unique-names-repaired", True),
+                        ("later-write-lost-repaired", True)):
         scenario = f"scenarios/mistakes/{name}.toml"
         rule, tally, *_ = json.loads(live(workspace, scenario, "--json", *WIDE, expect=None).stdout)["checks"]
         simulated = run([workspace.patina, "sim", "run", scenario, "--json"], cwd=workspace.root, timeout=60, expect=0 if holds else 1)
@@ -323,9 +324,31 @@ def test_own_sql(workspace: Workspace) -> None:
         check_equal((tally["name"], tally["valid"]), ("own SQL runs", True), f"{name}: {tally['detail']}")
         if holds:
             # A busy machine may not have come to rest.
-            check(rule["valid"] is not False and "violated a constraint" in tally["detail"], f"{name}: {rule}, {tally}")
+            check(rule["valid"] is not False, f"{name}: {rule}")
+            check("violated a constraint" in tally["detail"] or name != "unique-names-repaired", f"{name}: {tally}")
         else:
             check(rule["valid"] is False and "invariant is violated" in rule["detail"], f"{name}: {rule}")
+
+
+def test_thin_uplink(workspace: Workspace) -> None:
+    """The relay limits the uplink that a node's connections share, a large value arrives despite a reset, and progress is measured."""
+    scenario = workspace.directory / "thin.toml"
+    scenario.write_text("""
+        format = 1
+        name = "live-thin"
+        about = "A value of 1 MB leaves a node with an uplink of 4 Mbit/s, whose connections are reset meanwhile."
+        run = { duration = "14s", warmup = "2s", drain = "9s" }
+        topology = { nodes = 3 }
+        node.where = [{ select = "node:0", network.uplink = "4Mbit/s" }]
+        workload = [{ kind = "sql", once = "2s", at = "node:0", sql = "INSERT INTO items (id, payload) VALUES (1, zeroblob(1000000))" }]
+        fault = [{ kind = "connection-reset", select = "node:0", at = "3s" }]
+        check = [
+            { always = "no-acked-write-lost" },
+            { metric = "propagation.p50_ms", at_least = 2000 },
+            { metric = "sync.stalled_bytes", at_least = 1, at_most = 3000000 },
+        ]
+        """)
+    live(workspace, str(scenario), *WIDE, expect=0)
 
 
 def test_every_rule(workspace: Workspace) -> None:

@@ -21,11 +21,11 @@ from harness import Agent, check, check_equal, free_ports, run, wait_until
 
 # What Consul answers otherwise, and why (docs/reference/compatibility.md). Everything else is as recorded.
 DIFFERENCES = {
-    "no table has weights, tagged addresses, and ids of hosts that are no members": {
+    "these set-ups are loaded with SQL, without weights and tagged addresses; details.py registers them": {
         "fancy-weights", "fancy-tagged-addresses", "fancy-nodes", "fancy-escapes", "dns-fancy-weights"},
     "there is no mesh": {"fancy-connect-native", "fancy-proxy", "dns-fancy-connect", "dns-fancy-connect-srv", "refuse-proxy-no-target"},
-    "there are no prepared queries": {"fancy-query", "fancy-query-unknown", "dns-fancy-query", "dns-fancy-query-srv"},
-    "no table has the kind, the times and the notes of a check, and hashes are our own": {
+    "the recorded data lacks the definition of its prepared query": {"fancy-query", "dns-fancy-query", "dns-fancy-query-srv"},
+    "these set-ups are loaded with SQL, without the type, times and notes of checks, and hashes are our own": {
         "agent-services", "agent-checks", "agent-checks-filter", "agent-service-hash-same", "agent-services-index", "agent-health-id",
         "agent-health-id-warning", "agent-health-id-critical", "agent-health-name", "agent-maintenance", "local-health-node", "local-health-web"},
     "one token opens everything, or none is needed": {
@@ -41,10 +41,6 @@ STANDARD = {
     "who speaks EDNS is answered in it, also when not all fits": {"dns-crowd-srv-edns", "dns-crowd-a-edns-512", "dns-crowd-a-edns-513"},
     "a name that others end with is there": {"dns-apex-a", "dns-apex-any", "dns-node-alone", "dns-rfc2782-name-only"},
 }
-
-
-# Consul says nothing more of a key that is not there; we say why.
-NO_KEYS = {"kv-missing"}
 
 
 class Finder(Agent):
@@ -105,7 +101,7 @@ def test_recorded_answers(workspace):
     wait_until(lambda: len(agent.ask("catalog/service/web")[0]) == 6, 10, "the services are there")
     found = {**recorded.play_http(client, agent.consul_port, "shop"), **recorded.play_dns(agent.dns_port, "shop")}
     standard = ("an operation, or a version of EDNS, that is not known is said to be so", "a name that others end with is there")
-    report(found, NO_KEYS.union(*(STANDARD[reason] for reason in standard)))
+    report(found, set().union(*(STANDARD[reason] for reason in standard)))
 
 
 test_recorded_answers.seconds = 180

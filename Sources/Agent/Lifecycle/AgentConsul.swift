@@ -3,6 +3,7 @@ import PatinaConsul
 import PatinaIO
 import PatinaLogging
 import PatinaProtocol
+import PatinaServices
 import PatinaTOML
 import PatinaWeb
 
@@ -38,7 +39,8 @@ extension AgentConfiguration {
     /// Starts the sync if `consul.sync` is set. It runs until the returned task is cancelled.
     ///
     /// - Parameter problem: receives the health problem while Consul is unreadable.
-    func startConsulSync(_ addresses: AgentAddresses, problem: Monitor<String?>, _ logger: Logger) throws(AgentError) -> Task<Void, Never>? {
+    func startConsulSync(_ addresses: AgentAddresses, problem: Monitor<String?>, _ logger: Logger, registry: ServiceRegistry) throws(AgentError) -> Task<Void, Never>?
+    {
         guard consul.isCopied else { return nil }
         if consul.address.hasSuffix(":0") {
             // Port 0 is unreachable, but that should not keep the agent from starting.
@@ -56,6 +58,7 @@ extension AgentConfiguration {
             }
         }
         bridge.problem = problem
+        bridge.hasOlderMembers = { await registry.hasOlderMembers() }
         return Task { [bridge] in await bridge.run() }
     }
 }

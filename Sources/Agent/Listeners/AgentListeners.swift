@@ -34,10 +34,12 @@ struct AgentListeners: Sendable {
     private let context: ListenerContext
     private let listeners: [any FrontEndListener]
     private let services: Task<Void, Never>
+    private let keyPurge: Task<Void, Never>
     private let certificates: CertificateMonitor
     private let templates: Monitor<AgentTemplates?>
 
     var tokens: TokenRegistry? { context.tokens }
+    var registry: ServiceRegistry { context.registry }
 
     /// - Parameter file: the configuration file for reloads, if there is one.
     /// - Throws: `AgentError` for an address that cannot be bound or a file that cannot be read. Nothing is left open then.
@@ -75,7 +77,8 @@ struct AgentListeners: Sendable {
             node: node, configuration: configuration, log: log, loop: loop, identity: identity,
             statusCollector: ClusterStatusCollector(backend: node, certificates: { certificates.inUse }), tokens: tokens,
             registry: registry,
-            catalogue: ServiceCatalogue(now: unixMilliseconds(), availability: node.availability), certificates: certificates, failedListeners: failed)
+            catalogue: ServiceCatalogue(now: unixMilliseconds(), availability: node.availability) { node.servicesChanged() }, certificates: certificates,
+            failedListeners: failed)
         node.addHealthCheck {
             let consul: [Symptom] = consulProblem.withLock { $0 }.map { [Symptom(.other, $0, about: "consul")] } ?? []
             return certificates.symptoms + consul + (templates.withLock { $0 }?.problems ?? []).map { Symptom(.other, $0) }
@@ -94,14 +97,18 @@ struct AgentListeners: Sendable {
         }
         let services = await ServiceTableMaintenance.start(context)
         for warning in await UnknownTables.warnings(of: tokens, at: node) { log.logger(label: "patina.agent").warning("\(warning)") }
+        for warning in await UnknownTables.warnings(ofLatestWriteWins: configuration.database.store.latestWriteWins, at: node) {
+            log.logger(label: "patina.agent").warning("\(warning)")
+        }
         certificates.start()
         Task { await registry.start() }
         node.prepare { await registry.prepare() }
+        let keyPurge = Task { await KeyValuePurge.run(node, logger: log.logger(label: "patina.services")) }
         var addresses = AgentAddresses(gossip: node.gossipAddress, adminSocket: socket.path)
         for listener in listeners { listener.addAddresses(to: &addresses) }
         return AgentListeners(
             addresses: addresses, configuration: reload, consulProblem: consulProblem, socket: socket, context: context, listeners: listeners, services: services,
-            certificates: certificates, templates: templates)
+            keyPurge: keyPurge, certificates: certificates, templates: templates)
     }
 
     /// Adds failing templates to this host's health problems. Templates start after the API that they query.
@@ -139,6 +146,7 @@ struct AgentListeners: Sendable {
         certificates.stop()
         await context.registry.stop()
         services.cancel()
+        keyPurge.cancel()
         let answered = OneShot<Void>()
         Task { [listeners, loop = context.loop] in
             await withDiscardingTaskGroup { group in
@@ -150,6 +158,8 @@ struct AgentListeners: Sendable {
         _ = await answered.wait(atMost: Grace.requests)
         await socket.stop(atMost: Grace.commands)
         await context.node.shutdown()
+        // The node and the catalog refer to each other.
+        context.node.show(services: nil)
         // Connections that are still open end with the process, or when their server's grace period expires.
         _ = await answered.wait(atMost: Grace.readers)
     }

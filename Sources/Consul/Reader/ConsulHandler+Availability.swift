@@ -14,11 +14,14 @@ extension ConsulHandler {
     /// Whether a request must fail because the node has never synced. The routes of the local agent depend on no other host.
     func mustAwaitSync(_ path: String) -> Bool { !reader.catalogue.availability.hasSynced && !path.hasPrefix("/v1/agent/") }
 
+    /// How long the node has been out of contact with its cluster; nil while it is in contact.
+    var silence: Duration? { reader.catalogue.availability.lastContact.map { max(.milliseconds(1), Instant.now - $0) } }
+
     var noLeaderResponse: Response { Self.text(.noLeader, fields: stateFields(index: 1, hasLeader: false)) }
 
     /// The headers that identify the catalog state of a response.
     func stateFields(index: UInt64, hasLeader: Bool = true, _ more: [HeaderField] = []) -> [HeaderField] {
-        let silence = reader.catalogue.availability.lastContact.map { max(1, (Instant.now - $0).milliseconds) }
+        let silence = self.silence?.milliseconds
         return [
             HeaderField("x-consul-index", "\(index)"), HeaderField("x-consul-knownleader", hasLeader && silence == nil ? "true" : "false"),
             HeaderField("x-consul-lastcontact", silence.map { "\($0)" } ?? "0"),

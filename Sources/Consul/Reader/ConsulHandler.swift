@@ -12,6 +12,7 @@ struct ConsulHandler: WebHandler {
 
     let reader: ConsulReader
     let registry: ServiceRegistry
+    let keys: KeyValueStore
     /// The event loop of the connections.
     let loop: EventLoop
     let authenticator: Authenticator
@@ -19,23 +20,30 @@ struct ConsulHandler: WebHandler {
     let budget: ResponseBudget
 
     /// The maximum size of a request body.
-    private static let bodyLimit = 512 << 10
+    private static let bodyLimit = KeyValueTable.valueBytes
     /// Larger responses are streamed in pieces of this size, with backpressure.
-    private static let pieceBytes = 256 << 10
+    static let pieceBytes = 256 << 10
     /// Responses about at most this many instances are built directly on the event loop.
-    private static let fewInstances = 500
+    static let fewInstances = 500
 
     // MARK: Request headers
 
     func accept(_ head: RequestHead) -> Acceptance {
         let path = QueryPairs.decoded(head.path[...])
-        if path.unicodeScalars.contains(where: { $0.value < 0x20 || $0.value == 0x7F }) { return .refuse(Response(status: 400)) }
+        // A registered ID may contain control characters, and its service or check must remain reachable for changes.
+        if path.unicodeScalars.contains(where: { $0.value < 0x20 || $0.value == 0x7F }), ConsulAction(path) == nil {
+            return .refuse(Response(status: 400))
+        }
         if let page = ConsulPage.answer(head, path) { return .refuse(page) }
         // Reject cross-site browser requests. A GET that may be one is harmless, because older browsers hide the response from the page.
         if let page = head.foreignPage, page.isCertain || head.method != .get {
             return .refuse(Self.text(Refusal(403, "cross-site browser requests may not use this API")))
         }
+        if KeyValueRequest.covers(path) { return acceptKeyRequest(head, path: path) }
         if ConsulAction(path) != nil { return checkMethod(head, "PUT", isWanted: head.method == .put) }
+        if let methods = QueryRoute(path)?.methods {
+            return checkMethod(head, methods.joined(separator: ","), isWanted: methods.contains(head.methodName))
+        }
         let match = ConsulRoute.match(path)
         if !match.isOffered(to: head), let reason = UnsupportedConsulRoutes.reason(path) {
             return .refuse(Self.text(Refusal(501, reason)))
@@ -55,7 +63,7 @@ struct ConsulHandler: WebHandler {
         return checkMethod(head, "GET", isWanted: head.method == .get)
     }
 
-    private func checkMethod(_ head: RequestHead, _ method: String, isWanted: Bool) -> Acceptance {
+    func checkMethod(_ head: RequestHead, _ method: String, isWanted: Bool) -> Acceptance {
         let allowed = HeaderField("allow", "OPTIONS,\(method)")
         if isWanted {
             do throws(Refusal) { _ = try admit(head) } catch { return .refuse(Self.text(error)) }
@@ -66,7 +74,10 @@ struct ConsulHandler: WebHandler {
     }
 
     func tooLarge(_ head: RequestHead, limit: Int) -> Response {
-        Self.text(Refusal(413, "Request body too large, max size: \(limit) bytes"))
+        guard KeyValueRequest.covers(head.path), let length = head.contentLength else {
+            return Self.text(Refusal(413, "Request body too large, max size: \(limit) bytes"))
+        }
+        return Self.text(Refusal(413, "Request body(\(length) bytes) too large, max size: \(limit) bytes."))
     }
 
     private static func unknown(_ path: String) -> Response {
@@ -87,7 +98,10 @@ struct ConsulHandler: WebHandler {
         guard let principal = authenticator.authenticate(token: token) else { throw Refusal(403, "ACL not found") }
         guard case .named(let bearer) = principal else { return nil }
         let caller = ServiceCaller(bearer)
-        if let reason = caller.refusal(isWriting: head.method != .get) { throw Refusal(403, "Permission denied: \(reason)") }
+        let path = QueryPairs.decoded(head.path[...])
+        let table: BuiltInTable? = KeyValueRequest.covers(path) ? .keyValues : QueryRoute(path)?.isExecution == false ? .queries : nil
+        let reason = caller.refusal(isWriting: head.method != .get, tables: table.map { [$0.name] })
+        if let reason { throw Refusal(403, "Permission denied: \(reason)") }
         return caller
     }
 
@@ -101,7 +115,9 @@ struct ConsulHandler: WebHandler {
             return exchange.respond(Self.text(error))
         }
         if mustAwaitSync(path) { return exchange.respond(noLeaderResponse) }
+        if KeyValueRequest.covers(path) { return answerKeyRequest(request, path: path, exchange, for: caller) }
         if let action = ConsulAction(path) { return perform(action, request, exchange, for: caller) }
+        if let route = QueryRoute(path) { return answer(route, request, exchange, for: caller) }
         let exchange = caller.map { exchange.relayed(revokedBy: $0.watch) } ?? exchange
         guard case .route(let route) = ConsulRoute.match(path) else { preconditionFailure("a path without a route was refused before") }
         do throws(Refusal) {
@@ -129,18 +145,13 @@ struct ConsulHandler: WebHandler {
         if mustAwaitSync(call.path) { return exchange.respond(noLeaderResponse) }
         // The counts depend on both instances and checks, which no single topic covers.
         let index = call.route == .tallies ? reader.catalogue.version + 1 : reader.catalogue.index(of: call.topic)
-        if case .key = call.route {
-            // On 404, applications fall back to their default for the key and go on to register their services.
-            return exchange.respond(
-                Self.text(Refusal(404, UnsupportedConsulRoutes.reason(call.path) ?? ""), fields: stateFields(index: index)))
-        }
         let fields = catalogueFields(call.request, index: index) + (call.request.isCached ? Self.cacheFields(isKnown) : [])
         let signature = call.request.signature(of: call.path)
         let known = bodies.body(signature, asOf: index)
         let make = { @Sendable () throws(Refusal) -> [UInt8] in
             // Another request may have filled the cache meanwhile.
             if let body = known ?? bodies.body(signature, asOf: index) { return body }
-            let body = Self.json(try reader.answer(call.route, call.request, index: index), call.request)
+            let body = Self.json(try reader.answer(call.route, call.request), call.request)
             // Round-trip times change without a new index, so responses sorted by them are not cached.
             if call.request.query["near"] == nil { bodies.keep(body, signature, asOf: index) }
             return body
@@ -189,7 +200,7 @@ struct ConsulHandler: WebHandler {
     }
 
     private func plainAnswer(_ route: ConsulRoute, _ request: ConsulRequest) throws(Refusal) -> Response {
-        let body = Self.json(try reader.answer(route, request, index: 1), request)
+        let body = Self.json(try reader.answer(route, request), request)
         return Self.response(200, contentType: "application/json", body)
     }
 
@@ -199,7 +210,7 @@ struct ConsulHandler: WebHandler {
 
     // MARK: Response formats
 
-    private static let defaultFields = [HeaderField("vary", "Accept-Encoding"), HeaderField("x-consul-default-acl-policy", "allow")]
+    static let defaultFields = [HeaderField("vary", "Accept-Encoding"), HeaderField("x-consul-default-acl-policy", "allow")]
 
     static func response(
         _ status: Int, contentType: StaticString? = nil, fields: [HeaderField] = [], _ body: [UInt8] = []
@@ -222,13 +233,13 @@ struct ConsulHandler: WebHandler {
         }
     }
 
-    private static let unknownState = [
+    static let unknownState = [
         HeaderField("x-consul-index", "1"), HeaderField("x-consul-knownleader", "false"), HeaderField("x-consul-lastcontact", "0"),
         HeaderField("x-consul-query-backend", "blocking-query"),
     ]
 
     /// The headers of a catalog response, in the order that Consul's own client library requires.
-    private func catalogueFields(_ request: ConsulRequest, index: UInt64) -> [HeaderField] {
+    func catalogueFields(_ request: ConsulRequest, index: UInt64) -> [HeaderField] {
         Self.defaultFields + stateFields(index: index, [HeaderField("x-consul-effective-consistency", request.consistency)])
     }
 

@@ -16,6 +16,8 @@ public enum CatalogueTopic: Hashable, Sendable {
     case node(String)
     /// All checks.
     case checks
+    /// The prepared queries.
+    case queries
     /// A topic that never changes.
     case nothing
 }
@@ -41,16 +43,26 @@ public final class ServiceCatalogue: Sendable {
     package let availability: AvailabilityBoard
     private let contents: Mutex<Contents>
     private let changes = Atomic<UInt64>(0)
+    private let changed: @Sendable () -> Void
+    let roundTrips = RoundTrips()
+    let preparedQueries = Mutex(PreparedQuerySet())
+
+    package var queries: PreparedQuerySet { preparedQueries.withLock { $0 } }
 
     /// A copy-on-write snapshot, which is free unless the catalog changes while it is in use.
     private var snapshot: CatalogueState { contents.withLock { $0.state } }
 
-    /// - Parameter now: milliseconds since 1970. Indexes start there, so that they keep increasing across restarts.
-    public convenience init(now: Int64) { self.init(now: now, availability: AvailabilityBoard()) }
+    /// - Parameters:
+    ///   - now: milliseconds since 1970. Indexes start there, so that they keep increasing across restarts.
+    ///   - changed: called after every update. It must be fast.
+    public convenience init(now: Int64, changed: @escaping @Sendable () -> Void = {}) {
+        self.init(now: now, availability: AvailabilityBoard(), changed: changed)
+    }
 
-    package init(now: Int64, availability: AvailabilityBoard) {
-        contents = Mutex(Contents(state: CatalogueState(index: UInt64(max(1, now)))))
+    package init(now: Int64, availability: AvailabilityBoard, changed: @escaping @Sendable () -> Void) {
         self.availability = availability
+        self.changed = changed
+        contents = Mutex(Contents(state: CatalogueState(index: UInt64(max(1, now)))))
     }
 
     /// Whether the catalog can answer for the whole cluster: it is loaded, and the node has synced.
@@ -191,7 +203,10 @@ public final class ServiceCatalogue: Sendable {
         }
         changes.wrappingAdd(1, ordering: .releasing)
         for waiter in woken { waiter.wake() }
+        changed()
     }
+
+    var detailKeys: [RecordDetails.Key] { Array(snapshot.details.keys) }
 
     /// The keys of all known services or checks.
     func places(of table: CatalogueTable) -> [CatalogueState.Place] {

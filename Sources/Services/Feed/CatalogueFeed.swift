@@ -23,7 +23,8 @@ public struct CatalogueFeed: Sendable {
 
     /// - Parameter mirrors: further tables to keep in step. The catalog counts as loaded only when they are loaded too.
     package init(_ backend: any NodeAccess, into catalogue: ServiceCatalogue, mirrors: [any TableMirror] = [], logger: Logger) {
-        self.mirrors = mirrors
+        // The details come first, so that an instance does not appear without its weights.
+        self.mirrors = [DetailsMirror(catalogue: catalogue)] + mirrors
         self.backend = backend
         self.catalogue = catalogue
         self.logger = logger
@@ -33,6 +34,14 @@ public struct CatalogueFeed: Sendable {
     public func run() async {
         catalogue.update { $0.awaitsMembers = true }
         catalogue.availability.observe { [inbox] in inbox.put(.rows([]), of: CatalogueTable.members.rawValue) }
+        await withTaskGroup(of: Void.self) { group in
+            group.addTask { await follow() }
+            group.addTask { await RoundTripFeed(backend: backend, catalogue: catalogue).run() }
+            await group.waitForAll()
+        }
+    }
+
+    private func follow() async {
         var streams: [String: @Sendable () -> Void] = [:]
         func listen(_ table: String) {
             streams[table]?()
@@ -126,7 +135,9 @@ public struct CatalogueFeed: Sendable {
     private static func narrow(_ query: String, to keys: ArraySlice<[Value]>, of columns: [String]) -> Statement {
         let key = "(\(columns.map { _ in "?" }.joined(separator: ", ")))"
         let list = repeatElement(key, count: keys.count).joined(separator: ", ")
-        return Statement("\(query) WHERE (\(columns.joined(separator: ", "))) IN (VALUES \(list))", .positional(keys.flatMap(\.self)))
+        // Without the SELECT, SQLite 3.40 scans the whole table as soon as there are two keys.
+        let condition = "(\(columns.joined(separator: ", "))) IN (SELECT * FROM (VALUES \(list)))"
+        return Statement("\(query) WHERE \(condition)", .positional(keys.flatMap(\.self)))
     }
 
     private func read(_ table: CatalogueTable) async throws(CatalogueError) {

@@ -31,6 +31,7 @@ extension ServiceRegistry {
         await checkHostNames()
         await reconcileRows()
         await markUnregistered(isDue: hasNamesakes == true)
+        await reconcileDetails(knowsMembers: backend.availability.current.isCurrent)
         await removeForgottenHosts()
         // After a quick rebuild, the member with this host's name is a predecessor that is about to be declared down.
         let isEarly = firstCheck.map { rounds.now() - $0 < rounds.pause } ?? false
@@ -84,6 +85,7 @@ extension ServiceRegistry {
         }
         await keepName()
         await reconcileRows()
+        await reconcileDetails(knowsMembers: false)
         for id in checks.keys { if let status = checks[id]?.result.status { checks[id]?.note(status, at: .now) } }
         await forget(foreignCommands)
     }

@@ -67,6 +67,7 @@ extension ServiceRegistry {
             for (name, since) in forgottenSince where now - since >= Limits.forgottenHostTime {
                 let isMaintenance = "id = '\(Self.maintenance(of: nil))' OR id GLOB '\(Self.maintenance(of: "*"))'"
                 try await write(deletions(under: name, "source = 'patina' AND NOT (\(isMaintenance))"))
+                try await removeOrphanedDetails(on: name)
                 forgottenSince[name] = nil
                 logger.notice("removed the services of a host that is no longer a member", metadata: ["host": name])
             }

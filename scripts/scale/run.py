@@ -12,7 +12,7 @@ import re
 import sys
 
 from membership import Detection, Endurance, Return, Traffic
-from page import Agreement, Library, Strain, Sweep, paragraph
+from page import Agreement, Library, Realistic, Strain, Sweep, paragraph
 from simulations import ROOT, Needs, Simulator
 
 
@@ -68,9 +68,9 @@ def main() -> None:
         failures = library.failures()
     else:
         sweep = Sweep(simulator, parsed.sweep, parsed.largest)
-        parts: list[Sweep | Strain | Traffic | Detection | Return | Endurance | Library | Agreement] = [
-            sweep, Strain(sweep), Traffic(sweep), Detection(simulator), Return(simulator), Endurance(simulator, parsed.hours),
-            library, Agreement(simulator),
+        parts: list[Sweep | Realistic | Strain | Traffic | Detection | Return | Endurance | Library | Agreement] = [
+            sweep, Realistic(sweep), Strain(sweep), Traffic(sweep), Detection(simulator), Return(simulator),
+            Endurance(simulator, parsed.hours), library, Agreement(simulator),
         ]
         simulator.perform([run for part in parts for run in part.runs])
         lines = [

@@ -326,6 +326,22 @@ struct ApplyTests {
         #expect(try again.members() == members)
     }
 
+    @Test("apply: the next opening takes a generation above the one that was saved for the own actor, unless that is absurd")
+    func savedGeneration() throws {
+        let harness = StoreHarness("apply-generation")
+        let anchor = try MemoryAnchor(name: "apply-generation-1")
+        defer { anchor.close() }
+        var generations: [UInt64] = []
+        for advertised: UInt64 in [5, 5, .max, 1] {
+            let store = try harness.store()
+            defer { store.close() }
+            generations.append(store.generation)
+            let own = MemberRecord(actor: store.actor, address: Address(ipv4: 1, port: 1), generation: advertised)
+            #expect(store.perform(.saveMembers([own])) == .savedMembers)
+        }
+        #expect(generations == [1, 6, 7, 8])
+    }
+
     @Test("apply: versions of which nothing wins are written down together, later, and a crash loses only the knowledge")
     func postponedRanges() throws {
         let harness = StoreHarness("apply-postponed")

@@ -126,6 +126,22 @@ def test_members(workspace: Workspace) -> None:
     wait_until(lambda: seen(rejoined), 20, "the new process has a greater time")
 
 
+def test_generations(workspace: Workspace) -> None:
+    """A new process starts above every generation that the previous one took, even with no peer to correct it."""
+    agent = workspace.cluster(1)[0]
+
+    def generation() -> int:
+        return int(agent.client().query("SELECT coalesce(max(generation), 0) FROM __patina_members")[0][0])
+
+    first = wait_until(generation, 20, "the agent lists itself")
+    for _ in range(3):
+        agent.cli("cluster", "rejoin")
+    wait_until(lambda: generation() == first + 3, 20, "each rejoin takes a generation")
+    agent.terminate()
+    agent.start()
+    check_equal(wait_until(generation, 20, "the agent lists itself again"), first + 4, "the generation of the new process")
+
+
 def test_subscriptions(workspace: Workspace) -> None:
     """A followed query is told with what it has cost and its last change, also after a restart."""
     agent = workspace.cluster(1)[0]

@@ -17,7 +17,7 @@ extension Simulation {
             return false
         }
         if let light = host.light {
-            light.generation += 1
+            light.generation = max(light.generation, light.members.first { $0.actor == host.identity }?.generation ?? 0) + 1
             let node = makeNode(at: host, store: nil, generation: light.generation, ledger: light.makeLedger(), members: light.members)
             host.process = Process(node: node, store: nil)
             host.upSince = clock.now

@@ -320,6 +320,14 @@ enum Bookkeeping {
         return members
     }
 
+    /// An actor's generation in the persisted members; 0 if it is not among them.
+    static func readAdvertisedGeneration(_ connection: Connection, of actor: ActorID) throws(StoreError) -> UInt64 {
+        let statement = try connection.statement("SELECT generation FROM __patina_contacts WHERE actor = ?1")
+        defer { statement.reset() }
+        try statement.bind(1, blob: actor.bytes)
+        return try statement.step() ? statement.unsigned(0) : 0
+    }
+
     /// Replaces the persisted members.
     ///
     /// - Parameter written: the members known to be persisted, so that only differences are written; nil when they are unknown. Both lists

@@ -71,6 +71,13 @@ struct VersionPlan: Hashable, Sendable {
         isFromClock = false
     }
 
+    /// Raises the generation above the one that the previous process advertised last. A process takes further generations while it runs,
+    /// for example when it rejoins or detects its region.
+    mutating func exceed(advertised: UInt64) {
+        // Change IDs have 31 bits for the generation. Only a forged claim makes a process advertise one that comes near that limit.
+        if advertised < 1 << 30 { generation = max(generation, advertised + 1) }
+    }
+
     /// 2025-01-01T00:00:00Z: version numbers from the clock are milliseconds since then.
     static let dateNanoseconds: Int64 = 1_735_689_600_000_000_000
     /// The assumed maximum rate of versions since a backup.

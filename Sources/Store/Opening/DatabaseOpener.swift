@@ -141,7 +141,8 @@ struct DatabaseOpener {
                 throw .corrupt(message: "\(connection.name): the database has lost its identity (a row of __patina_meta is missing)")
             }
             let facts = try versionFacts(site: site, generation: generation)
-            let plan = if let reservation { VersionPlan(facts, found: reservation.found) } else { VersionPlan(unreserved: facts) }
+            var plan = if let reservation { VersionPlan(facts, found: reservation.found) } else { VersionPlan(unreserved: facts) }
+            plan.exceed(advertised: try Bookkeeping.readAdvertisedGeneration(connection, of: facts.actor))
             let loss = LostLog.find(
                 connection, facts.actor, generation: isOurs ? generation : nil, isRestored: facts.isRestored, reservation?.found?.record)
             let reserved = plan.floor + VersionReservation.block

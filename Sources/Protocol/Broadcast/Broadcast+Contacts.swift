@@ -8,6 +8,8 @@ struct Contacts: Sendable {
     private static let lossesLimit = 2
 
     private var members: [(record: MemberRecord, isWarm: Bool, losses: Int)] = []
+    /// True once `add` has added a contact.
+    private(set) var hasSubstitutes = false
 
     /// True if the member has acknowledged a greeting, so a connection is established.
     func isWarm(_ member: MemberRecord) -> Bool { members.contains { $0.isWarm && $0.record == member } }
@@ -17,6 +19,16 @@ struct Contacts: Sendable {
         let previous = members
         members = wanted.prefix(Self.limit).map { record in previous.first { $0.record == record } ?? (record, false, 0) }
         return members.map(\.record).filter { record in !previous.contains { $0.record == record } }
+    }
+
+    func contains(_ member: MemberRecord) -> Bool { members.contains { $0.record == member } }
+
+    /// Adds a contact. Returns false if it is known already, or there is no room.
+    mutating func add(_ member: MemberRecord) -> Bool {
+        guard members.count < Self.limit, !contains(member) else { return false }
+        members.append((member, false, 0))
+        hasSubstitutes = true
+        return true
     }
 
     /// Records an acknowledgement. Returns whether the contact was already warm; nil if the member is not a contact.
@@ -70,6 +82,7 @@ extension Broadcast {
         guard isMapStale else { return }
         map = RegionMap(context, own: actor, in: home)
         isMapStale = false
+        if !detours.isEmpty { detours.prune(to: map) }
     }
 
     mutating func refreshContacts(now: Instant, context: NodeContext, into outputs: inout [Output]) {
@@ -79,12 +92,17 @@ extension Broadcast {
         refreshMap(context)
         let isRegional = isRegional(among: members.count)
         var wanted: [MemberTable.Place] = []
+        watchesRegions = !isRegional && map.regions.count { $0.name != home } > 1
         if isRegional {
+            var substitutes: [MemberTable.Place] = []
             for region in map.regions {
                 // In this node's own region one contact is enough to measure the round-trip time, and handshakes are fast.
-                let gateways = RegionMap.Region.ranks.compactMap { region.gateway($0, in: .second) }
+                let gateways = region.gateways(in: .second)
                 wanted += gateways.prefix(region.name == home ? 1 : 2)
+                // Substitutes become contacts when a gateway misses an acknowledgement, and then stay.
+                if contacts.hasSubstitutes { substitutes += gateways.dropFirst(2).filter { contacts.contains(members[$0].record) } }
             }
+            wanted += substitutes
         } else {
             wanted = members.indices.map(members.place(at:)).filter { place in
                 let traits = context.traits(at: place)
@@ -106,12 +124,14 @@ extension Broadcast {
     mutating func received(
         acknowledgement ticket: UInt64, from sender: ActorID, now: Instant, context: NodeContext, into outputs: inout [Output]
     ) {
+        if !detours.isEmpty, let place = context.members.place(of: sender) { detours.reached(context.traits(at: place).region) }
         guard let roundTrip = relays.settle(ticket, by: sender, now: now), let place = context.members.place(of: sender) else { return }
         let (member, region) = (context.members[place].record, context.traits(at: place).region)
         switch contacts.answered(member) {
         case false?:
             // The first round trip may have included a handshake, so measure again.
-            if relays.roundTrip(to: region) == nil, isRegional(among: context.members.count) { greet(member, now: now, into: &outputs) }
+            guard relays.roundTrip(to: region) == nil, watchesRegions || isRegional(among: context.members.count) else { return }
+            greet(member, now: now, into: &outputs)
         case nil where region != home: return
         case true?, nil:
             relays.measured(roundTrip, to: region)

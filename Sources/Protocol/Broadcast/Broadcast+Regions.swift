@@ -135,10 +135,17 @@ extension Broadcast {
     ) {
         let tried = previous.map { $0.tried + [$0.member] } ?? []
         let mayDetour = previous?.mayDetour ?? !route.isRepair
+        var (route, detour): (ChunkRoute, MemberTable.Place?) = (route, nil)
+        if !detours.isEmpty, mayDetour, case .region(let name) = route.assignment {
+            detour = self.detour(to: name, now: now, context: context, into: &outputs)
+            // The relay of a repair takes no detour of its own, so no chunk travels in a circle.
+            if detour != nil { route.isRepair = true }
+        }
         guard tried.count <= configuration.graftAttempts,
-            let place = assignee(of: route, except: tried, mayDetour: mayDetour, isGathered: isGathered, now: now, members: context.members)
+            let place = detour
+                ?? assignee(of: route, except: tried, mayDetour: mayDetour, isGathered: isGathered, now: now, members: context.members)
         else {
-            if previous != nil { outputs.append(.measure(.leftToSync(chunks: parcel.chunks.count))) }
+            if previous != nil, !parcel.chunks.isEmpty { outputs.append(.measure(.leftToSync(chunks: parcel.chunks.count))) }
             return
         }
         let member = context.members[place].record
@@ -165,11 +172,19 @@ extension Broadcast {
         send(message(Parcel(), ChunkRoute(tree: .first, assignment: .none), ticket: ticket), to: member.address, into: &outputs)
     }
 
+    /// Gives an assignment without chunks, to learn whether its region is reachable.
+    mutating func check(_ route: ChunkRoute, now: Instant, context: NodeContext, into outputs: inout [Output]) {
+        hand(Parcel(), route, now: now, context: context, into: &outputs)
+    }
+
     /// Gives the assignments that were not acknowledged in time to other members.
     mutating func reassignOverdue(now: Instant, context: NodeContext, into outputs: inout [Output]) {
         for late in relays.overdue(now: now) {
             refreshMap(context)
+            // A large chunk may be late just because its link is slow.
+            if !late.isBulky { missedAcknowledgement(from: late.member, now: now, context: context, into: &outputs) }
             let route = ChunkRoute(tree: late.route.tree, assignment: late.route.assignment, isRepair: true)
+            if late.chunks.isEmpty { hand(Parcel(), route, after: late, now: now, context: context, into: &outputs) }
             let payloads = late.chunks.compactMap { cache.payload($0) }
             for parcel in parcels(of: payloads) { hand(parcel, route, after: late, now: now, context: context, into: &outputs) }
         }
@@ -199,20 +214,38 @@ extension Broadcast {
             }
         case .region(let name):
             // After two gateways have failed, the path to the region may be broken, so try a detour.
-            if let region = map.region(name), tried.count < 2 || !mayDetour, let gateway = choice.gateway(of: region, in: route.tree) {
+            if let region = map.region(name), tried.count < 2 || !mayDetour, let gateway = gateway(of: region, in: route.tree, &choice) {
                 return gateway
             }
-            if mayDetour, !tried.isEmpty, let neighbour = neighbour(&choice, except: name) { return neighbour }
-        case .world: if let neighbour = neighbour(&choice, except: nil) { return neighbour }
+            // Other members of this region are probably behind the same cut, so a third region comes first.
+            if mayDetour, !tried.isEmpty, let relay = nearestGateway(&choice, except: name) ?? neighbour(&choice) { return relay }
+        case .world: if let relay = neighbour(&choice) ?? nearestGateway(&choice, except: home) { return relay }
         }
         return choice.doubtful
     }
 
-    /// A member of this node's region, or else of the nearest region.
-    private func neighbour(_ choice: inout Choice, except avoided: UInt64?) -> MemberTable.Place? {
-        if let region = map.region(home), let near = choice.gateway(of: region, in: .second) { return near }
+    /// If a tree's gateway does not respond, a connected substitute of the same tree comes before the other tree's gateway. Otherwise both
+    /// trees would depend on one member.
+    private func gateway(of region: RegionMap.Region, in tree: ChunkRoute.Tree, _ choice: inout Choice) -> MemberTable.Place? {
+        if let usual = region.gateway(0, in: tree), choice.accepts(usual) { return usual }
+        if let substitute = region.gateway(RegionMap.Region.sameTreeRank, in: tree), contacts.isWarm(choice.members[substitute].record),
+            choice.accepts(substitute)
+        {
+            return substitute
+        }
+        return choice.gateway(of: region, in: tree)
+    }
+
+    /// A member of this node's region.
+    private func neighbour(_ choice: inout Choice) -> MemberTable.Place? {
+        guard let region = map.region(home) else { return nil }
+        return choice.gateway(of: region, in: .second)
+    }
+
+    /// A gateway of the nearest other region that is reachable.
+    private func nearestGateway(_ choice: inout Choice, except avoided: UInt64) -> MemberTable.Place? {
         var nearest: (roundTrip: Duration, place: MemberTable.Place)?
-        for region in map.regions where region.name != avoided {
+        for region in map.regions where region.name != avoided && region.name != home && !detours.isUnreachable(region.name) {
             let roundTrip = relays.roundTrip(to: region.name) ?? .seconds(3_600)
             guard nearest.map({ roundTrip < $0.roundTrip }) ?? true, let place = choice.gateway(of: region, in: .second) else { continue }
             nearest = (roundTrip, place)

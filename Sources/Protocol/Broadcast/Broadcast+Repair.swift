@@ -111,6 +111,7 @@ extension Broadcast {
     }
 
     mutating func heard(_ list: ChunkList, now: Instant, context: NodeContext, into outputs: inout [Output]) {
+        if context.members.count <= 2 * configuration.fanout { outputs.append(.contacted(list.sender)) }
         for id in list.ids where !context.isKnown(id) && !cache.contains(id) {
             // In the regional trees the announcer is a neighbour, so a copy in flight is about as near and a short wait suffices.
             let isNear = id.isComplete && isRegional(among: context.members.count) && map.legacyMembers == 0

@@ -39,6 +39,8 @@ public struct Broadcast {
         case sent(VersionList, to: ActorID)
         /// This node has no configured region and has now detected one.
         case regionFound(UInt64)
+        /// The member at this address knows a larger cluster than this node does, so this node may still lack the member list.
+        case contacted(Address)
         case schedule(Timer, at: Instant)
         case notify(Notice)
         case measure(Measurement)
@@ -82,6 +84,10 @@ public struct Broadcast {
     var batches = Batches()
     var flow = ChunkFlow()
     var contacts = Contacts()
+    var detours = Detours()
+    /// True if the cluster is too small for the regional trees, but has enough regions for a detour.
+    var watchesRegions = false
+    var nextRegionCheck = Instant(nanoseconds: .min)
     /// Until this time, peers may not know all the members that this node knows.
     var unsettledUntil = Instant.zero
     /// When the contacts are refreshed next, and when they were last refreshed.
@@ -174,6 +180,7 @@ public struct Broadcast {
         }
         if isRegional { originate(payloads, now: now, context: context, into: &outputs) }
         if isPushed { push(payloads, members: context.members, into: &outputs) }
+        if watchesRegions, !isRegional { watchRegions(sending: payloads, now: now, context: context, into: &outputs) }
         for payload in payloads where isPushed || needsAnnouncing(payload, now: now) {
             enqueueAnnouncement(of: payload.id, to: isPushed ? .lazy : .neighbour, now: now, members: context.members, into: &outputs)
         }
@@ -201,6 +208,7 @@ public struct Broadcast {
                 case .question(let list): outputs.append(.asked(list))
                 case .confirmation(let list, let holder): outputs.append(.confirmed(list, by: holder))
                 case .indirectQuestion(let list, let asked): outputs.append(.sent(list, to: asked))
+                case .detourProbe(let probe): received(probe, now: now, context: context, into: &outputs)
                 case nil: outputs.append(.measure(.skipped(.broadcast)))
                 }
             }
@@ -252,6 +260,7 @@ public struct Broadcast {
         }
         if !passing.isEmpty { take(head.route, for: passing, now: now, context: context, into: &outputs) }
         guard let ticket = head.ticket else { return }
+        if head.count > 0, context.members.count <= 2 * configuration.fanout { outputs.append(.contacted(ticket.address)) }
         var writer = envelope.writer(capacity: 28)
         writer.write(acknowledgement: ticket.number, from: actor)
         send(writer.bytes, to: ticket.address, into: &outputs)

@@ -21,6 +21,8 @@ enum BroadcastRecord {
         case acknowledgement = 9
         /// Asks the receiver to announce chunks from now on instead of pushing them.
         case prune = 10
+        /// Tests a detour to a region.
+        case detourProbe = 14
     }
 
     case payload(EncodedChunk, hops: UInt64, isGraft: Bool)
@@ -33,6 +35,7 @@ enum BroadcastRecord {
     case routed(RoutedHead, chunks: ByteReader)
     case acknowledgement(ticket: UInt64, from: ActorID)
     case prune(Address)
+    case detourProbe(DetourProbe)
 
     /// Reads the next record. Returns nil for a kind from a newer release, which is skipped.
     static func read(from reader: inout ByteReader) throws(MalformedInput) -> BroadcastRecord? {
@@ -58,6 +61,7 @@ enum BroadcastRecord {
             let sender = try record.readActor()
             return .acknowledgement(ticket: try record.readVarint(), from: sender)
         case .prune: return .prune(try record.readAddress())
+        case .detourProbe: return .detourProbe(try DetourProbe(from: &record))
         case nil: return nil
         }
     }

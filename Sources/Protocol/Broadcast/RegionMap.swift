@@ -18,6 +18,11 @@ struct RegionMap: Sendable {
             return rank < 2 ? ranking.best?.place : ranking.next?.place
         }
 
+        /// The gateway for a tree, followed by its substitutes.
+        func gateways(in tree: ChunkRoute.Tree) -> [Place] { Self.ranks.compactMap { gateway($0, in: tree) } }
+
+        /// The rank of the substitute that relays in the same tree.
+        static let sameTreeRank = 2
         static let ranks = 0..<4
     }
 

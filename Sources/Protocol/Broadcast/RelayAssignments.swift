@@ -97,7 +97,9 @@ struct RelayAssignments: Sendable {
     // MARK: Round trips
 
     mutating func measured(_ roundTrip: Duration, to region: UInt64) {
-        let sample = roundTrip.nanoseconds / 1_000
+        // An acknowledgement that was retransmitted or waited behind a cut would delay the next repairs, so it counts only as just in time.
+        // If the path has really become slower, each such sample still nearly doubles the margin.
+        let sample = min(roundTrip, timeout(with: region, isCold: false) ?? roundTrip).nanoseconds / 1_000
         guard var estimate = estimates[region] else {
             if estimates.count < Self.regionsLimit { estimates[region] = Estimate(mean: sample, deviation: sample / 20) }
             return

@@ -46,6 +46,9 @@ struct HealthGossip: Sendable {
     /// How long the report of a member that membership does not know is kept.
     static let unknownMemberTimeout = Duration.seconds(30)
 
+    /// The maximum number of departed members whose reports are kept. A node that joins has to fetch them all.
+    static let departedLimit = 1_024
+
     /// The minimum time between two reports of one member. The whole cluster publishes at most 50 serious and 2 minor changes per second.
     static func pause(before change: NodeHealth.Change, members: Int) -> Duration {
         change == .serious ? max(.seconds(1), .milliseconds(20 * members)) : max(.seconds(10), .milliseconds(500 * members))
@@ -60,6 +63,8 @@ struct HealthGossip: Sendable {
     private(set) var entries = SortedDictionary<ActorID, Entry>()
     /// The greatest stamp that peers have for this node. An earlier process may have used a higher stamp than the current one.
     private var floor = HealthStamp.zero
+    /// The reports of members that departed before this time were dropped to make room, and are not accepted again.
+    private var horizon = Instant(nanoseconds: .min)
     private var updates = Queue<ActorID>()
     private var nextSend = Instant.zero
     private var isSendScheduled = false
@@ -184,11 +189,13 @@ struct HealthGossip: Sendable {
         case .present: return standing
         case .unknown(let since): return now - since < Self.unknownMemberTimeout ? standing : nil
         case .gone(let state, let since):
+            guard since >= horizon else { return nil }
             return now - since < (state == .left ? membership.forgetLeftAfter : membership.forgetDownAfter) ? standing : nil
         }
     }
 
     private mutating func review(now: Instant, context: HealthContext) {
+        advanceHorizon(present: context.members.count)
         for index in (0..<entries.count).reversed() where entries.keys[index] != actor {
             let (member, stamp, previous) = (entries.keys[index], entries.values[index].stamp, entries.values[index].standing)
             guard let standing = standing(of: member, stamp, previously: previous, now: now, context: context) else {
@@ -197,6 +204,15 @@ struct HealthGossip: Sendable {
             }
             if standing != previous { entries[member]?.standing = standing }
         }
+    }
+
+    /// Keeps the reports of the latest departures only. They get at most half of the room that the present members leave.
+    private mutating func advanceHorizon(present: Int) {
+        let limit = max(1, min(Self.departedLimit, (limits.members - present) / 2))
+        guard entries.count > limit else { return }
+        var departures: [Instant] = []
+        for entry in entries.values { if case .gone(_, let since) = entry.standing { departures.append(since) } }
+        if departures.count > limit { horizon = max(horizon, departures.sorted()[departures.count - limit]) }
     }
 
     func item(_ entry: Entry, of member: ActorID, now: Instant) -> HealthUpdate {

@@ -5,6 +5,11 @@
 struct Discovery: Sendable {
     /// About this many members of a large cluster announce themselves to the same silent address in one period.
     private static let announcers = 8
+    /// The maximum number of persisted members that one announcement goes to, unless the fan-out is higher.
+    private static let persistedFanout = 8
+    /// Ranges of `MemberTimes.likelyAlive`. Each gets its own announcement, so the likely members are tried equally often however many
+    /// others are down.
+    private static let tiers: [Range<Int>] = [0..<4, 4..<32, 32..<Int.max]
 
     private(set) var bootstrap: [Address]
     /// Members persisted by an earlier run. They are dropped once they are seen in this run.
@@ -16,6 +21,8 @@ struct Discovery: Sendable {
     /// How often a node with peers chose a silent address, since the start or since the last new bootstrap address.
     private(set) var searches = 0
     private var startedAt = Instant.zero
+    /// The members that were asked for the list because they contacted this node.
+    private var contacts: [Address] = []
 
     init(bootstrap: [Address], persisted: [MemberRecord]) {
         self.bootstrap = bootstrap
@@ -23,7 +30,14 @@ struct Discovery: Sendable {
     }
 
     /// Called on a start and on a rejoin.
-    mutating func start(now: Instant) { (startedAt, searches, attempts) = (now, 0, 0) }
+    mutating func start(now: Instant) { (startedAt, searches, attempts, contacts) = (now, 0, 0, []) }
+
+    /// Returns false if the address has been asked already, or `limit` addresses have.
+    mutating func addContact(_ address: Address, limit: Int) -> Bool {
+        guard contacts.count < limit, !contacts.contains(address) else { return false }
+        contacts.append(address)
+        return true
+    }
 
     mutating func replaceBootstrap(with addresses: [Address]) {
         if !Set(addresses).isSubset(of: bootstrap) { searches = 0 }
@@ -60,8 +74,8 @@ struct Discovery: Sendable {
 
     // MARK: Announcement targets
 
-    /// The addresses for one announcement. A node without peers picks up to `fanout` bootstrap addresses and as many persisted members;
-    /// any other node picks one of each. Both may add one member that is down.
+    /// The bootstrap addresses and persisted members for one announcement. A node without peers picks up to `fanout` of each, and any other
+    /// node one. Unless the cluster is large, it picks up to a quarter of the persisted members, because most of them may be gone.
     mutating func targets(among members: MemberTable, fanout: Int, isLarge: Bool, random: inout Random) -> [Address] {
         func isPresent(_ address: Address) -> Bool { members.contains { $0.address == address } }
         let own = members[MemberTable.own].record.address
@@ -72,7 +86,8 @@ struct Discovery: Sendable {
         // The first attempt uses only the bootstrap addresses, because they are the operator's current choice.
         if !isAlone || attempts > 0 || bootstrap.isEmpty {
             if !persisted.isEmpty { persisted.removeAll { members.place(of: $0.actor) != nil } }
-            Self.sample(persisted.map(\.address), count, except: own, into: &addresses, random: &random)
+            let share = isLarge ? 0 : min((persisted.count + 3) / 4, Self.persistedFanout)
+            Self.sample(persisted.map(\.address), max(count, share), except: own, into: &addresses, random: &random)
         }
         addresses.removeAll(where: isPresent)
         if !isAlone, !addresses.isEmpty {
@@ -81,15 +96,30 @@ struct Discovery: Sendable {
             searches += 1
             if isLarge, searches > Self.announcers, random.below(min(searches, members.count)) >= Self.announcers { addresses = [] }
         }
-        // If a whole large cluster announced itself to its one down member, a member that was merely slow would get hundreds of packets
-        // per second and never recover.
-        if let place = random.element(of: members.departed), members[place].state == .down,
-            !isLarge || random.below(members.count) < Self.announcers * members.departed.count
-        {
-            let address = members[place].record.address
-            if !addresses.contains(address), !isPresent(address) { addresses.append(address) }
-        }
         return addresses
+    }
+
+    /// The down members for one announcement: one of each tier. A member of a large cluster picks at most one.
+    ///
+    /// - Parameter ranking: computes `MemberTimes.likelyAlive`, which takes time in proportion to the table.
+    static func downTargets(among members: MemberTable, isLarge: Bool, random: inout Random, ranking: () -> [MemberTable.Place])
+        -> [Address]
+    {
+        guard !members.departed.isEmpty else { return [] }
+        // If a whole large cluster announced itself to its one down member, a member that was merely slow would get hundreds of packets
+        // per second and never recover. So the members divide up by lot, with at most `announcers` for each down member.
+        var lot = isLarge ? random.below(members.count) : 0
+        guard lot < announcers * members.departed.count else { return [] }
+        let ranked = ranking()
+        let groups = tiers.map { ranked[$0.clamped(to: ranked.indices)] }.filter { !$0.isEmpty }
+        guard isLarge else { return groups.compactMap { random.element(of: $0) }.map { members[$0].record.address } }
+        var unassigned = members.count
+        for (index, group) in groups.enumerated() {
+            let share = min(announcers * group.count, unassigned / (groups.count - index))
+            if lot < share, let place = random.element(of: group) { return [members[place].record.address] }
+            (lot, unassigned) = (lot - share, unassigned - share)
+        }
+        return []
     }
 
     /// Appends up to `count` distinct candidates that are not in `addresses` yet.

@@ -10,7 +10,7 @@ extension Membership {
         guard let place = known ?? members.place(of: claim.record.actor) else {
             // A departed member that is not tracked is not added, so a forgotten member stays forgotten.
             guard claim.state.isPresent else { return }
-            guard members.remembered < limits.members else {
+            guard members.remembered < limits.members || makeRoom(forSender: claim.record.actor == sender, now: now) else {
                 outputs.append(.measure(.dropped(.members)))
                 return
             }
@@ -82,7 +82,7 @@ extension Membership {
             entry.roundTrip = RoundTripEstimate()
             entry.roundTripClass = RoundTripClass.unknown
         }
-        if previous != nil, wasPresent != isPresent { goneSince[claim.record.actor] = isPresent ? nil : now }
+        if previous != nil, wasPresent != isPresent { times.goneSince[claim.record.actor] = isPresent ? nil : now }
         renewAttributes(of: &entry, by: claim, isKnown: previous != nil, into: &outputs)
         entry.record = claim.record
         entry.incarnation = claim.incarnation
@@ -100,6 +100,7 @@ extension Membership {
             if wasPresent != isPresent { members.moved(place) }
         } else {
             known = members.insert(entry)
+            times.arrived(at: known, now: now)
         }
         if !wasPresent, isPresent { prober.add(known) }
         if wasPresent, !isPresent { prober.remove(known) }
@@ -186,29 +187,6 @@ extension Membership {
         attributesView += Membership.attributesElement(identity.record, identity.attributes)
         members[MemberTable.own].record = identity.record
         members[MemberTable.own].incarnation = incarnation
-    }
-
-    /// Removes the members that departed long enough ago, and schedules the next check.
-    mutating func forget(now: Instant, into outputs: inout [Output]) {
-        let (configuration, goneSince) = (configuration, goneSince)
-        let forgotten = members.forget { entry in
-            let since = goneSince[entry.record.actor] ?? now
-            return now - since >= (entry.state == .left ? configuration.forgetLeftAfter : configuration.forgetDownAfter)
-        }
-        for place in forgotten {
-            updates.remove(place)
-            self.goneSince[members[place].record.actor] = nil
-            pendingChanges.noteForgotten(members[place].record.actor, now: now)
-            attributes.release(members[place].attributes)
-            members[place].attributes = 0
-        }
-        discovery.forgetPersisted(after: configuration.forgetDownAfter, now: now)
-        outputs.append(.schedule(.forget(life: life), at: now + forgetPeriod))
-    }
-
-    var forgetPeriod: Duration {
-        let shortest = min(configuration.forgetDownAfter, configuration.forgetLeftAfter) / 8
-        return min(max(shortest, .seconds(1)), .seconds(600))
     }
 
     static func viewElement(_ record: MemberRecord, incarnation: UInt64) -> Fingerprint {

@@ -36,7 +36,7 @@ extension Membership {
             "the probe order must contain exactly the other present members")
         let suspects = places.count(where: { members[$0].state == .suspect })
         precondition(suspects == suspicions.count, "the number of suspicions must equal the number of suspects")
-        precondition(goneSince.count == members.departed.count, "exactly the departed members must have a departure time")
+        precondition(times.goneSince.count == members.departed.count, "exactly the departed members must have a departure time")
         let others = places.filter { $0 != MemberTable.own }
         let silent = others.count(where: { members[$0].attributes == 0 })
         precondition(

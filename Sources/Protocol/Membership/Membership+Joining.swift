@@ -5,6 +5,7 @@ extension Membership {
         phase = .running
         life += 1
         discovery.start(now: now)
+        times.start(now: now)
         firstInformant = nil
         isGossipScheduled = false
         prober.restart(firstPeriodEnd: now + timingRandom.duration(in: .zero...configuration.probePeriod))
@@ -21,7 +22,7 @@ extension Membership {
     // MARK: Announcements
 
     mutating func announcePeriodPassed(now: Instant, into outputs: inout [Output]) {
-        announce(into: &outputs)
+        announce(now: now, into: &outputs)
         let delay = discovery.nextDelay(hasSeenPeers: members.remembered > 1, configuration, random: &timingRandom)
         outputs.append(.schedule(.announce(life: announceTimerID), at: now + delay))
     }
@@ -36,17 +37,33 @@ extension Membership {
     }
 
     /// Announces this node to the addresses that `Discovery` chooses. A member that receives an announcement replies with its member list.
-    mutating func announce(into outputs: inout [Output]) {
-        let isLarge = isLarge
-        let addresses = discovery.targets(among: members, fanout: configuration.joinFanout, isLarge: isLarge, random: &gossipRandom)
+    mutating func announce(now: Instant, into outputs: inout [Output]) {
+        let (isLarge, members, times) = (isLarge, members, times)
+        var addresses = discovery.targets(among: members, fanout: configuration.joinFanout, isLarge: isLarge, random: &gossipRandom)
+        let down = Discovery.downTargets(among: members, isLarge: isLarge, random: &gossipRandom) {
+            times.likelyAlive(in: members, now: now)
+        }
+        for address in down where !addresses.contains(address) { addresses.append(address) }
         for address in addresses where address != identity.record.address {
             send(.announce, to: address, introducing: true, into: &outputs)
         }
     }
 
-    /// The expected members that are missing, in no particular order: those that are down, and those known only from an earlier run.
-    var absent: [MemberRecord] {
-        members.departed.compactMap { members[$0].state == .down ? members[$0].record : nil } + unheard
+    /// Asks a member that has contacted this node for the member list, unless one has arrived. After a restart, the nearest members get in
+    /// touch first, and long before a distant bootstrap address responds.
+    mutating func join(through address: Address, into outputs: inout [Output]) {
+        guard phase == .running, firstInformant == nil, address != identity.record.address,
+            discovery.addContact(address, limit: configuration.joinFanout)
+        else { return }
+        send(.announce, to: address, introducing: true, into: &outputs)
+    }
+
+    /// The missing members that are worth persisting in a list of `limit` members: the down members that are most likely alive, and those
+    /// known only from an earlier run. They are few, or a restarted node would search among hosts that are long gone.
+    func absent(forListOf limit: Int, now: Instant) -> [MemberRecord] {
+        let down = times.likelyAlive(in: members, now: now).prefix(max(1, limit / 8)).map { members[$0].record }
+        // A node that has found no peer cannot tell which of its contacts it needs.
+        return down + unheard.prefix(members.count == 1 ? limit : max(1, limit / 4))
     }
 
     /// The members of an earlier run that have not been seen in this one.
@@ -54,18 +71,25 @@ extension Membership {
 
     // MARK: Lists
 
-    /// Sends the whole member list, in as many messages as needed. Only the last one asks for an answer.
+    /// The maximum number of departed members in a list. The receiver has had time to notice the earlier departures itself.
+    static let listedDeparturesLimit = 256
+
+    /// Sends the member list, in as many messages as needed. Only the last one asks for an answer.
     mutating func sendList(to address: Address, wantsAnswer: Bool, withAttributes: Bool, into outputs: inout [Output]) {
         let bytes = chaos.point(.listSplit) ? 1_024 : configuration.listMessageBytes
         let limit = min(bytes, limits.messageBytes) + prefix.count
         let body = MembershipPacket.Body.list(wantsAnswer: false, attributes: attributesView)
-        let expected = 160 + (withAttributes ? 80 : 48) * members.remembered
+        var departed = members.departed
+        if departed.count > Self.listedDeparturesLimit {
+            departed = times.oldestFirst(in: members).suffix(Self.listedDeparturesLimit).map(\.place)
+        }
+        let expected = 160 + (withAttributes ? 80 : 48) * (members.count + departed.count)
         var writer = packet(body, withAttributes: withAttributes, capacity: min(limit, expected))
         // The `wantsAnswer` byte precedes the 16-byte attributes digest. It is patched once the last message is known.
         let head = writer.count
         let answerMark = head - 17
-        for index in 0..<(members.count + members.departed.count) {
-            let place = index < members.count ? members.place(at: index) : members.departed[index - members.count]
+        for index in 0..<(members.count + departed.count) {
+            let place = index < members.count ? members.place(at: index) : departed[index - members.count]
             guard place != MemberTable.own else { continue }
             let claim = claim(about: place, withAttributes: withAttributes && members[place].state.isPresent)
             if writer.count + claim.encodedSize > limit, writer.count > head {

@@ -39,9 +39,11 @@ extension Membership {
             if isList, firstInformant == nil { firstInformant = sender }
             let places = members.places(of: packet.claims)
             let isStale = !isList && isFromOldPartition(packet)
+            // A claim that needs room frees places, which makes those that were looked up here stale.
+            let mayForget = members.remembered + places.count > limits.members
             for (claim, place) in zip(packet.claims, places) {
                 if isStale, place != MemberTable.own, claim.state == .suspect || claim.state == .down { continue }
-                learn(claim, about: place, by: sender, wholesale: isList, now: now, into: &outputs)
+                learn(claim, about: mayForget ? nil : place, by: sender, wholesale: isList, now: now, into: &outputs)
             }
         }
         checkForJoinStorm(now: now, into: &outputs)

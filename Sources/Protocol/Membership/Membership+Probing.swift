@@ -35,12 +35,34 @@ extension Membership {
         if isLarge, probe.deadline - now < configuration.probePeriod / 4 { return prober.postpone(probe) }
         // About a dozen members probe a suspect at the same time. If it is merely slow, every ping delays its refutation.
         let isOverloaded = isLarge && (members[place].state == .suspect || Pace.indicatesBehind(members[place].incarnation))
-        let helpers = pick(min(configuration.indirectProbes, isOverloaded ? 1 : .max), except: target.actor, suspects: false)
+        var helpers = pick(min(configuration.indirectProbes, isOverloaded ? 1 : .max), except: target.actor, suspects: false)
+        includeThirdRegion(in: &helpers, probing: place)
         let body = MembershipPacket.Body.pingRequest(
             sequence: sequence, target: target.actor, address: target.address, timeout: probe.deadline - now)
         for helper in helpers { send(body, to: helper.address, into: &outputs) }
         ping(probe, at: place, reliably: true, into: &outputs)
         prober.askedHelpers(helpers.count, for: sequence)
+    }
+
+    /// How many members are searched for a helper in a third region.
+    private static let helperSearchLimit = 256
+
+    /// A cut between this node's region and the target's also stops every helper in those two regions. So one helper is replaced by a member
+    /// of a third region, if none is among them.
+    private mutating func includeThirdRegion(in helpers: inout [MemberRecord], probing target: MemberTable.Place) {
+        let (members, traits) = (members, attributes.traits)
+        func region(_ place: MemberTable.Place) -> UInt64 { traits[Int(members[place].attributes)].region }
+        let ends = [MemberTraits(identity.attributes).region, region(target)]
+        func isElsewhere(_ place: MemberTable.Place) -> Bool { place != MemberTable.own && !ends.contains(region(place)) }
+        guard ends[0] != ends[1], !helpers.isEmpty, !helpers.compactMap({ members.place(of: $0.actor) }).contains(where: isElsewhere)
+        else { return }
+        let start = gossipRandom.below(members.count)
+        for step in 0..<min(members.count, Self.helperSearchLimit) {
+            let place = members.place(at: (start + step) % members.count)
+            guard members[place].state == .alive, isElsewhere(place) else { continue }
+            helpers[0] = members[place].record
+            return
+        }
     }
 
     mutating func acknowledged(

@@ -78,8 +78,9 @@ public struct Membership {
     /// All tracked members, including this node.
     var members: MemberTable
     var suspicions = Suspicions()
-    /// When each departed member went down or left.
-    var goneSince: [ActorID: Instant] = [:]
+    var times = MemberTimes()
+    /// Until this time, a full table has room only for members that send a packet themselves.
+    var fullUntil = Instant(nanoseconds: .min)
     var updates = UpdateQueue()
     /// A digest of the present members' identities and incarnations. It is equal for equal lists.
     var view: Fingerprint
@@ -179,7 +180,7 @@ public struct Membership {
             receive(bytes, from: source, reliably: true, now: now, into: &outputs)
         case .bootstrapResolved(let addresses):
             discovery.replaceBootstrap(with: addresses)
-            if phase == .running, members.count == 1 { announce(into: &outputs) }
+            if phase == .running, members.count == 1 { announce(now: now, into: &outputs) }
         case .deadlinePassed(let timer):
             if phase == .running { deadlinePassed(timer, now: now, into: &outputs) }
         case .leaveRequested:
@@ -212,6 +213,9 @@ public struct Membership {
         for place in gone { result.append(member(at: place)) }
         return result
     }
+
+    /// The members that are alive or suspected, this node included, in ascending order of actor. O(n).
+    var present: [Member] { members.indices.map { member(at: members.place(at: $0)) } }
 
     /// The state of one member, which may be this node; nil if it is not tracked.
     public func member(_ actor: ActorID) -> Member? {

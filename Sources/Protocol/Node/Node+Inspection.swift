@@ -49,6 +49,7 @@ extension Node {
         var trial = Broadcast(configuration: configuration, random: Random(seed: configuration.seed))
         trial.home = broadcast.home
         trial.relays = broadcast.relays
+        trial.detours = broadcast.detours
         trial.unsettledUntil = broadcast.unsettledUntil
         trial.learnt = broadcast.learnt
         func receivers(of event: Broadcast.Event) -> [ActorID] {

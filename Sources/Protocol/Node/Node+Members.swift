@@ -17,7 +17,7 @@ extension Node {
             sync.absent.memberStarted(record.actor, membership.life(of: record.actor))
             confirmations.joined(record, into: &effects)
             // Persist the first peer immediately, or a crash would leave no member to rejoin through.
-            if !persistedMembers.isSaving, persistedMembers.hasNoMember(but: configuration.actor) { saveMembers(into: &effects) }
+            if !persistedMembers.isSaving, persistedMembers.hasNoMember(but: configuration.actor) { saveMembers(now: now, into: &effects) }
         case .memberDown(let record), .memberLeft(let record):
             confirmations.departed(record.actor, into: &effects)
         case .memberSuspected, .refuted, .left, .versionApplied, .malformed, .chunkRefused, .storeFailed, .confirmed:
@@ -37,12 +37,20 @@ extension Node {
             sync.absent.look(at: ledger)
             effects.append(.schedule(.node(.maintenance), at: now + configuration.maintenanceInterval))
         }
-        saveMembers(into: &effects)
+        saveMembers(now: now, into: &effects)
     }
 
-    mutating func saveMembers(into effects: inout Effects) {
-        let sample = PersistedMembers.sample(
-            of: membership.members, absent: membership.absent, by: configuration.actor, limit: configuration.limits.savedMembers)
+    /// Persists a generation that this process has taken on its own, so that the next process starts above it. The store learns of it from
+    /// this node's entry in the member list.
+    mutating func saveRaisedGeneration(now: Instant, into effects: inout Effects) {
+        guard membership.identity.record.generation > persistedMembers.generation, !persistedMembers.isSaving else { return }
+        saveMembers(now: now, into: &effects)
+    }
+
+    private mutating func saveMembers(now: Instant, into effects: inout Effects) {
+        let limit = configuration.limits.savedMembers
+        let absent = membership.absent(forListOf: limit, now: now)
+        let sample = PersistedMembers.sample(of: membership.members, absent: absent, by: configuration.actor, limit: limit)
         guard let list = persistedMembers.next(sample) else { return }
         effects.append(.store(.saveMembers(list), operations.give(.saveMembers(list))))
     }

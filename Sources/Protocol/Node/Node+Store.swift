@@ -45,7 +45,9 @@ extension Node {
             toSync(.snapshotAnswered(result, purpose), now)
         case (.snapshot(let purpose), .unsupported): toSync(.snapshotAnswered(.refused("the store knows nothing of copies"), purpose), now)
         case (.snapshot(let purpose), .failed(let reason)): toSync(.snapshotAnswered(.refused(reason), purpose), now)
-        case (.saveMembers(let members), .savedMembers): persistedMembers.saved(members)
+        case (.saveMembers(let members), .savedMembers):
+            persistedMembers.saved(members, by: configuration.actor)
+            saveRaisedGeneration(now: now, into: &effects)
         case (.saveMembers, .failed): persistedMembers.failed()
         case (.apply, _), (.read, _), (.audit, _), (.examine, _), (.snapshot, _), (.saveMembers, _):
             preconditionFailure("the store answered token \(token.number) with the result of another kind of operation")

@@ -57,9 +57,10 @@ public struct Node {
     public init(configuration: NodeConfiguration, ledger: VersionLedger, members: [MemberRecord]) {
         var configuration = configuration
         configuration.attributes = configuration.attributes.with(features: .core)
+        persistedMembers = PersistedMembers(saved: members, generation: configuration.generation)
         if members.count > Broadcast.searchingMembers, let own = members.first(where: { $0.actor == configuration.actor }) {
-            // The previous process may have taken a new generation when it detected its region. The store knows that generation only from
-            // this list.
+            // The previous process may have taken a new generation when it detected its region. `Store` allows for that, but an engine
+            // that only counts its starts does not.
             configuration.generation = max(configuration.generation, min(own.generation, MemberClaim.counterLimit - 1) + 1)
         }
         self.configuration = configuration
@@ -79,7 +80,6 @@ public struct Node {
         broadcast = Broadcast(configuration: configuration, random: random.fork("broadcast"))
         sync = Sync(configuration: configuration, fingerprint: ledger.fingerprint, random: random.fork("sync"))
         applyQueue = ApplyQueue(limits: configuration.limits)
-        persistedMembers = PersistedMembers(saved: members)
         confirmations = Confirmations(configuration: configuration)
         chaos = Chaos(configuration.chaos, random: random)
         if configuration.attributes.features.contains(.healthReports) {
@@ -124,7 +124,10 @@ public struct Node {
             toMembership(.leaveRequested, now)
         case .commanded(.rejoin): toMembership(.rejoinRequested, now)
         case .commanded(.confirm(let request)):
-            confirmations.begin(request, among: membership.all, unheard: membership.unheard, now: now, into: &effects)
+            // Departed members can far outnumber the present ones, and matter only if the request may find no present peer.
+            let needsDeparted = request.wanted == .all && (request.isRegional || membership.members.count == 1)
+            let members = needsDeparted ? membership.all : membership.present
+            confirmations.begin(request, among: members, unheard: membership.unheard, now: now, into: &effects)
         }
         route(now: now, into: &effects)
     }
@@ -259,6 +262,7 @@ public struct Node {
         giveBack(&outputs, to: &membershipOutputs)
         guard membersRevision != membership.revision else { return }
         membersRevision = membership.revision
+        saveRaisedGeneration(now: now, into: &effects)
         broadcast.membersChanged(now: now, members: membership.members.count, into: &broadcastOutputs)
     }
 
@@ -284,7 +288,8 @@ public struct Node {
             case .regionFound(let region):
                 membership.advertise(foundRegion: region, now: now, into: &membershipOutputs)
                 configuration.attributes = membership.identity.attributes
-                saveMembers(into: &effects)
+                saveRaisedGeneration(now: now, into: &effects)
+            case .contacted(let address): membership.join(through: address, into: &membershipOutputs)
             case .schedule(let timer, let instant): effects.append(.schedule(.broadcast(timer), at: instant))
             case .notify(let notice): effects.append(.notify(notice))
             case .measure(let measurement): effects.append(.measure(measurement))

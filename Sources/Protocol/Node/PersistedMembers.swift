@@ -8,8 +8,13 @@ struct PersistedMembers: Sendable {
     private(set) var isSaving = false
     /// True while a `saveMembers` timer is pending.
     var isScheduled = false
+    /// The highest generation of this node that the store knows of.
+    private(set) var generation: UInt64
 
-    init(saved: [MemberRecord]) { persisted = saved.sorted { $0.actor < $1.actor } }
+    init(saved: [MemberRecord], generation: UInt64) {
+        persisted = saved.sorted { $0.actor < $1.actor }
+        self.generation = generation
+    }
 
     func hasNoMember(but own: ActorID) -> Bool { persisted.allSatisfy { $0.actor == own } }
 
@@ -20,7 +25,8 @@ struct PersistedMembers: Sendable {
         return members
     }
 
-    mutating func saved(_ members: [MemberRecord]) {
+    mutating func saved(_ members: [MemberRecord], by own: ActorID) {
+        generation = max(generation, members.first { $0.actor == own }?.generation ?? 0)
         persisted = members
         isSaving = false
     }

@@ -9,6 +9,8 @@ final class RegionalNet {
         /// When each chunk came first, and how many copies came in all.
         var arrivals: [ChunkID: Instant] = [:]
         var copies = 0
+        /// The addresses that it reported as contacts for joining.
+        var contacts: [Address] = []
 
         init(machine: consuming Broadcast, context: NodeContext) {
             self.machine = machine
@@ -50,7 +52,7 @@ final class RegionalNet {
         _ change: (inout BroadcastConfiguration) -> Void = { _ in }
     ) {
         self.regions = regions
-        let attributes = (0..<regions).map { MemberAttributes(region: "region \($0)", features: .routes) }
+        let attributes = (0..<regions).map { MemberAttributes(region: "region \($0)", features: [.routes, .detours]) }
         for number in 0..<count {
             var configuration = Sample.configuration(number)
             configuration.attributes = attributes[number % regions]
@@ -78,6 +80,8 @@ final class RegionalNet {
         hosts[number].machine.membersChanged(now: now, members: hosts[number].context.members.count, into: &outputs)
         carryOut(outputs, of: number)
     }
+
+    func wait(_ time: Duration) { now = now + time }
 
     /// Commits versions at one moment and lets everything follow. Returns when each other host had the last of them; nil: never.
     @discardableResult
@@ -144,6 +148,7 @@ final class RegionalNet {
             case .measure(let measurement):
                 if case .duplicate = measurement { hosts[number].copies += 1 }
                 measured.append(measurement)
+            case .contacted(let address): hosts[number].contacts.append(address)
             case .asked, .confirmed, .sent, .regionFound, .notify: break
             }
         }

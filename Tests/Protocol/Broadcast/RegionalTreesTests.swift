@@ -71,7 +71,7 @@ import Testing
         let net = RegionalNet(30, regions: 3)
         net.isLost = { $0.to % 3 == 2 }
         #expect(net.write(at: 0).count { $0 != nil } == 19)
-        #expect(net.sent.count { $0.to % 3 == 2 } <= 16)
+        #expect(net.sent.count { $0.to % 3 == 2 && $0.head?.count ?? 0 > 0 } <= 16)
         #expect(net.measured.contains(.leftToSync(chunks: 1)))
     }
 

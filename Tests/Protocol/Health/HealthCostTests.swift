@@ -119,6 +119,24 @@ import Testing
         #expect(player.machine.entries.count == 100 && player.machine.entries[Sample.actor(1)] != nil)
     }
 
+    @Test("health reports: only those of the latest departures are kept, so they leave room for a new member")
+    func departed() {
+        var limits = Limits()
+        limits.members = Self.count + 20
+        var player = Player(1, limits: limits)
+        let now = Instant.zero + .seconds(1_000)
+        let gone = (0..<30).map { age in
+            var item = HealthUpdate(actor: Sample.actor(Self.count + age), stamp: Self.storm[0].stamp, report: Self.storm[0].report)
+            (item.state, item.goneFor) = (.down, .seconds(age))
+            return item
+        }
+        _ = player.hear(.updates(gone), from: 0, now: now)
+        _ = player.sent { $0.submit(.sample, now: now, context: $1, into: &$2) }
+        _ = player.hear(.updates(gone + Self.storm), from: 0, now: now)
+        #expect(gone.map { player.machine.entries[$0.actor] != nil } == (0..<30).map { $0 < 10 })
+        #expect(Self.storm.allSatisfy { player.machine.entries[$0.actor] != nil })
+    }
+
     @Test("lags: of a thousand fifty are asked at a time, and each has its turn")
     func survey() {
         var player = Player(1)

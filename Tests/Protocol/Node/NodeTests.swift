@@ -201,13 +201,13 @@ import Testing
 
     @Test("node: members are persisted once after a wave of changes, again after a failure, and not when nothing changed")
     func persistedMembers() throws {
-        var list = PersistedMembers(saved: [Sample.record(0)])
+        var list = PersistedMembers(saved: [Sample.record(0)], generation: 1)
         #expect(list.next([Sample.record(0)]) == nil)
         #expect(list.next(Sample.members(3)) == Sample.members(3))
         #expect(list.next(Sample.members(4)) == nil, "one write at a time")
         list.failed()
         #expect(list.next(Sample.members(3)) == Sample.members(3))
-        list.saved(Sample.members(3))
+        list.saved(Sample.members(3), by: Sample.actor(0))
         #expect(list.next(Sample.members(3)) == nil)
 
         let box = Box()

@@ -104,10 +104,12 @@ struct NodeKey: Sendable {
     private static let copyKey = "sync.copy_above"
     private static let conditionsKey = "swim.conditions"
     private static let coldKey = "transport.cold"
+    private static let membersKey = "limits.members"
 
     /// The canonical form omits newer keys unless they are set, so that existing scenarios keep their hashes.
     func isPrinted(of settings: NodeSettings) -> Bool {
         if name == Self.conditionsKey { return settings.machine.reportsHealth }
+        if name == Self.membersKey { return settings.limits.members != Limits().members }
         if name == Self.coldKey { return settings.machine.isCold }
         return name != Self.copyKey || settings.machine.copies || settings.sync.copyBytes == 0
     }
@@ -194,6 +196,7 @@ struct NodeKey: Sendable {
         integer("limits.missing_chunks", \.limits.missingChunks, 0...1_000_000),
         integer("limits.served_sessions", \.limits.servedSessions, 1...1_000),
         integer("limits.own_sessions", \.limits.ownSessions, 1...1_000),
+        integer(membersKey, \.limits.members, 2...1_000_000),
     ]
 
     private static let machine: [NodeKey] = [

@@ -58,7 +58,8 @@ extension Node {
     private var healthContext: HealthContext? {
         guard healthGossip != nil, membership.phase == .running else { return nil }
         return HealthContext(
-            own: membership.identity, members: membership.members, traits: membership.attributes.traits, goneSince: membership.times.goneSince)
+            own: membership.identity, members: membership.members, traits: membership.attributes.traits,
+            goneSince: membership.times.goneSince)
     }
 
     mutating func report(_ bytes: [UInt8], now: Instant, into effects: inout Effects) {

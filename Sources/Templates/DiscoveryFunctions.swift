@@ -8,6 +8,8 @@ struct DiscoveryFunctions {
 
     /// Runs a query of the template. The table of the keys does not exist until the first one is written.
     let query: (Statement, _ tableMayBeMissing: Bool) throws(ScriptHostError) -> QueryRows
+    /// Called if no healthy instance has a tag. The table has last known instances only if the whole service has no healthy one.
+    let foundNoTag: () -> Void
 
     /// nginx rejects the weight 0, which asks for no traffic.
     private static let instances = """
@@ -86,6 +88,7 @@ struct DiscoveryFunctions {
             if let tag, !tags.contains(where: { $0.lowercased() == tag.lowercased() }) { continue }
             instances.append(.map(instance))
         }
+        if instances.isEmpty, !result.rows.isEmpty { foundNoTag() }
         return .array(instances)
     }
 

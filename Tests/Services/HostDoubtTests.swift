@@ -13,7 +13,8 @@ import Testing
             actor: .unmet, address: Address(ipv4: 1, port: 1), region: nil, isPresent: isUp, hasLeft: false, distance: nil)
         member.doubt = doubt
         let checks = [
-            HealthCheck(node: host, id: "serfHealth", status: isUp ? "passing" : "critical"), HealthCheck(node: host, id: "up", status: status),
+            HealthCheck(node: host, id: "serfHealth", status: isUp ? "passing" : "critical"),
+            HealthCheck(node: host, id: "up", status: status),
         ]
         let node = ServiceNode(name: host, address: "10.0.0.1", member: member)
         return ServiceView.Instance(ServiceInstance(node: host, id: "web", name: "web", tags: [tag]), on: node, checks)

@@ -39,7 +39,8 @@ extension AgentConfiguration {
     /// Starts the sync if `consul.sync` is set. It runs until the returned task is cancelled.
     ///
     /// - Parameter problem: receives the health problem while Consul is unreadable.
-    func startConsulSync(_ addresses: AgentAddresses, problem: Monitor<String?>, _ logger: Logger, registry: ServiceRegistry) throws(AgentError) -> Task<Void, Never>?
+    func startConsulSync(_ addresses: AgentAddresses, problem: Monitor<String?>, _ logger: Logger, registry: ServiceRegistry)
+        throws(AgentError) -> Task<Void, Never>?
     {
         guard consul.isCopied else { return nil }
         if consul.address.hasSuffix(":0") {

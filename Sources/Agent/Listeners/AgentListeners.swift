@@ -77,7 +77,8 @@ struct AgentListeners: Sendable {
             node: node, configuration: configuration, log: log, loop: loop, identity: identity,
             statusCollector: ClusterStatusCollector(backend: node, certificates: { certificates.inUse }), tokens: tokens,
             registry: registry,
-            catalogue: ServiceCatalogue(now: unixMilliseconds(), availability: node.availability) { node.servicesChanged() }, certificates: certificates,
+            catalogue: ServiceCatalogue(now: unixMilliseconds(), availability: node.availability) { node.servicesChanged() },
+            certificates: certificates,
             failedListeners: failed)
         node.addHealthCheck {
             let consul: [Symptom] = consulProblem.withLock { $0 }.map { [Symptom(.other, $0, about: "consul")] } ?? []
@@ -107,7 +108,8 @@ struct AgentListeners: Sendable {
         var addresses = AgentAddresses(gossip: node.gossipAddress, adminSocket: socket.path)
         for listener in listeners { listener.addAddresses(to: &addresses) }
         return AgentListeners(
-            addresses: addresses, configuration: reload, consulProblem: consulProblem, socket: socket, context: context, listeners: listeners, services: services,
+            addresses: addresses, configuration: reload, consulProblem: consulProblem, socket: socket, context: context,
+            listeners: listeners, services: services,
             keyPurge: keyPurge, certificates: certificates, templates: templates)
     }
 

@@ -91,7 +91,10 @@ struct IsolationDetector {
         } else {
             episode = nil
         }
-        guard let episode else { return losses = losses.mapValues { Loss(at: $0.at, isConfirmed: true) } }
+        guard let episode else {
+            losses = losses.mapValues { Loss(at: $0.at, isConfirmed: true) }
+            return
+        }
         if now - episode.began >= settings.lastKnownTime + settings.errorTime {
             abandoned.formUnion(losses.keys)
             (losses, self.episode) = ([:], nil)

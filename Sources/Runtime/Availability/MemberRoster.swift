@@ -121,7 +121,8 @@ struct MemberRoster {
                 unheard.remove(actor)
                 remembered[actor] = now
                 set(entry, of: actor)
-                changes.rows.append(MemberChanges.Row(record: entry.row.record, state: entry.row.state, attributes: .init(), roundTripClass: nil))
+                changes.rows.append(
+                    MemberChanges.Row(record: entry.row.record, state: entry.row.state, attributes: .init(), roundTripClass: nil))
             } else if now - since >= (entry.row.state == .left ? membership.forgetLeftAfter : membership.forgetDownAfter) {
                 forget(actor)
                 changes.forgotten.append(actor)

@@ -102,7 +102,9 @@ struct Readiness {
 
     /// - Returns: true if a preparation must start now. Call `prepared` when it has finished.
     mutating func advance(to now: Instant, _ facts: Facts) -> Bool {
-        if !isCurrent, let peerTimeout, facts.isAlone || isStandalone, now - startedAt >= peerTimeout { (isCurrent, dueSince) = (true, now) }
+        if !isCurrent, let peerTimeout, facts.isAlone || isStandalone, now - startedAt >= peerTimeout {
+            (isCurrent, dueSince) = (true, now)
+        }
         if isPrepared, facts.deferredVersions == 0 || !isStrict || isStandalone { isReady = true }
         guard let dueSince, preparation == nil, facts.areMembersListed || now - dueSince >= Self.namesTimeout else { return false }
         (self.dueSince, preparation) = (nil, hasMetPeers ? .withPeers : .alone)

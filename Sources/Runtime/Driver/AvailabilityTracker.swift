@@ -217,7 +217,8 @@ final class AvailabilityTracker: @unchecked Sendable {
         if let problem = Self.problem(new), problem != Self.problem(old) { logger.warning("\(problem)") }
         if old.isIsolated, !new.isIsolated {
             logger.notice(
-                new.isInMinority ? "accepted the loss of the members that are down" : "no longer isolated: most members are reachable again")
+                new.isInMinority ? "accepted the loss of the members that are down" : "no longer isolated: most members are reachable again"
+            )
         }
     }
 

@@ -176,7 +176,9 @@ public struct CatalogueFeed: Sendable {
         try await forEachBatch(of: query) { batch in
             for part in batch.parts(of: Self.batch) {
                 if !gone.isEmpty { for row in part { gone.remove(CatalogueTable.place(row)) } }
-                catalogue.update { state in for row in part where hidden.isEmpty || !hidden.contains(row[0].name) { table.put(row, into: &state) } }
+                catalogue.update { state in
+                    for row in part where hidden.isEmpty || !hidden.contains(row[0].name) { table.put(row, into: &state) }
+                }
             }
         }
         for part in gone.sorted().parts(of: Self.batch) {

@@ -25,7 +25,9 @@ package struct InstanceRows: ServiceInstanceSource {
 
     package func rows(of service: String?, mayWait: Bool) throws(StoreError) -> [[Value]] {
         // A catalog that loads on demand must not start earlier, because the node would not wait for it.
-        guard catalogue.availability.hasSynced else { throw .rowsUnavailable("this node has not synced with its cluster yet: try again later") }
+        guard catalogue.availability.hasSynced else {
+            throw .rowsUnavailable("this node has not synced with its cluster yet: try again later")
+        }
         if !catalogue.isLoaded {
             requested()
             let deadline = Instant.now + Self.loadTimeout

@@ -61,7 +61,10 @@ extension ServiceRegistry {
             // To a node that is cut off, everyone else looks forgotten in the end.
             guard availability.isCurrent, availability.lastContact == nil, !availability.isInMinority, !isEnding,
                 try await all(least).first?.first == .blob(backend.actor.bytes)
-            else { return forgottenSince = [:] }
+            else {
+                forgottenSince = [:]
+                return
+            }
             let (names, now) = (try await all(Statement(DepartedHosts.forgottenQuery)).map { $0[0].name }, rounds.now())
             forgottenSince = Dictionary(names.map { ($0, forgottenSince[$0] ?? now) }, uniquingKeysWith: min)
             for (name, since) in forgottenSince where now - since >= Limits.forgottenHostTime {

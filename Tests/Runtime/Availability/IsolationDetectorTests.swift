@@ -87,7 +87,8 @@ import Testing
         #expect(cluster.at(79).contains(3) && cluster.at(80) == [])
     }
 
-    @Test("isolation: it continues after a restart, unless it is over by then", arguments: [(100, [1, 2]), (700, [])] as [(Int, [UInt64])])
+    @Test(
+        "isolation: it continues after a restart, unless it is over by then", arguments: [(100, [1, 2]), (700, [])] as [(Int, [UInt64])])
     func restart(second: Int, lost: [UInt64]) {
         var cluster = Cluster(others: 1)
         cluster.detector.note(Cluster.actor(1), nil, now: .zero)

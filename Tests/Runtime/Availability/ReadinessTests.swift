@@ -78,7 +78,9 @@ import Testing
 
     @Test("readiness: a bootstrap list names only this node if every entry is known to")
     func ownAddress() throws {
-        let (own, other, loopback) = (Address(ipv4: 0x0A00_0001, port: 1), Address(ipv4: 0x0A00_0001, port: 2), Address(ipv4: 0x7F00_0001, port: 1))
+        let (own, other, loopback) = (
+            Address(ipv4: 0x0A00_0001, port: 1), Address(ipv4: 0x0A00_0001, port: 2), Address(ipv4: 0x7F00_0001, port: 1)
+        )
         func isFirst(_ resolved: [[Address]], entries: Int = 1, bound: Address? = nil) -> Bool {
             BootstrapResolver(entries: Array(repeating: .name(host: "h", port: 1), count: entries), own: own, isIPv4Only: true)
                 .namesOnlyThisNode(resolved, bound: bound ?? own)

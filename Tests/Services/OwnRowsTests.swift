@@ -271,6 +271,46 @@ import Testing
         }
     }
 
+    @Test("own rows: a service that must be kept for an absent namesake is critical until the namesake is back or it is registered here")
+    func unregistered() async throws {
+        try await withDefinitions { path in
+            let host = try RegisteredHost(path: path, rounds: .init(now: { .zero }))
+            try host.tables.show(ScriptedBackend().actor, host: "h", address: "10.0.0.1:1")
+            _ = try host.tables.transact([Statement("INSERT INTO consul_services (node, id, source) VALUES ('h', 'old', 'patina')")])
+            for (state, expected) in [(Member.State.alive, 0), (.down, 1), (.alive, 0), (.down, 1)] {
+                try host.tables.show(ActorID(high: 1, low: 1), host: "h", address: "10.0.0.2:1", state)
+                await host.registry.prepare()
+                #expect(try host.checks().map { $0[1] } == Array(repeating: "critical", count: expected))
+            }
+            try await host.register(#"{"Name":"old"}"#)
+            #expect(try host.checks() == [])
+        }
+    }
+
+    @Test("own rows: the rows of a host that has been no member for a day are deleted, except for its maintenance mode")
+    func forgotten() async throws {
+        try await withDefinitions { path in
+            let time = Monitor(Instant.zero)
+            let host = try RegisteredHost(path: path, rounds: .init(now: { time.withLock { $0 } }))
+            try host.tables.show(ScriptedBackend().actor, host: "h", address: "10.0.0.1:1")
+            try host.tables.show(ActorID(high: 1, low: 1), host: "down", address: "10.0.0.2:1", .down)
+            _ = try host.tables.transact([
+                Statement("INSERT INTO consul_nodes (node) VALUES ('external')"),
+                Statement("INSERT INTO consul_checks (node, id, source) VALUES ('gone', '_node_maintenance', 'patina')"),
+                Statement("INSERT INTO consul_checks (node, id, source) VALUES ('gone', 'c', 'patina')"),
+                Statement("INSERT INTO consul_services (node, id) VALUES ('synced', 'a')"),
+                Statement("INSERT INTO consul_services (node, id, source) VALUES ('gone', 'a', 'patina'), ('down', 'a', 'patina')"),
+                Statement("INSERT INTO consul_services (node, id, source) VALUES ('external', 'a', 'patina')"),
+            ])
+            for expected in [["down", "external", "gone", "synced"], ["down", "external", "synced"]] {
+                await host.registry.removeForgottenHosts()
+                #expect(try host.tables.texts("SELECT node FROM consul_services ORDER BY node").map { $0[0] } == expected)
+                time.withLock { $0 = $0 + ServiceRegistry.Limits.forgottenHostTime }
+            }
+            #expect(try host.checks().map { $0[0] } == ["_node_maintenance"])
+        }
+    }
+
     @Test("own rows: maintenance goes on under a new name from the start, and ends when it is ended")
     func maintenanceAtOnce() async throws {
         try await withDefinitions { path in

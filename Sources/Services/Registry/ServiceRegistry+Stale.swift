@@ -24,20 +24,21 @@ extension ServiceRegistry {
         guard !isEnding, backend.availability.current.isCurrent else { return }
         let query = Statement(
             """
-            SELECT id, 1 FROM consul_services WHERE node = ?1 AND source = 'patina'
-            UNION ALL SELECT service_id, 0 FROM consul_checks WHERE node = ?1 AND id GLOB ?2
+            SELECT id, 1, name FROM consul_services WHERE node = ?1 AND source = 'patina'
+            UNION ALL SELECT service_id, 0, '' FROM consul_checks WHERE node = ?1 AND id GLOB ?2
             """, .positional([.text(rows.host), .text(Self.unregistered + "*")]))
         do {
             let found = try await all(query)
-            let stray = Set(found.filter { $0[1] == .integer(1) && !hasLiveNamesake }.map { $0[0].name }).filter { services[$0] == nil }
+            let stray = found.filter { $0[1] == .integer(1) && !hasLiveNamesake && services[$0[0].name] == nil }
             markedServices = Set(found.filter { $0[1] == .integer(0) }.map { $0[0].name })
-            for id in markedServices.subtracting(stray).sorted() { try await unmark(id) }
-            for id in isDue ? stray.subtracting(markedServices).sorted() : [] {
+            for id in markedServices.subtracting(stray.map { $0[0].name }).sorted() { try await unmark(id) }
+            for row in stray where isDue && !markedServices.contains(row[0].name) {
+                let id = row[0].name
                 await enter(id)
                 defer { leave(id) }
                 guard services[id] == nil else { continue }
                 let result = CheckResult(.critical, "The agent on this host does not know this service, so its checks are not running")
-                try await write([rows.put(Self.unregistered + id, service: (id, nil), "Registration", result)], isShown: false)
+                try await write([rows.put(Self.unregistered + id, service: (id, row[2].name), "Registration", result)], isShown: false)
                 markedServices.insert(id)
             }
         } catch {

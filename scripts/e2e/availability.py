@@ -14,6 +14,8 @@ from consul import Consul
 from harness import check, check_equal, wait_until
 from services import Finder
 
+# One template uses the catalog, and one joins the members table.
+SERVICE_TEMPLATE = """<% for instance in service("web") { %><%= instance.node %> <% } %>"""
 TEMPLATE = """<% for row in sql(`SELECT s.node FROM consul_services AS s JOIN __patina_members AS m ON m.host = s.node
     WHERE s.name = 'web' AND m.state = 'alive' ORDER BY 1`) { %><%= row.node %> <% } %>"""
 
@@ -21,10 +23,10 @@ TEMPLATE = """<% for row in sql(`SELECT s.node FROM consul_services AS s JOIN __
 class Host(Finder):
     """An agent that is asked for the service `web` through DNS, the Consul API and a template."""
 
-    def __init__(self, workspace, name, bootstrap=(), gossip="", schema=""):
+    def __init__(self, workspace, name, bootstrap=(), gossip="", schema="", template=TEMPLATE):
         super().__init__(workspace, name, bootstrap, schema=schema)
         self.output = self.directory / "upstream"
-        (self.directory / "upstream.rhai").write_text(TEMPLATE)
+        (self.directory / "upstream.rhai").write_text(template)
         self.edit("[gossip]\n", f"[gossip]\n{gossip}\n")
         self.edit("[api.dns]\n", f'[[template]]\nsource = "{self.directory}/upstream.rhai"\ndestination = "{self.output}"\n[api.dns]\n')
 
@@ -159,6 +161,8 @@ def test_first_hosts(workspace):
     alone.client().execute("INSERT INTO flags VALUES ('a')")
     bare = Host(workspace, "bare", [alone]).start()
     bare.wait_for([0, 0, 0])
+    wait_until(lambda: bare.client().request("GET", "/v1/status").json["waiting_for_schema"], 10, "a row waits for its table")
+    time.sleep(1)
     check(not bare.is_ready(), "a host is ready although its rows wait for a table")
     shutil.copy(alone.directory / "schema.sql", bare.directory)
     bare.cli("reload")
@@ -172,7 +176,7 @@ def test_first_hosts(workspace):
 
 def test_rolling_restart(workspace):
     """No host answers without instances while all restart in turn. A host that left vanishes from the catalog, also after a restart."""
-    hosts = cluster(workspace, 3)
+    hosts = cluster(workspace, 3, template=SERVICE_TEMPLATE)
     for host in hosts[1:]:
         host.register()
     for host in hosts:

@@ -85,7 +85,8 @@ import Testing
             BootstrapResolver(entries: Array(repeating: .name(host: "h", port: 1), count: entries), own: own, isIPv4Only: true)
                 .namesOnlyThisNode(resolved, bound: bound ?? own)
         }
-        #expect(isFirst([], entries: 0) && isFirst([[own, try #require(Address("[::1]:1"))]]))
+        let unreachable = try #require(Address("[::1]:1"))
+        #expect(isFirst([], entries: 0) && isFirst([[own, unreachable]]))
         #expect(isFirst([[loopback]], bound: Address(ipv4: 0, port: 1)))
         #expect(!isFirst([[loopback]]) && !isFirst([[own, other]]) && !isFirst([[own]], entries: 2) && !isFirst([[]]))
     }

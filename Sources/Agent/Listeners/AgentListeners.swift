@@ -28,6 +28,8 @@ struct AgentListeners: Sendable {
 
     let addresses: AgentAddresses
     let configuration: ConfigurationReload
+    /// The health problem of the sync from Consul, which starts after the API that it writes to.
+    let consulProblem: Monitor<String?>
     private let socket: AdminSocket
     private let context: ListenerContext
     private let listeners: [any FrontEndListener]
@@ -70,15 +72,17 @@ struct AgentListeners: Sendable {
             throw error
         }
         let failed = FailedListeners()
-        let templates = Monitor<AgentTemplates?>(nil)
+        let (templates, consulProblem) = (Monitor<AgentTemplates?>(nil), Monitor<String?>(nil))
         let context = ListenerContext(
             node: node, configuration: configuration, log: log, loop: loop, identity: identity,
             statusCollector: ClusterStatusCollector(backend: node, certificates: { certificates.inUse }), tokens: tokens,
             registry: registry,
-            catalogue: ServiceCatalogue(now: unixMilliseconds()) { node.servicesChanged() }, certificates: certificates,
+            catalogue: ServiceCatalogue(now: unixMilliseconds(), availability: node.availability) { node.servicesChanged() },
+            certificates: certificates,
             failedListeners: failed)
         node.addHealthCheck {
-            certificates.symptoms + (templates.withLock { $0 }?.problems ?? []).map { Symptom(.other, $0) }
+            let consul: [Symptom] = consulProblem.withLock { $0 }.map { [Symptom(.other, $0, about: "consul")] } ?? []
+            return certificates.symptoms + consul + (templates.withLock { $0 }?.problems ?? []).map { Symptom(.other, $0) }
                 + (registry.problems.withLock { $0 } + failed.problems + (tokens?.problems ?? [])).map { Symptom(.other, $0) }
         }
         var listeners: [any FrontEndListener] = []
@@ -99,11 +103,13 @@ struct AgentListeners: Sendable {
         }
         certificates.start()
         Task { await registry.start() }
+        node.prepare { await registry.prepare() }
         let keyPurge = Task { await KeyValuePurge.run(node, logger: log.logger(label: "patina.services")) }
         var addresses = AgentAddresses(gossip: node.gossipAddress, adminSocket: socket.path)
         for listener in listeners { listener.addAddresses(to: &addresses) }
         return AgentListeners(
-            addresses: addresses, configuration: reload, socket: socket, context: context, listeners: listeners, services: services,
+            addresses: addresses, configuration: reload, consulProblem: consulProblem, socket: socket, context: context,
+            listeners: listeners, services: services,
             keyPurge: keyPurge, certificates: certificates, templates: templates)
     }
 

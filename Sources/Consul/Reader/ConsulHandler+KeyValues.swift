@@ -113,7 +113,7 @@ extension ConsulHandler {
     }
 
     private func response(to read: KeyRead, _ document: inout KeyValueDocument, index: UInt64) -> Response {
-        let fields = Self.stateFields(index: index)
+        let fields = stateFields(index: index)
         // Only the list of all keys may be empty.
         guard !document.isEmpty || !document.needsValues && read.topic == .prefix([]) else { return Self.response(404, fields: fields) }
         guard read.form == .raw else { return Self.response(200, contentType: "application/json", fields: fields, document.finish()) }
@@ -129,7 +129,7 @@ extension ConsulHandler {
         for entry in listing.entries {
             if document.pendingBytes >= Self.pieceBytes {
                 if !hasBegun {
-                    let fields = Self.defaultFields + Self.stateFields(index: listing.index)
+                    let fields = Self.defaultFields + stateFields(index: listing.index)
                     exchange.begin(status: 200, contentType: "application/json", fields: fields)
                     hasBegun = true
                 }

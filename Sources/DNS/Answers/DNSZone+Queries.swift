@@ -22,7 +22,9 @@ extension DNSZone {
             return error.kind == .notFound ? empty() : .records(DNSAnswer(code: .failure, isAuthoritative: false))
         }
         var random = Random(seed: .random(in: 0...UInt64.max))
-        let found = QueryExecutor(catalogue, host: host, datacenter: settings.datacenter).execute(query, client: client, &random).instances
+        let outcome = QueryExecutor(catalogue, host: host, datacenter: settings.datacenter).execute(query, client: client, &random)
+        if outcome.isUnknown { return .records(DNSAnswer(code: .failure, isAuthoritative: false)) }
+        let found = outcome.instances
         guard !found.isEmpty else { return empty() }
         let instances = Array(found.prefix(Self.queryInstances))
         let ttl = query.ttlSeconds ?? settings.ttl(of: query.service.lowercased())

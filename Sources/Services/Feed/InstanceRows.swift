@@ -1,4 +1,5 @@
 import Glibc
+import PatinaAccess
 import PatinaCore
 import PatinaIO
 import PatinaJSON
@@ -23,6 +24,10 @@ package struct InstanceRows: ServiceInstanceSource {
     }
 
     package func rows(of service: String?, mayWait: Bool) throws(StoreError) -> [[Value]] {
+        // A catalog that loads on demand must not start earlier, because the node would not wait for it.
+        guard catalogue.availability.hasSynced else {
+            throw .rowsUnavailable("this node has not synced with its cluster yet: try again later")
+        }
         if !catalogue.isLoaded {
             requested()
             let deadline = Instant.now + Self.loadTimeout
@@ -31,7 +36,9 @@ package struct InstanceRows: ServiceInstanceSource {
         guard catalogue.isLoaded else { throw .rowsUnavailable("the service catalog is not ready on this node: try again later") }
         var rows: [[Value]] = []
         for name in service.map({ [$0] }) ?? catalogue.services().map(\.name) {
-            rows += (catalogue.service(name)?.instances ?? []).map(row)
+            guard let view = catalogue.service(name) else { continue }
+            guard !view.isUnknown else { throw .rowsUnavailable("this node cannot reach the hosts of a service, so its health is unknown") }
+            rows += view.instances.map(row)
         }
         return rows
     }

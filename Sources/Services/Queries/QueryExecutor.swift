@@ -9,6 +9,8 @@ package struct QueryExecutor: Sendable {
         package var datacenter: String
         /// The number of other regions that were tried.
         package var failovers = 0
+        /// No instance is known to be healthy, but some may be, so the query must fail.
+        package var isUnknown = false
     }
 
     private let catalogue: ServiceCatalogue
@@ -26,7 +28,13 @@ package struct QueryExecutor: Sendable {
     ///   - near: overrides the query's own `Near`.
     ///   - client: the client's address, for `_ip`.
     package func execute(_ query: PreparedQuery, near: String? = nil, client: Address?, _ random: inout Random) -> Outcome {
-        let healthy = (catalogue.service(query.service)?.instances ?? []).filter(query.accepts)
+        var healthy: [ServiceView.Instance] = []
+        if let view = catalogue.service(query.service) {
+            guard let instances = view.instances(upTo: query.onlyPassing ? .passing : .warning, where: query.matches) else {
+                return Outcome(instances: [], datacenter: datacenter, isUnknown: true)
+            }
+            healthy = instances.filter(query.isHealthy)
+        }
         var outcome = query.failsOver ? failOver(query, healthy) : Outcome(instances: healthy, datacenter: datacenter)
         random.shuffle(&outcome.instances)
         if let order = order(near ?? query.near, client) { outcome.instances = order.sorted(outcome.instances) { $0.node } }
@@ -63,13 +71,15 @@ extension PreparedQuery {
     /// Without failover a query covers the whole cluster, which is one datacenter to Consul's clients.
     fileprivate var failsOver: Bool { nearestRegions > 0 || !regions.isEmpty }
 
-    fileprivate func accepts(_ instance: ServiceView.Instance) -> Bool {
+    fileprivate func isHealthy(_ instance: ServiceView.Instance) -> Bool {
         let health =
             ignoredChecks.isEmpty
             ? instance.health : instance.checks.filter { !ignoredChecks.contains($0.id) }.map(\.health).max() ?? .passing
-        guard health < (onlyPassing ? .warning : .critical), nodeMeta.allSatisfy(instance.node.meta.contains),
-            serviceMeta.allSatisfy(instance.service.meta.contains)
-        else { return false }
+        return health < (onlyPassing ? .warning : .critical)
+    }
+
+    fileprivate func matches(_ instance: ServiceView.Instance) -> Bool {
+        guard nodeMeta.allSatisfy(instance.node.meta.contains), serviceMeta.allSatisfy(instance.service.meta.contains) else { return false }
         return tags.allSatisfy { tag in
             let isExcluded = tag.hasPrefix("!")
             let wanted = tag.dropFirst(isExcluded ? 1 : 0).lowercased()

@@ -97,7 +97,7 @@ extension ConsulHandler {
         guard listing.entries.count <= Self.fewKeys else { return nil }
         let signature = listing.entries.isEmpty ? nil : read.signature
         if let signature, let body = bodies.body(signature, asOf: listing.index) {
-            return Self.response(200, contentType: "application/json", fields: Self.stateFields(index: listing.index), body)
+            return Self.response(200, contentType: "application/json", fields: stateFields(index: listing.index), body)
         }
         var document = read.emptyDocument
         var bytes = 0

@@ -8,13 +8,11 @@ struct DiscoveryFunctions {
 
     /// Runs a query of the template. The table of the keys does not exist until the first one is written.
     let query: (Statement, _ tableMayBeMissing: Bool) throws(ScriptHostError) -> QueryRows
-    /// Called if no healthy instance has a tag. The table has last known instances only if the whole service has no healthy one.
-    let foundNoTag: () -> Void
 
     /// nginx rejects the weight 0, which asks for no traffic.
     private static let instances = """
         SELECT node, id, name, address, port, endpoint, weight, status, region, tags, meta FROM __patina_services \
-        WHERE name = ? AND healthy AND weight > 0 ORDER BY node, id
+        WHERE name = ? AND healthy AND weight > 0
         """
     /// A value with Consul's flags starts with a marker and the flags.
     private static let entries = """
@@ -69,26 +67,22 @@ struct DiscoveryFunctions {
     }
 
     private func service(_ name: String, tag: String?) throws(ScriptHostError) -> ScriptValue {
-        let result = try query(Statement(Self.instances, .positional([.text(name)])), false)
+        let sql = Self.instances + (tag == nil ? "" : " AND tag = ?") + " ORDER BY node, id"
+        let result = try query(Statement(sql, .positional([name, tag].compactMap { $0.map { Value.text($0) } })), false)
         var instances: [ScriptValue] = []
         for row in result.rows {
             var instance = ScriptMap()
-            var tags: [String] = []
             for (column, cell) in zip(result.columns, row) {
                 switch column {
-                case "tags":
-                    tags = (Self.json(cell).array ?? []).compactMap(\.string)
-                    instance[column] = .array(tags.map { .string($0) })
+                case "tags": instance[column] = .array((Self.json(cell).array ?? []).map { .string($0.string ?? "") })
                 case "meta":
                     guard case .object(let members) = Self.json(cell) else { continue }
                     instance[column] = .map(ScriptMap(members.map { ($0.key, ScriptValue.string($0.value.string ?? "")) }))
                 default: instance[column] = SQLiteValue(cell).comparand
                 }
             }
-            if let tag, !tags.contains(where: { $0.lowercased() == tag.lowercased() }) { continue }
             instances.append(.map(instance))
         }
-        if instances.isEmpty, !result.rows.isEmpty { foundNoTag() }
         return .array(instances)
     }
 

@@ -57,8 +57,6 @@ final class GuardedRenderer: TemplateDatabase {
         return try database.rows(of: statement, within: budget)
     }
 
-    func noteDependenceOnMembers() { readsMembers = true }
-
     /// Call `TemplateRenderer.load` first.
     func render(_ renderer: TemplateRenderer, print: @escaping (String) -> Void) throws(TemplateError) -> Outcome {
         let before = wasCertain ? nil : RenderingHold(asking: client)

@@ -7,13 +7,6 @@ import PatinaRhai
 protocol TemplateDatabase: AnyObject {
     /// Gives up when the rows or the wait exceed the budget.
     func rows(of statement: Statement, within budget: ScriptBudget) throws(TemplateError) -> QueryRows
-
-    /// Records that the output would be wrong if members that count as down are running.
-    func noteDependenceOnMembers()
-}
-
-extension TemplateDatabase {
-    func noteDependenceOnMembers() {}
 }
 
 /// Sends each query to the agent, without subscribing to it.
@@ -95,7 +88,7 @@ struct TemplateFunctions {
         environment.functions = ["hostname": hostname, "sql": sql]
         for name in DiscoveryFunctions.names {
             func discover(_ arguments: [ScriptValue]) throws(ScriptHostError) -> ScriptValue? {
-                try DiscoveryFunctions(query: query, foundNoTag: database.noteDependenceOnMembers).call(name, arguments)
+                try DiscoveryFunctions(query: query).call(name, arguments)
             }
             environment.functions[name] = discover
         }

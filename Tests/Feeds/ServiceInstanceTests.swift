@@ -13,13 +13,13 @@ import Testing
         /// Nil while they are unknown.
         let nodes = Mutex<[String]?>(["a"])
 
-        func rows(of service: String?, mayWait: Bool) throws(StoreError) -> [[Value]] {
+        func rows(of service: String?, tag: String?, mayWait: Bool) throws(StoreError) -> [[Value]] {
             guard let nodes = nodes.withLock({ $0 }) else { throw .rowsUnavailable("unknown") }
             return nodes.map { [Value.text($0), .text("1"), .text("web")] + [Value](repeating: .null, count: 9) }
         }
     }
 
-    private static let query = "SELECT node FROM __patina_services WHERE name = 'Web'"
+    private static let query = "SELECT node FROM __patina_services WHERE name = 'Web' AND tag = 'blue'"
     private let source = Source()
     private let node: SubscriptionNode
 

@@ -37,7 +37,7 @@ import Testing
 
     @Test("doubts: expired health is an error, unless the answer does not depend on it")
     func expired() {
-        #expect(healthy([instance("a", .expired)]) == nil && ServiceView(name: "web", instances: [instance("a", .expired)]).isUnknown)
+        #expect(healthy([instance("a", .expired)]) == nil)
         #expect(healthy([instance("a", .expired), instance("b", isUp: true)]) == ["b"])
         #expect(healthy([instance("a", .expired, status: "critical")]) == [])
     }

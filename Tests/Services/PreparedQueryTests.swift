@@ -46,8 +46,8 @@ import Testing
     private func run(_ fields: String, near: String? = nil, from client: String = "192.0.2.1") throws -> (nodes: String, place: String) {
         var random = Random(seed: 1)
         let query = try Self.parse(#"{"Name": "q", "Service": {"Service": "web", \#(fields)}}"#)
-        let outcome = QueryExecutor(catalogue, host: "a1", datacenter: "dc1")
-            .execute(query, near: near, client: Address("\(client):1"), &random)
+        let executor = QueryExecutor(catalogue, host: "a1", datacenter: "dc1")
+        guard let outcome = executor.execute(query, near: near, client: Address("\(client):1"), &random) else { return ("unknown", "") }
         let names = outcome.instances.map(\.node.name)
         return ((query.near.isEmpty ? names.sorted() : names).joined(separator: " "), "\(outcome.datacenter) \(outcome.failovers)")
     }
@@ -88,6 +88,30 @@ import Testing
         check("z1", "down", "critical")
         #expect(try run(#""Failover": {"NearestN": 1}"#) == ("", "zrh 1"))
         #expect(try run(#""Failover": {"NearestN": 1, "Datacenters": ["zrh", "mia"]}"#) == ("m1", "mia 2"))
+    }
+
+    @Test("prepared queries and rows: an isolated node serves the last known instances of each selection, and then fails")
+    func isolation() throws {
+        add("web", on: "a1")
+        add("web", on: "m1", "z1", tags: #"["blue"]"#)
+        check("z1", "load", "critical")
+        catalogue.loaded()
+        let source = InstanceRows(catalogue, onlyPassing: false) {}
+        let blue = #""Tags": ["blue"], "IgnoreCheckIDs": ["load"], "Failover": {"NearestN": 1}"#
+        for isExpired in [false, true] {
+            var members: [String: ServiceNode.MemberFacts] = [:]
+            for node in catalogue.nodes() {
+                members[node.name] = node.member
+                guard node.name != "a1" else { continue }
+                members[node.name]?.isPresent = false
+                members[node.name]?.doubt = isExpired ? .expired : .lastKnown
+            }
+            catalogue.update { $0.setMembers(members) }
+            #expect(try run(#""Tags": null"#).nodes == "a1")
+            #expect(try run(blue).nodes == (isExpired ? "unknown" : "z1"))
+            let healthy = (try? source.rows(of: "web", tag: "Blue", mayWait: false))?.filter { $0[8] == .integer(1) }
+            #expect(healthy?.map { $0[0].name } == (isExpired ? nil : ["m1"]))
+        }
     }
 
     @Test("prepared queries: an ID, a name and the longest template prefix select a definition")
@@ -146,14 +170,14 @@ import Testing
     @Test("instance rows: an address is valid or NULL, and unknown instances are an error")
     func rows() throws {
         let source = InstanceRows(catalogue, onlyPassing: false) {}
-        #expect(throws: (any Error).self) { try source.rows(of: "web", mayWait: false) }
+        #expect(throws: (any Error).self) { try source.rows(of: "web", tag: nil, mayWait: false) }
         catalogue.loaded()
         let addresses = ["", "fd00::1", "db.example", "10.0.0.1; }", "-x"]
         for (index, address) in addresses.enumerated() {
             let cells = CatalogueTable.cells([.text("web"), .text("[]"), .text("{}"), .integer(80), .text(address)])
             catalogue.update { $0.setService(.init(node: "a2", id: "\(index)"), cells) }
         }
-        let rows = try source.rows(of: "WEB", mayWait: false)
+        let rows = try source.rows(of: "WEB", tag: nil, mayWait: false)
         #expect(rows.map { $0[5] } == [.text("10.0.0.2:80"), .text("[fd00::1]:80"), .text("db.example:80"), .null, .null])
         #expect(rows.map { $0[8].number } == [1, 1, 1, 0, 0])
     }

@@ -180,6 +180,14 @@ def test_nginx(workspace):
         run([*nginx.command, "-t"])
         query = block(workspace, "service-discovery.md", "FROM __patina_services")
         check_equal(worker.client().query(query + " AND node = 'worker'"), [["worker", backend.address, 1]], "the first query at an agent")
+        proxy.client().execute("""UPDATE consul_services SET tags = '["Blue"]' WHERE id = 'v6'""")
+        source = folder / "tagged.rhai"
+        source.write_text('<% for s in service("web", "blue") { %><%= s.id %> <%= s.tags %> <%= s.port + 1 %><% } %>')
+        tagged = folder / "tagged"
+        workspace.spawn([workspace.patina, "--config", proxy.configuration, "template", f"{source}:{tagged}"], stderr=subprocess.DEVNULL)
+        wait_until(lambda: tagged.exists() and tagged.read_text() == 'v6 ["Blue"] 81', 10, "the instances with a tag")
+        proxy.client().execute("UPDATE consul_services SET tags = '[]' WHERE id = 'v6'")
+        wait_until(lambda: tagged.read_text() == "", 10, "the instance has lost its tag")
         worker.kill()
         wait_until(lambda: backend.address not in destination.read_text(), 60, "the instance of the dead host is gone")
         check_equal(proxy.client().query(query), [["proxy", "[fd00::1]:80", 1]], "the healthy instances")

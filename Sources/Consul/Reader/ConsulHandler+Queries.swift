@@ -69,6 +69,8 @@ extension ConsulHandler {
     // MARK: Reading
 
     private func definitions(_ route: QueryRoute, _ request: ConsulRequest) -> Response {
+        // The node may have moved to another cluster while the request was blocked.
+        guard reader.catalogue.isServing else { return noLeaderResponse }
         // The index is read first, so that it is never newer than the definitions.
         let index = reader.catalogue.index(of: .queries)
         let queries = reader.catalogue.queries
@@ -99,7 +101,7 @@ extension ConsulHandler {
             var random = Random(seed: .random(in: 0...UInt64.max))
             let outcome = QueryExecutor(reader.catalogue, host: reader.host, datacenter: reader.datacenter)
                 .execute(query, near: near, client: client, &random)
-            if outcome.isUnknown { return noLeaderResponse }
+            guard let outcome else { return noLeaderResponse }
             let documents = ConsulDocuments(datacenter: reader.datacenter)
             let members: [JSONValue.Member] = [
                 .init("Service", .string(query.service)),

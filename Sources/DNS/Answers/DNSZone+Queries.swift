@@ -17,14 +17,14 @@ extension DNSZone {
         func empty() -> PreparedAnswer {
             .records(queries.hasNames(below: labels.joined(separator: ".")) ? noRecords(in: zone) : nothing(in: zone))
         }
+        let failure = PreparedAnswer.records(DNSAnswer(code: .failure, isAuthoritative: false))
         let query: PreparedQuery
         do throws(PreparedQueryError) { query = try queries.resolve(name).query } catch {
-            return error.kind == .notFound ? empty() : .records(DNSAnswer(code: .failure, isAuthoritative: false))
+            return error.kind == .notFound ? empty() : failure
         }
         var random = Random(seed: .random(in: 0...UInt64.max))
-        let outcome = QueryExecutor(catalogue, host: host, datacenter: settings.datacenter).execute(query, client: client, &random)
-        if outcome.isUnknown { return .records(DNSAnswer(code: .failure, isAuthoritative: false)) }
-        let found = outcome.instances
+        let executor = QueryExecutor(catalogue, host: host, datacenter: settings.datacenter)
+        guard let found = executor.execute(query, client: client, &random)?.instances else { return failure }
         guard !found.isEmpty else { return empty() }
         let instances = Array(found.prefix(Self.queryInstances))
         let ttl = query.ttlSeconds ?? settings.ttl(of: query.service.lowercased())

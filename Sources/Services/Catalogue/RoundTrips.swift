@@ -24,7 +24,7 @@ final class RoundTrips: Sendable {
         if let known, known.index == index { return known.names }
         var samples: [String?: [Duration]] = [:]
         for node in nodes() {
-            let time = node.member.flatMap { $0.isPresent ? times[$0.actor] : nil }
+            let time = node.member.flatMap { $0.isPresent || $0.doubt != nil ? times[$0.actor] : nil }
             samples[node.region, default: []] += time.map { [$0] } ?? []
         }
         let medians = samples.mapValues { $0.isEmpty ? Int64.max : $0.sorted()[$0.count / 2].nanoseconds }

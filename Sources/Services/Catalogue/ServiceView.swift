@@ -28,8 +28,6 @@ public final class ServiceView: Sendable {
     public let name: String
     /// Sorted by host, then by ID. While the node may be isolated, they can have their last known health.
     public let instances: [Instance]
-    /// No instance is known to be healthy, but some may be, so a query for the service's health must fail.
-    package let isUnknown: Bool
     /// All instances with the health that follows from the member list.
     package let registered: [Instance]
     let hasDoubts: Bool
@@ -40,6 +38,5 @@ public final class ServiceView: Sendable {
         hasDoubts = instances.contains { $0.lacksHost || $0.node.member?.doubt != nil }
         let served = hasDoubts ? Self.served(instances, upTo: .warning) : instances
         self.instances = served ?? instances
-        isUnknown = served == nil
     }
 }

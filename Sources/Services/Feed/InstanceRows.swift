@@ -11,7 +11,8 @@ package struct InstanceRows: ServiceInstanceSource {
     private static let loadTimeout: Duration = .seconds(3)
 
     private let catalogue: ServiceCatalogue
-    private let onlyPassing: Bool
+    /// The worst status of a healthy instance.
+    private let worst: ServiceHealth
     private let requested: @Sendable () -> Void
 
     /// - Parameters:
@@ -19,11 +20,11 @@ package struct InstanceRows: ServiceInstanceSource {
     ///   - requested: called while the catalog is not loaded. An agent that serves neither DNS nor the Consul API loads it only then.
     package init(_ catalogue: ServiceCatalogue, onlyPassing: Bool, requested: @escaping @Sendable () -> Void) {
         self.catalogue = catalogue
-        self.onlyPassing = onlyPassing
+        worst = onlyPassing ? .passing : .warning
         self.requested = requested
     }
 
-    package func rows(of service: String?, mayWait: Bool) throws(StoreError) -> [[Value]] {
+    package func rows(of service: String?, tag: String?, mayWait: Bool) throws(StoreError) -> [[Value]] {
         // A catalog that loads on demand must not start earlier, because the node would not wait for it.
         guard catalogue.availability.hasSynced else {
             throw .rowsUnavailable("this node has not synced with its cluster yet: try again later")
@@ -34,11 +35,13 @@ package struct InstanceRows: ServiceInstanceSource {
             while mayWait, !catalogue.isLoaded, Instant.now < deadline { usleep(2_000) }
         }
         guard catalogue.isLoaded else { throw .rowsUnavailable("the service catalog is not ready on this node: try again later") }
+        let tag = tag?.lowercased()
         var rows: [[Value]] = []
         for name in service.map({ [$0] }) ?? catalogue.services().map(\.name) {
             guard let view = catalogue.service(name) else { continue }
-            guard !view.isUnknown else { throw .rowsUnavailable("this node cannot reach the hosts of a service, so its health is unknown") }
-            rows += view.instances.map(row)
+            let found = view.instances(upTo: worst) { tag == nil || $0.service.tags.contains { $0.lowercased() == tag } }
+            guard let found else { throw .rowsUnavailable("this node cannot reach the hosts of a service, so its health is unknown") }
+            rows += found.map(row)
         }
         return rows
     }
@@ -48,7 +51,7 @@ package struct InstanceRows: ServiceInstanceSource {
         let service = instance.service
         let address = Self.address(instance.address)
         let endpoint = address.flatMap { Self.endpoint($0, port: service.port) }
-        let isHealthy = endpoint != nil && instance.health < (onlyPassing ? .warning : .critical)
+        let isHealthy = endpoint != nil && instance.health <= worst
         let tags = JSONValue.array(service.tags.map { .string($0) })
         let meta = JSONValue.object(service.meta.map { .init($0.key, .string($0.value)) })
         return [

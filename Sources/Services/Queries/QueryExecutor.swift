@@ -9,8 +9,6 @@ package struct QueryExecutor: Sendable {
         package var datacenter: String
         /// The number of other regions that were tried.
         package var failovers = 0
-        /// No instance is known to be healthy, but some may be, so the query must fail.
-        package var isUnknown = false
     }
 
     private let catalogue: ServiceCatalogue
@@ -24,18 +22,23 @@ package struct QueryExecutor: Sendable {
         self.datacenter = datacenter
     }
 
+    /// Returns nil if no instance is known to be healthy but some may be, as while this node is isolated.
+    ///
     /// - Parameters:
     ///   - near: overrides the query's own `Near`.
     ///   - client: the client's address, for `_ip`.
-    package func execute(_ query: PreparedQuery, near: String? = nil, client: Address?, _ random: inout Random) -> Outcome {
-        var healthy: [ServiceView.Instance] = []
-        if let view = catalogue.service(query.service) {
-            guard let instances = view.instances(upTo: query.onlyPassing ? .passing : .warning, where: query.matches) else {
-                return Outcome(instances: [], datacenter: datacenter, isUnknown: true)
-            }
-            healthy = instances.filter(query.isHealthy)
+    package func execute(_ query: PreparedQuery, near: String? = nil, client: Address?, _ random: inout Random) -> Outcome? {
+        let view = catalogue.service(query.service)
+        let matching = (view?.registered ?? []).filter(query.matches)
+        let worst: ServiceHealth = query.onlyPassing ? .passing : .warning
+        let healthy = matching.filter { !$0.lacksHost && query.withoutIgnoredChecks($0).health <= worst }
+        var found = select(query) { isInRegion in healthy.filter(isInRegion) }
+        // An instance that is certainly healthy is better than the last known ones of a nearer region.
+        if found?.instances.isEmpty == true, view?.hasDoubts == true {
+            let doubtful = ServiceView(name: query.service, instances: matching.map(query.withoutIgnoredChecks))
+            found = select(query) { isInRegion in doubtful.instances(upTo: worst, where: isInRegion)?.filter { $0.health <= worst } }
         }
-        var outcome = query.failsOver ? failOver(query, healthy) : Outcome(instances: healthy, datacenter: datacenter)
+        guard var outcome = found else { return nil }
         random.shuffle(&outcome.instances)
         if let order = order(near ?? query.near, client) { outcome.instances = order.sorted(outcome.instances) { $0.node } }
         return outcome
@@ -51,33 +54,34 @@ package struct QueryExecutor: Sendable {
     }
 
     /// Tries this host's region, then the nearest ones, then the listed ones.
-    private func failOver(_ query: PreparedQuery, _ healthy: [ServiceView.Instance]) -> Outcome {
-        let own = catalogue.node(host)?.region ?? datacenter
-        let byRegion = Dictionary(grouping: healthy) { $0.node.region ?? datacenter }
-        if let local = byRegion[own] { return Outcome(instances: local, datacenter: own) }
-        let known = catalogue.roundTrips.regions(asOf: catalogue.index(of: .nodes), of: catalogue.nodes).map { $0 ?? datacenter }
-        let nearest = known.filter { $0 != own }.prefix(query.nearestRegions)
-        var outcome = Outcome(instances: [], datacenter: own)
-        var tried: Set = [own]
-        for region in Array(nearest) + query.regions.filter({ known.contains($0) }) where tried.insert(region).inserted {
-            outcome = Outcome(instances: byRegion[region] ?? [], datacenter: region, failovers: outcome.failovers + 1)
-            if !outcome.instances.isEmpty { break }
+    ///
+    /// - Parameter find: returns the healthy instances among those that a predicate accepts, or nil if they are unknown.
+    private func select(_ query: PreparedQuery, _ find: ((ServiceView.Instance) -> Bool) -> [ServiceView.Instance]?) -> Outcome? {
+        // Without failover a query covers the whole cluster, which is one datacenter to Consul's clients.
+        guard query.nearestRegions > 0 || !query.regions.isEmpty else {
+            return find { _ in true }.map { Outcome(instances: $0, datacenter: datacenter) }
         }
-        return outcome
+        let own = catalogue.node(host)?.region ?? datacenter
+        let known = catalogue.roundTrips.regions(asOf: catalogue.index(of: .nodes), of: catalogue.nodes).map { $0 ?? datacenter }
+        let nearest = Array(known.filter { $0 != own }.prefix(query.nearestRegions))
+        var (outcome, tried, isUnknown) = (nil as Outcome?, Set<String>(), false)
+        for region in [own] + nearest + query.regions.filter({ known.contains($0) }) where tried.insert(region).inserted {
+            let instances = find { ($0.node.region ?? datacenter) == region }
+            if instances == nil { isUnknown = true }
+            outcome = Outcome(instances: instances ?? [], datacenter: region, failovers: tried.count - 1)
+            if instances?.isEmpty == false { return outcome }
+        }
+        return isUnknown ? nil : outcome
     }
 }
 
 extension PreparedQuery {
-    /// Without failover a query covers the whole cluster, which is one datacenter to Consul's clients.
-    fileprivate var failsOver: Bool { nearestRegions > 0 || !regions.isEmpty }
-
-    fileprivate func isHealthy(_ instance: ServiceView.Instance) -> Bool {
-        let health =
-            ignoredChecks.isEmpty
-            ? instance.health : instance.checks.filter { !ignoredChecks.contains($0.id) }.map(\.health).max() ?? .passing
-        return health < (onlyPassing ? .warning : .critical)
+    fileprivate func withoutIgnoredChecks(_ instance: ServiceView.Instance) -> ServiceView.Instance {
+        guard !ignoredChecks.isEmpty else { return instance }
+        return ServiceView.Instance(instance.service, on: instance.node, instance.checks.filter { !ignoredChecks.contains($0.id) })
     }
 
+    /// Applies every filter except health.
     fileprivate func matches(_ instance: ServiceView.Instance) -> Bool {
         guard nodeMeta.allSatisfy(instance.node.meta.contains), serviceMeta.allSatisfy(instance.service.meta.contains) else { return false }
         return tags.allSatisfy { tag in

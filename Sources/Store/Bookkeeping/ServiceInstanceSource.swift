@@ -6,9 +6,10 @@ package protocol ServiceInstanceSource: Sendable {
     ///
     /// - Parameters:
     ///   - service: the only service that is needed, in any case; nil for all.
+    ///   - tag: only instances with this tag. It matters to the source, which falls back to the last known instances if none is healthy.
     ///   - mayWait: whether the calling thread may block briefly while the catalog loads.
     /// - Throws: `StoreError.rowsUnavailable` while the instances are unknown, which is different from there being none.
-    func rows(of service: String?, mayWait: Bool) throws(StoreError) -> [[Value]]
+    func rows(of service: String?, tag: String?, mayWait: Bool) throws(StoreError) -> [[Value]]
 }
 
 /// The declaration of `__patina_services`.
@@ -20,9 +21,11 @@ package enum ServiceInstanceSchema {
         ("weight", "INTEGER"), ("status", "TEXT"), ("healthy", "INTEGER"), ("tags", "TEXT"), ("meta", "TEXT"), ("region", "TEXT"),
     ]
     static let serviceColumn = 2
+    /// The hidden column `tag`, which follows the others and takes a parameter.
+    static let tagColumn = columns.count
     /// A token needs its right on all of these, as for the Consul API.
     static let sources = ["consul_services", "consul_checks", "consul_nodes"]
 
     /// The columns as in CREATE TABLE.
-    static var definitions: String { columns.map { "\($0.name) \($0.type)" }.joined(separator: ", ") }
+    static var definitions: String { columns.map { "\($0.name) \($0.type)" }.joined(separator: ", ") + ", tag HIDDEN" }
 }

@@ -4,7 +4,10 @@ import PatinaCore
 final class ServiceInstanceTable: VirtualTable {
     let name = ServiceInstanceSchema.name
     let columns = ServiceInstanceSchema.definitions
-    let searchable = [SearchableColumn(index: ServiceInstanceSchema.serviceColumn)]
+    let searchable = [
+        SearchableColumn(index: ServiceInstanceSchema.serviceColumn),
+        SearchableColumn(index: ServiceInstanceSchema.tagColumn, isParameter: true),
+    ]
     private let notes: LedgerNotes
     private let mayWait: Bool
 
@@ -22,7 +25,7 @@ private final class ServiceInstanceCursor: VirtualTableCursor {
     private let mayWait: Bool
     private var rows: ArraySlice<[Value]> = []
     /// The last search, which the inner loop of a join repeats for every outer row.
-    private var last: (service: String?, rows: [[Value]])?
+    private var last: (terms: [Value?], rows: [[Value]])?
 
     init(_ source: (any ServiceInstanceSource)?, mayWait: Bool) {
         self.source = source
@@ -31,16 +34,18 @@ private final class ServiceInstanceCursor: VirtualTableCursor {
 
     func search(_ terms: [SearchTerm]) throws(StoreError) {
         guard let source else { throw .rowsUnavailable("\(ServiceInstanceSchema.name) is available only in a running agent") }
-        var service: String?
-        if case .text(let bytes)? = terms.value(of: ServiceInstanceSchema.serviceColumn) {
-            service = String(decoding: bytes, as: UTF8.self)
-        }
-        if let last, last.service == service {
+        let (service, tag) = (terms.value(of: ServiceInstanceSchema.serviceColumn), terms.value(of: ServiceInstanceSchema.tagColumn))
+        if let last, last.terms == [service, tag] {
             rows = last.rows[...]
             return
         }
-        let found = try source.rows(of: service, mayWait: mayWait)
-        (rows, last) = (found[...], (service, found))
+        guard tag == nil || Self.text(tag) != nil else { throw .sqlite(code: 1, message: "the tag of a service must be text", sql: nil) }
+        let found = try source.rows(of: Self.text(service), tag: Self.text(tag), mayWait: mayWait)
+        (rows, last) = (found[...], ([service, tag], found))
+    }
+
+    private static func text(_ value: Value?) -> String? {
+        if case .text(let bytes)? = value { String(decoding: bytes, as: UTF8.self) } else { nil }
     }
 
     func next() throws(StoreError) -> [Value]? { rows.popFirst() }

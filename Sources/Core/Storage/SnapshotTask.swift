@@ -102,6 +102,10 @@ package enum SnapshotLimits {
     package static let longPause = Duration.seconds(3_600)
     /// Replaces `pause` if a sender was busy, because a sender that works in step is free as soon as its receiver has finished.
     package static let busyPause = Duration.seconds(5)
+    /// A link is thin if it needs longer than this for `SyncConfiguration.copyBytes`. A session then switches to a snapshot only if it has
+    /// more than `thinLinkFactor` times as many versions left as it has fetched.
+    package static let thinLinkSeconds = 16
+    package static let thinLinkFactor = 8
     /// The number of nearer members that a receiver tries before it asks its current sync server.
     package static let detours = 3
     /// The free space required, as a multiple of the sender's database size. The receiver needs it for the snapshot, the WAL and the rows.

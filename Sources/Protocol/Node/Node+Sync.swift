@@ -12,6 +12,9 @@ extension Node {
         return isLevel && (!hasAbsentMembers || ledger.scattered.allSatisfy { membership.members.member($0) != nil })
     }
 
+    /// The bytes that have been received and wait in memory for the rest of a catch-up. They survive broken sessions.
+    package var unstoredBytes: Int { sync.catchUp.bytes + sync.partialValues.bytes }
+
     /// The versions that the store refused and still lacks, by writer.
     package var refusedWrites: [RefusedWrites] { sync.refusals.summary(ledger) }
 

@@ -269,7 +269,7 @@ public struct Node {
             switch output {
             case .sendMessage(let address, let bytes): effects.append(.sendMessage(to: address, bytes: bytes))
             case .arrived(let chunk, let hops, let isGraft):
-                if sync.catchUp.contains(chunk.id) {
+                if sync.catchUp.broadcast.versions.contains(chunk.id) {
                     effects.append(.measure(.duplicate(chunk.id)))
                     return
                 }
@@ -309,7 +309,11 @@ public struct Node {
             case .read(let request, let id): effects.append(task: .read(request), operations.give(.read(id)))
             case .arrived(let chunk):
                 // A session may also deliver chunks that broadcast has delivered in the meantime.
-                if ledger.contains(chunk.id) { effects.append(.measure(.duplicate(chunk.id))) } else { _ = offer(chunk, into: &effects) }
+                if ledger.contains(chunk.id) {
+                    effects.append(.measure(.duplicate(chunk.id)))
+                } else if !offer(chunk, into: &effects), !applyQueue.contains(chunk.id) {
+                    sync.chunkWasDropped()
+                }
             case .arrivedTogether(let chunks, let empties):
                 applyQueue.offerTogether(chunks.filter { !ledger.contains($0.id) }, empties)
             case .schedule(let timer, let instant): effects.append(.schedule(.sync(timer), at: instant))

@@ -33,6 +33,7 @@ extension Node {
         }
         if !notified.isCaughtUp, isCaughtUpNow {
             notified.isCaughtUp = true
+            sync.hasCaughtUp = true
             effects.append(notification: .caughtUp)
         }
         if membership.clones.hasEvidence { appendCloneResolutions(into: &effects) }

@@ -12,8 +12,6 @@ enum SnapshotAction {
     case finish(SessionID, restFor: Duration)
     /// No snapshot will come on this session: continue to fetch versions.
     case resumeVersions(SessionID)
-    /// The snapshot replaces the rest of the session, so the versions that its earlier responses depend on will not come.
-    case abandonVersions(SessionID)
     /// Open the next session with this member.
     case visit(ActorID)
 }

@@ -171,7 +171,6 @@ struct SnapshotReceiver: Sendable {
                 throw MalformedInput("the offer resumes a snapshot at an offset that this node has not reached")
             }
             phase = .receiving(request, limit: limit)
-            actions.append(.abandonVersions(id))
             actions.append(.report(.begun(sender: request.server.address, offset: offset, databaseBytes: databaseBytes)))
         case (.receiving(let request, let limit), .piece(let bytes, let isLast)):
             try received(piece: bytes, isLast: isLast, for: request, limit: limit, now: now, into: &actions)

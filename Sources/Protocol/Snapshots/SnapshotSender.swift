@@ -78,11 +78,13 @@ struct SnapshotSender: Sendable {
     }
 
     /// The receiver has written a piece, so another one may be sent.
-    mutating func acknowledged(on session: SessionID, into actions: inout [SnapshotAction]) throws(MalformedInput) {
+    mutating func acknowledged(on session: SessionID, now: Instant, into actions: inout [SnapshotAction]) throws(MalformedInput) {
         guard let index = index(of: session), let credit = clients[index].transfer?.credit, credit < SnapshotLimits.window else {
             throw MalformedInput("acknowledgement of a snapshot piece that was not sent")
         }
         clients[index].transfer?.credit += 1
+        // On a thin link, the last window takes longer to arrive than an unused snapshot is kept.
+        snapshot?.usedAt = now
         startNextTask(into: &actions)
     }
 

@@ -10,7 +10,7 @@ struct ClientSession: Sendable {
         case learning(PeerState, bytes: Int)
         /// A request is outstanding: the requested versions, and those left to request afterwards.
         case requesting([ReadRequest.Want], SyncNeeds)
-        /// The next request is waiting for the apply queue to drain.
+        /// The next request is waiting for the apply queue to drain, or for other sessions.
         case holding(SyncNeeds)
         /// A snapshot is being requested or received instead of these versions (`SnapshotReceiver`).
         case receivingSnapshot(SyncNeeds)
@@ -20,11 +20,20 @@ struct ClientSession: Sendable {
         case finishing
     }
 
+    /// What has arrived since the last request.
+    struct Response: Sendable {
+        var meter = ResponseMeter()
+        /// A request that got no frame must not be repeated.
+        var frames = 0
+        var bodyBytes = 0
+        /// The chunk that came in parts, and the bytes that are left of it.
+        var unfinished: (id: ChunkID, bytes: Int)?
+    }
+
     let id: SessionID
     let server: MemberRecord
     let openedAt: Instant
-    /// When data last arrived.
-    var heardAt: Instant
+    var liveness: SessionLiveness
     /// The server was asked recently, so it cannot supply the incomplete versions either (`IncompleteVersions`).
     let isAskedAgain: Bool
     var decoder: FrameDecoder
@@ -42,11 +51,23 @@ struct ClientSession: Sendable {
     /// The number and size of the chunks fetched.
     var chunks = 0
     var bytes = 0
-    /// The frames and bytes received since the last request. A request that got nothing must not be repeated.
-    var answers = 0
-    var answeredBytes = 0
-    /// The versions of the last finished response, until all its chunks have been offered to the apply queue.
-    var landed: [ReadRequest.Want] = []
+    /// The time that the link took for the finished responses.
+    var transferTime = Duration.zero
+    var response = Response()
+    /// The maximum number of ranges in the next request.
+    var rangeLimit = Int(Int32.max)
+    /// When the server last delivered something; nil if it has not.
+    var progressAt: Instant?
+    /// About when this node last wrote to the session.
+    var wroteAt = Instant.zero
+    /// The remaining versions are left to other sessions for now.
+    var isWaiting = false
+    /// The session finishes after its current response, to make room for another peer.
+    var isRelieved = false
+    /// This node has dropped a chunk, so the session cannot deliver everything.
+    var hasLostChunks = false
+    /// This node reset the session.
+    var isAborted = false
     /// The states of the actors that changed at the server while it responded. Their new versions may have overwritten cells that it
     /// omitted.
     var updates = SortedDictionary<ActorID, ActorState>()
@@ -60,6 +81,11 @@ struct ClientSession: Sendable {
         case .greeting, .comparing, .learning, .holding, .receivingSnapshot, .auditing, .finishing: []
         }
     }
+
+    /// True if the session delivered something, and nothing was wrong at this end.
+    var wasProductive: Bool { progressAt != nil && !isAborted && !hasLostChunks }
+
+    func mayRequest(at now: Instant) -> Bool { if case .holding = state { notBefore <= now } else { false } }
 
     /// True while the session is finding or fetching missing versions.
     var isFetching: Bool {
@@ -98,11 +124,29 @@ struct ServedSession: Sendable {
 
     let id: SessionID
     let client: Address
-    var heardAt: Instant
+    var liveness: SessionLiveness
     var decoder: FrameDecoder
     var state: State = .opened
+    /// The byte limit of the last request.
+    var byteLimit = 0
+    /// The large chunks that the client has begun; nil if it cannot receive chunks in parts.
+    var resumePoints: [ResumePoint]?
+    /// The chunk that is being sent in parts, so that it is not read again for each of them.
+    var large: (chunk: Chunk, digest: Fingerprint)?
+    /// When the last response was written, and whether the client was slow to ask again after the one before.
+    var respondedAt: Instant?
+    var wasSlow = false
     /// The actors that have gained versions since the client last got their state, in ascending order. The ledger's size bounds the list.
     var changedActors: [ActorID] = []
+
+    /// A client is slow if it takes this long to receive a response and ask again.
+    static let slowAfter = Duration.seconds(1)
+
+    /// True if the client is slow, and would lose nothing if the session ended after the response that is on its way.
+    func mayYield(at now: Instant) -> Bool {
+        guard case .idle = state, resumePoints != nil, let respondedAt else { return false }
+        return wasSlow || now - respondedAt >= Self.slowAfter
+    }
 
     mutating func changed(_ actor: ActorID) {
         switch state {

@@ -16,7 +16,7 @@ extension Sync {
         guard let action = audit.storeAnswered(result, serial: serial, now: now), let id = audit.session,
             let index = own.firstIndex(where: { $0.id == id })
         else { return }
-        own[index].heardAt = now
+        own[index].liveness.heardAt = now
         perform(action, at: index, now: now, context: context, into: &outputs)
     }
 

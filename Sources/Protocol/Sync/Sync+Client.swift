@@ -1,4 +1,4 @@
-/// The client side of a sync session: it receives the server's state, requests the missing versions, and passes on the chunks.
+/// The client side of a sync session: it receives the server's state and responses, and passes on the chunks.
 extension Sync {
     mutating func clientReceived(
         _ frame: ByteReader, at index: Int, now: Instant, context: NodeContext, into outputs: inout [Output]
@@ -13,9 +13,12 @@ extension Sync {
         case (.greeting, .equal), (.comparing, .equal):
             hasNothingNew(own[index].server.actor, now: now)
             peerDigests.forget(own[index].server.actor)
+            catchUp.open(own[index].id, with: own[index].server.actor, offer: PeerState(), needs: [], ledger: context.ledger, now: now)
+            _ = catchUp.settle(own[index].id, after: 0)
             conclude(at: index, now: now, context: context, into: &outputs)
         case (.greeting, .refusal(let refusal)), (.learning, .refusal(let refusal)), (.requesting, .refusal(let refusal)),
-            (.holding, .refusal(let refusal)), (.auditing, .refusal(let refusal)), (.comparing, .refusal(let refusal)):
+            (.holding, .refusal(let refusal)), (.auditing, .refusal(let refusal)), (.comparing, .refusal(let refusal)),
+            (.receivingSnapshot, .refusal(let refusal)):
             outputs.append(.measure(.syncRefused(by: own[index].server.actor)))
             caughtUp.refusedAt = now
             // Clamp the delay, so that an absurd value does not exclude the server forever.
@@ -32,60 +35,100 @@ extension Sync {
         case (.learning(let known, let bytes), .state(let part)):
             try learn(part, known: known, bytes: bytes + frame.remaining, at: index, now: now, context: context, into: &outputs)
         case (.requesting(let asked, _), .chunk(let chunk)):
-            let size = chunk.body.count
-            own[index].answers += 1
-            own[index].chunks += 1
-            own[index].bytes += size
-            own[index].answeredBytes += size
-            // One chunk may exceed the requested size, because a server always sends at least one.
-            guard own[index].answeredBytes <= limits.syncRequestBytes + limits.messageBytes else {
-                throw MalformedInput("more than the \(limits.syncRequestBytes) bytes that were asked for")
-            }
-            guard asked.contains(where: { $0.actor == chunk.id.actor && $0.versions.contains(chunk.id.version) }) else {
-                throw MalformedInput("chunk \(chunk.id) was not asked for")
-            }
-            if chunk.ties == .none || catchUp.isOverflown || chunk.ties == .shared && PauseSwitches.thrown(by: chunk.body) == .pause {
-                // Drop the chunk's ties: it is merged alone, so its refusal must not affect the rest of its batch.
-                outputs.append(.arrived(Chunk(id: chunk.id, timestamp: chunk.timestamp, body: chunk.body)))
-            } else {
-                catchUp.hold(chunk, from: own[index].id, now: now)
+            try admit(chunk, asked: asked, at: index, now: now)
+            deliver(chunk, at: index, now: now, into: &outputs)
+        case (.requesting(let asked, _), .part(let part)):
+            try admit(part.chunk, asked: asked, at: index, now: now)
+            let bytesLeft = part.size - part.offset - part.chunk.body.count
+            own[index].response.unfinished = (part.chunk.id, bytesLeft)
+            if let chunk = try partialValues.add(part, now: now) {
+                deliver(chunk, at: index, now: now, into: &outputs)
+            } else if bytesLeft == 0 {
+                // The beginning was evicted while the rest was in flight.
+                own[index].hasLostChunks = true
             }
         case (.requesting(let asked, _), .empties(let empties)):
-            own[index].answers += 1
+            own[index].response.frames += 1
+            own[index].progressAt = now
             // Accept only requested versions, so that a peer cannot declare all future versions empty.
             for range in empties {
                 for range in asked.restricting(range) { catchUp.hold(range, from: own[index].id, now: now) }
             }
-        case (.requesting(let asked, var needs), .end(let remaining, let updates)):
-            // A want is split into at most two: the rest of one version, and the versions after it.
-            guard remaining.count <= 2 * asked.count else {
-                throw MalformedInput("the response lists more remaining ranges than were requested")
-            }
-            let left = asked.restricting(remaining)
-            guard left.isEmpty || own[index].answers > 0 else { throw MalformedInput("the response is empty but lists remaining ranges") }
-            needs.putBack(left)
-            own[index].landed = asked.leavingOut(left)
-            own[index].state = .holding(needs)
+        case (.requesting(let asked, let needs), .end(let remaining, let updates)):
+            try responseEnded(to: asked, needs: needs, remaining: remaining, at: index, now: now)
             for actor in updates?.state.actors ?? [] {
                 own[index].updates[actor.actor] = actor
                 own[index].offer.update(actor)
             }
-            if catchUp.isFull {
-                // Too much to hold back: merge what is held, and merge further chunks as they arrive.
-                release(now: now, context: context, into: &outputs)
-                catchUp.overflow()
-            }
-        case (.receivingSnapshot, .snapshot(let frame)): try clientReceived(snapshot: frame, on: own[index].id, now: now, into: &outputs)
+            catchUp.responseEnded(
+                on: own[index].id, isCut: !remaining.isEmpty, updates: updates?.state, offer: own[index].offer, context.ledger)
+        case (.receivingSnapshot, .snapshot(let frame)):
+            if case .piece = frame { own[index].progressAt = now }
+            try clientReceived(snapshot: frame, on: own[index].id, now: now, into: &outputs)
         case (.auditing, .rows(let answer)): audit.peerAnswered(answer)
         case (.auditing, .end): auditAnswerEnded(at: index, now: now, context: context, into: &outputs)
         case (.greeting, .chunk), (.greeting, .empties), (.greeting, .end), (.learning, .equal), (.learning, .chunk), (.learning, .empties),
             (.learning, .end), (.requesting, .equal), (.requesting, .state), (.holding, .equal), (.holding, .state), (.holding, .chunk),
             (.holding, .empties), (.holding, .end), (.auditing, _), (_, .greeting), (_, .request), (_, .examine), (_, .rows),
             (.comparing, _),
-            (_, .sample), (_, .sketch), (_, .wider), (_, .snapshot), (.receivingSnapshot, _):
+            (_, .sample), (_, .sketch), (_, .wider), (_, .snapshot), (.receivingSnapshot, _), (_, .resumingRequest), (_, .keepAlive), (_, .part):
             throw MalformedInput("unexpected frame")
         }
     }
+
+    /// Counts a chunk, or a part of one, and checks that it was requested.
+    private mutating func admit(_ chunk: Chunk, asked: [ReadRequest.Want], at index: Int, now: Instant) throws(MalformedInput) {
+        own[index].response.frames += 1
+        own[index].response.bodyBytes += chunk.body.count
+        own[index].bytes += chunk.body.count
+        own[index].progressAt = now
+        // One chunk may exceed the requested size, because a server always sends at least one.
+        guard own[index].response.bodyBytes <= limits.syncRequestBytes + limits.messageBytes else {
+            throw MalformedInput("more than the \(limits.syncRequestBytes) bytes that were asked for")
+        }
+        guard asked.contains(where: { $0.actor == chunk.id.actor && $0.versions.contains(chunk.id.version) }) else {
+            throw MalformedInput("chunk \(chunk.id) was not asked for")
+        }
+    }
+
+    private mutating func deliver(_ chunk: Chunk, at index: Int, now: Instant, into outputs: inout [Output]) {
+        own[index].chunks += 1
+        if chunk.ties == .none || catchUp.isOverflown || chunk.ties == .shared && PauseSwitches.thrown(by: chunk.body) == .pause {
+            arrived.insert(chunk.id)
+            // Drop the chunk's ties: it is merged alone, so its refusal must not affect the rest of its batch.
+            outputs.append(.arrived(Chunk(id: chunk.id, timestamp: chunk.timestamp, body: chunk.body)))
+        } else {
+            catchUp.hold(chunk, from: own[index].id, now: now)
+        }
+    }
+
+    private mutating func responseEnded(
+        to asked: [ReadRequest.Want], needs: SyncNeeds, remaining: [ReadRequest.Want], at index: Int, now: Instant
+    ) throws(MalformedInput) {
+        // One want may be split: the rest of a chunk, the rest of its version, and the versions after it.
+        guard remaining.count <= 2 * asked.count + 1 else {
+            throw MalformedInput("the response lists more remaining ranges than were requested")
+        }
+        let response = own[index].response
+        var (left, needs) = (asked.restricting(remaining), needs)
+        guard left.isEmpty || response.frames > 0 else { throw MalformedInput("the response is empty but lists remaining ranges") }
+        // Reserve about twice as many ranges as one response can bring.
+        let ranges = left.isEmpty ? 8 * own[index].rangeLimit : 2 * max(asked.count - left.count + 1, 1)
+        own[index].rangeLimit = min(ranges, limits.syncRequestRanges)
+        if let (id, bytes) = response.unfinished, bytes > Self.hugeResponses * response.meter.limit, partialValues.allowsPostponing,
+            case .sequences(id.actor, id.version, _)? = left.first
+        {
+            needs.postpone(left.removeFirst())
+        }
+        needs.putBack(left)
+        own[index].state = .holding(needs)
+        own[index].transferTime += response.meter.transferTime(at: now)
+        rates.record(response.meter, from: own[index].server.actor, now: now)
+        wakeWaitingSessions()
+    }
+
+    /// A value that needs more responses than this is fetched after the session's other versions.
+    private static let hugeResponses = 4
 
     private mutating func learn(
         _ part: SyncFrame.StateFrame, known: PeerState, bytes: Int, at index: Int, now: Instant, context: NodeContext,
@@ -112,9 +155,13 @@ extension Sync {
             peerDigests.forget(own[index].server.actor)
             own[index].isCostly = bytes > Self.cheapState
         }
-        own[index].isFarBehind = needs.versions > configuration.rangeVersions
+        catchUp.open(own[index].id, with: own[index].server.actor, offer: state, needs: missing, ledger: context.ledger, now: now)
         if !needs.isEmpty {
-            caughtUp.isBehind(own[index].server.actor, lacking: needs.versions, isFar: own[index].isFarBehind, context.ledger, now: now)
+            // In a busy cluster, many versions are always in flight. A node that has caught up before judges after the grace period.
+            let limit = max(configuration.rangeVersions, hasCaughtUp ? Self.versionsInFlight : 0)
+            own[index].isFarBehind = catchUp.judgeDistance(of: own[index].id, few: limit, context.ledger)
+            let isFar = needs.versions > configuration.rangeVersions
+            caughtUp.isBehind(own[index].server.actor, lacking: needs.versions, isFar: isFar, context.ledger, now: now)
         }
         if !needs.isEmpty, !own[index].isFarBehind {
             own[index].notBefore = now + configuration.graceTime
@@ -122,6 +169,9 @@ extension Sync {
         }
         own[index].state = .holding(needs)
     }
+
+    /// More missing versions than this cannot be explained by broadcasts in flight.
+    private static let versionsInFlight: UInt64 = 1_024
 
     /// A server that sends a larger state with nothing new is not asked again soon. A node with deferred versions has such a state, because
     /// it lists each of them.
@@ -134,155 +184,10 @@ extension Sync {
         if !refusals.isEmpty { refusals.compared(with: PeerState(), of: peer, now: now) }
     }
 
-    /// True if chunks have arrived that are not in the apply queue yet, or not yet recorded as being there.
-    @inline(__always) var keepsBack: Bool { !catchUp.isEmpty || !released.isEmpty }
-
-    /// True if a session could send its next request, or finish, once the apply queue has space.
-    ///
-    /// It is inlined because it is evaluated after every event, and a call would copy `Sync`.
-    @inline(__always) var isHolding: Bool {
-        keepsBack
-            || own.contains { session in
-                if case .holding = session.state { true } else { false }
-            }
-    }
-
-    /// Sends the next request in every waiting session, unless the apply queue is too long.
-    mutating func sendRequests(now: Instant, context: NodeContext, into outputs: inout [Output]) {
-        let applyQueue = context.applyQueue
-        for index in own.indices where !own[index].landed.isEmpty {
-            // All these chunks have been offered to the queue by now, so they are applied or lost once the queue has advanced this far.
-            landing.append(Landing(wants: own[index].landed, taken: applyQueue.taken))
-            own[index].landed = []
-        }
-        if !released.isEmpty {
-            landing.append(Landing(wants: [], released: released, taken: applyQueue.taken))
-            released = [:]
-        }
-        landing.removeAll { $0.taken <= applyQueue.answeredFor }
-        guard applyQueue.count <= configuration.resumeBelowChunks else { return }
-        for index in own.indices {
-            guard case .holding(var needs) = own[index].state, own[index].notBefore <= now else { continue }
-            if usesSnapshots, switchToSnapshot(at: index, needs: needs, now: now, context: context, into: &outputs) { continue }
-            let isOverdue = now - own[index].openedAt >= configuration.sessionLimit
-            let limit = chaos.point(.requestSmall) ? 1 : limits.syncRequestRanges
-            var refused = avoided(by: own[index], now: now)
-            if own[index].isAskedAgain { refused.append(incomplete.resting(at: now)) }
-            let wants = isOverdue ? [] : needs.take(limit: limit, ledger: context.ledger, reserved: reserved(refused))
-            guard !wants.isEmpty else {
-                // A server whose versions must not be requested now also counts towards the backoff between sessions.
-                if refused.contains(where: { !$0.isEmpty }) { own[index].hasAsked = true }
-                if !isOverdue, requestUpdates(at: index, now: now, ledger: context.ledger, into: &outputs) { continue }
-                if !isOverdue, needs.isEmpty { markCaughtUp(with: own[index].server.actor) }
-                if isOverdue {
-                    finish(at: index, restFor: .zero, now: now, into: &outputs)
-                } else {
-                    catchUp.settle(own[index].id, offer: own[index].offer)
-                    conclude(at: index, now: now, context: context, into: &outputs)
-                }
-                continue
-            }
-            own[index].hasAsked = true
-            own[index].answers = 0
-            own[index].answeredBytes = 0
-            own[index].state = .requesting(wants, needs)
-            var writer = ByteWriter()
-            SyncFrame.request(ReadRequest(wants: wants, byteLimit: requestBytes)).write(to: &writer)
-            write(writer, to: own[index].id, into: &outputs)
-        }
-        releaseIfWhole(now: now, context: context, into: &outputs)
-    }
-
-    /// The versions that must not be requested: those in flight from any server, in the apply queue, held back, or refused.
-    private func reserved(_ refused: [[ActorID: IntervalSet]]) -> SyncNeeds.Reserved {
-        var held = catchUp.versions
-        for versions in landing.map(\.released) + refused where !versions.isEmpty {
-            held.merge(versions) { left, right in
-                var both = left
-                both.insert(right)
-                return both
-            }
-        }
-        return SyncNeeds.Reserved(wants: own.flatMap(\.asked) + landing.flatMap(\.wants), held: held)
-    }
-
-    // MARK: Versions written during the session
-
-    /// Called when a session has fetched everything in the server's initial state. Versions that the server has gained since may have
-    /// overwritten cells that it omitted, so the session waits briefly and then requests them, a limited number of times. Returns false if
-    /// there are none.
-    private mutating func requestUpdates(at index: Int, now: Instant, ledger: VersionLedger, into outputs: inout [Output]) -> Bool {
-        guard !own[index].updates.isEmpty, own[index].updateRounds < Self.updateRounds, !catchUp.isEmpty else { return false }
-        var state = PeerState()
-        for (_, actor) in own[index].updates { state.actors.append(actor) }
-        own[index].updates = SortedDictionary()
-        own[index].updateRounds += 1
-        var needs = SyncNeeds(ledger.needs(comparedTo: state), blockVersions: configuration.rangeVersions)
-        let reserved = reserved(avoided(by: own[index], now: now) + [incomplete.resting(at: now)])
-        let wants = needs.take(limit: limits.syncRequestRanges, ledger: ledger, reserved: reserved)
-        guard !wants.isEmpty else { return false }
-        needs.putBack(wants)
-        // Broadcast is probably about to deliver most of them.
-        own[index].notBefore = now + configuration.graceTime
-        outputs.append(.schedule(.request(own[index].id), at: own[index].notBefore))
-        own[index].state = .holding(needs)
-        return true
-    }
-
-    private static let updateRounds = 8
-
-    /// Releases the held chunks once no more are expected.
-    private mutating func releaseIfWhole(now: Instant, context: NodeContext, into outputs: inout [Output]) {
-        if !own.contains(where: \.isFetching) { catchUp.reset() }
-        guard !catchUp.isEmpty else { return }
-        let held = now - catchUp.since
-        let isExpected = own.contains(where: \.isFetching) || !landing.isEmpty
-        // A new node also waits for its first session.
-        if isExpected ? held < configuration.sessionLimit : isNewcomer && held < configuration.retryAfter { return }
-        release(now: now, context: context, into: &outputs)
-    }
-
-    private mutating func release(now: Instant, context: NodeContext, into outputs: inout [Output]) {
-        for (actor, versions) in catchUp.versions { released[actor, default: IntervalSet()].insert(versions) }
-        guard refusals.isEmpty else {
-            let offers = catchUp.offers + own.filter { catchUp.holdsAnything(from: $0.id) }.map(\.offer)
-            return releaseAroundRefusals(catchUp.take(), offers: offers, now: now, context: context, into: &outputs)
-        }
-        let whole = catchUp.take()
-        outputs.append(.arrivedTogether(whole.chunks, whole.empties))
-    }
-
-    /// Holds back a chunk from broadcast while this node is far behind, because it would expose rows whose other cells are still missing.
-    /// Returns false if the chunk is not held.
-    mutating func keep(_ chunk: Chunk, ledger: VersionLedger, now: Instant) -> Bool {
-        guard !catchUp.isOverflown else { return false }
-        let isBehind = own.contains { $0.isFarBehind && $0.isFetching } || (isNewcomer && lacksHistory(of: chunk.id, ledger))
-        guard isBehind || !catchUp.isEmpty else { return false }
-        let thrown = PauseSwitches.thrown(by: chunk.body)
-        if thrown == .pause { snapshotReceiver.tableWasPaused() }
-        // A pause must apply to the versions being caught up on, so it is never held. A resume stays with the held chunks, because they may
-        // include the fix that preceded it.
-        guard thrown == .resumption || isBehind && thrown == nil, !catchUp.isFull else { return false }
-        catchUp.hold(chunk, from: nil, now: now)
-        return true
-    }
-
-    /// True if many earlier versions of the chunk's actor are missing.
-    private func lacksHistory(of id: ChunkID, _ ledger: VersionLedger) -> Bool {
-        id.version > configuration.rangeVersions + (ledger[id.actor]?.contiguous ?? 0)
-    }
-
-    /// Resets the client sessions after a store failure, because the chunks in flight would fail too.
-    mutating func storeFailed(now: Instant, into outputs: inout [Output]) {
-        for session in own where session.isActive { reset(session.id, now: now, into: &outputs) }
-        // The failed batch may have held versions that were counted as received.
-        caughtUp.forget()
-    }
-
     mutating func finish(at index: Int, restFor rest: Duration, now: Instant, into outputs: inout [Output]) {
         let session = own[index]
         own[index].state = .finishing
         outputs.append(.finish(session.id))
-        end(session, restFor: rest, now: now, into: &outputs)
+        end(session, restFor: rest, isComplete: rest == .zero, now: now, into: &outputs)
     }
 }

@@ -9,6 +9,9 @@ extension Sync {
     /// A server asks for another sketch rather than send more unnecessary actor states than this.
     private static let suspectsLimit = 256
 
+    /// State frames are buffered up to this size before they are written to the session.
+    private static let stateWriteBytes = 32 * 1_024
+
     /// The byte budget for finding this many differing actors, not counting the greeting and an envelope.
     private static func allowance(actors: Int) -> Int { 160 * max(actors, 1) + 448 }
 
@@ -71,8 +74,6 @@ extension Sync {
         var writer = ByteWriter()
         SyncFrame.sketch(sketcher.sketch(of: ledger, width: width), canWiden: Self.canWiden(width)).write(to: &writer)
         own[index].state = .comparing(width: width, isLast: true)
-        // Extend the idle timeout, because nothing arrives while the large sketch is in transit.
-        own[index].heardAt = own[index].heardAt + configuration.sessionTimeout * (failed / Sketch.widthLimit)
         write(writer, to: own[index].id, into: &outputs)
     }
 
@@ -170,7 +171,7 @@ extension Sync {
         let frameBytes = chaos.point(.stateSplit) ? 64 : configuration.stateFrameBytes
         for frame in SyncFrame.StateFrame.frames(of: state, fingerprint: ledger.fingerprint, bytes: frameBytes) {
             frame.write(to: &writer)
-            if writer.count >= Self.writeBytes {
+            if writer.count >= Self.stateWriteBytes {
                 write(writer, to: served[index].id, into: &outputs)
                 writer = ByteWriter()
             }

@@ -9,7 +9,11 @@ extension Sync {
             perform(actions, now: now, into: &outputs)
         } else if let index = own.firstIndex(where: { $0.id == id }) {
             let session = own.remove(at: index)
-            guard session.isActive else { return }
+            guard session.isActive else {
+                // Only now can the next session with this server be opened.
+                if round.hasAdvanced { plan(at: max(now, earliestRound), into: &outputs) }
+                return
+            }
             // The server closed the session early.
             outputs.append(.finish(id))
             broke(session, now: now, into: &outputs)
@@ -31,23 +35,31 @@ extension Sync {
             session.hasAsked = false
             incomplete.gotNothing(from: session.server.actor)
         }
-        end(session, restFor: configuration.retryAfter, now: now, into: &outputs)
+        if !session.asked.isEmpty { rates.record(session.response.meter, from: session.server.actor, now: now) }
+        // A link that resets regularly would lose much of its time to pauses.
+        end(session, restFor: session.wasProductive ? .zero : configuration.retryAfter, isComplete: false, now: now, into: &outputs)
     }
 
     /// Aborts a session in both directions.
     mutating func reset(_ id: SessionID, now: Instant, into outputs: inout [Output]) {
         outputs.append(.reset(id))
+        if let index = own.firstIndex(where: { $0.id == id }) { own[index].isAborted = true }
         lost(id, now: now, into: &outputs)
     }
 
     /// Cleans up after a client session, and plans another round soon if some peer still differs.
-    mutating func end(_ session: ClientSession, restFor rest: Duration, now: Instant, into outputs: inout [Output]) {
+    mutating func end(_ session: ClientSession, restFor rest: Duration, isComplete: Bool, now: Instant, into outputs: inout [Output]) {
         outputs.append(.measure(.synced(with: session.server.actor, chunks: session.chunks, bytes: session.bytes)))
-        catchUp.abandon(session.id)
+        if catchUp.suspend(session.id, progressAt: session.progressAt), session.wasProductive {
+            // What the session delivered may be held back, so the ledger does not show that it was fruitful.
+            (round.hasAdvanced, round.pause) = (true, configuration.minimumInterval)
+            plan(at: max(now, earliestRound), into: &outputs)
+        }
+        wakeWaitingSessions()
         audit.end(session.id)
         if usesSnapshots {
             var actions: [SnapshotAction] = []
-            snapshotReceiver.sessionEnded(session.id, with: session.server.actor, isComplete: rest == .zero, now: now, into: &actions)
+            snapshotReceiver.sessionEnded(session.id, with: session.server.actor, isComplete: isComplete, now: now, into: &actions)
             perform(actions, now: now, into: &outputs)
         }
         if session.hasAsked { round.hasAsked = true }
@@ -58,13 +70,14 @@ extension Sync {
 
     mutating func checkProgress(of id: SessionID, now: Instant, into outputs: inout [Output]) {
         guard
-            let heardAt = own.first(where: { $0.id == id })?.heardAt ?? served.first(where: { $0.id == id })?.heardAt
+            let liveness = own.first(where: { $0.id == id })?.liveness ?? served.first(where: { $0.id == id })?.liveness
         else { return }
-        let deadline = heardAt + timeout(with: id)
+        let deadline = liveness.deadline(after: timeout(with: id))
         if deadline <= now {
             reset(id, now: now, into: &outputs)
         } else {
-            outputs.append(.schedule(.session(id), at: deadline))
+            // The deadline moves closer when the peer responds to a large write.
+            outputs.append(.schedule(.session(id), at: min(deadline, now + configuration.sessionTimeout)))
         }
     }
 
@@ -72,7 +85,9 @@ extension Sync {
         outputs.append(.measure(.received(.sync, bytes: bytes.count)))
         if let index = own.firstIndex(where: { $0.id == id }) {
             if own[index].isActive, chaos.point(.sessionAbandoned) { return reset(id, now: now, into: &outputs) }
-            own[index].heardAt = now
+            if own[index].liveness.unansweredBytes > 0 { own[index].wroteAt = own[index].liveness.heardAt }
+            own[index].liveness = SessionLiveness(heardAt: now)
+            own[index].response.meter.add(bytes.count, now: now)
             own[index].decoder.append(bytes)
             read(own[index].server.address, id, now: now, into: &outputs) { sync, outputs throws(MalformedInput) in
                 // An earlier frame may have ended the session.
@@ -81,8 +96,9 @@ extension Sync {
                 try sync.clientReceived(frame, at: index, now: now, context: context, into: &outputs)
                 return true
             }
+            keepAlive(id, now: now, into: &outputs)
         } else if let index = served.firstIndex(where: { $0.id == id }) {
-            served[index].heardAt = now
+            served[index].liveness.heardAt = now
             served[index].decoder.append(bytes)
             read(served[index].client, id, now: now, into: &outputs) { sync, outputs throws(MalformedInput) in
                 guard let index = sync.served.firstIndex(where: { $0.id == id }) else { return false }
@@ -91,6 +107,16 @@ extension Sync {
                 return true
             }
         }
+    }
+
+    /// Tells a server that its response is still arriving, because it hears nothing else until the next request.
+    private mutating func keepAlive(_ id: SessionID, now: Instant, into outputs: inout [Output]) {
+        guard let index = own.firstIndex(where: { $0.id == id }), own[index].isActive, own[index].liveness.unansweredBytes == 0,
+            now - own[index].wroteAt >= configuration.sessionTimeout / 4
+        else { return }
+        var writer = ByteWriter()
+        SyncFrame.keepAlive.write(to: &writer)
+        write(writer, to: id, into: &outputs)
     }
 
     /// Processes frames until `next` returns false. Resets the session if a frame is malformed.

@@ -16,7 +16,8 @@ extension Sync {
         }
         guard snapshotReceiver.isIdle, !needs.isEmpty else { return false }
         var actions: [SnapshotAction] = []
-        let (id, server, bytes) = (own[index].id, own[index].server, own[index].bytes)
+        let (id, server) = (own[index].id, own[index].server)
+        let bytes = prefersVersions(own[index], needs: needs) ? 0 : own[index].bytes
         let isPreferred = snapshotReceiver.prefersSnapshot(
             from: server.actor, fetchedBytes: bytes, now: now, context: context, random: &random, into: &actions)
         if isPreferred {
@@ -25,6 +26,14 @@ extension Sync {
         }
         perform(actions, now: now, into: &outputs)
         return isPreferred
+    }
+
+    /// On a thin link, bytes cost more than merging them. A snapshot would repeat what the session has fetched, so it pays off only if
+    /// many times as much is left.
+    private func prefersVersions(_ session: ClientSession, needs: SyncNeeds) -> Bool {
+        let rate = ResponseMeter.rate(of: session.bytes, in: session.transferTime)
+        return rate < configuration.copyBytes / SnapshotLimits.thinLinkSeconds
+            && needs.versions <= UInt64(SnapshotLimits.thinLinkFactor * session.chunks)
     }
 
     mutating func clientReceived(snapshot frame: SnapshotFrame, on id: SessionID, now: Instant, into outputs: inout [Output])
@@ -50,7 +59,7 @@ extension Sync {
             } else {
                 actions.append(.send(.decline(.unable), to: id))
             }
-        case (.sendingSnapshot, .more): try snapshotSender.acknowledged(on: id, into: &actions)
+        case (.sendingSnapshot, .more): try snapshotSender.acknowledged(on: id, now: now, into: &actions)
         default: throw MalformedInput("unexpected frame")
         }
         perform(actions, now: now, into: &outputs)
@@ -89,8 +98,7 @@ extension Sync {
                     preconditionFailure("a snapshot's session must be in that state")
                 }
                 own[index].state = .holding(needs)
-                own[index].heardAt = now
-            case .abandonVersions(let id): catchUp.abandon(id)
+                own[index].liveness.heardAt = now
             case .visit(let peer): visit(peer, now: now, into: &outputs)
             }
         }
@@ -104,7 +112,7 @@ extension Sync {
 
     private mutating func send(_ frame: SnapshotFrame, to id: SessionID, now: Instant, into outputs: inout [Output]) {
         if let index = served.firstIndex(where: { $0.id == id }) {
-            served[index].heardAt = now
+            served[index].liveness.heardAt = now
             switch frame {
             case .decline: served[index].state = .idle
             case .offer: served[index].state = .sendingSnapshot
@@ -112,7 +120,7 @@ extension Sync {
             }
         } else {
             let index = snapshotSession(id)
-            own[index].heardAt = now
+            own[index].liveness.heardAt = now
         }
         var writer = ByteWriter()
         SyncFrame.snapshot(frame).write(to: &writer)

@@ -4,7 +4,7 @@
 /// The digests piggybacked on probes show which peers may have something new (`DigestTracker`). The node opens a session with one such peer
 /// at a time. The two find the actors in which they differ, with a `Sketch` or with bucket digests, and the server sends its state for
 /// those actors. The client requests the missing versions in bounded requests, newest first (`SyncNeeds`), and puts the chunks into the
-/// apply queue. A broken session loses nothing: applied versions are in the ledger, and the rest is requested again.
+/// apply queue. A broken session loses nothing: what it delivered is in the ledger, in `CatchUp` or in `PartialValues`.
 ///
 /// Source: anti-entropy as in Demers et al., 1987, with heads and gaps as in Corrosion. Sketches and buckets replace a full version vector,
 /// so that the cost depends on the size of the difference.
@@ -67,9 +67,7 @@ public struct Sync {
 
     /// Received versions that are in the apply queue until the store has processed `taken` chunks in total.
     struct Landing: Sendable {
-        var wants: [ReadRequest.Want]
-        /// The versions that `CatchUp` had held back.
-        var released: [ActorID: IntervalSet] = [:]
+        var versions: ReceivedVersions
         var taken: UInt64
     }
 
@@ -95,8 +93,14 @@ public struct Sync {
     var backlog = Backlog()
     var incomplete = IncompleteVersions()
     var audit: Audit
-    /// The versions that `CatchUp` has released since the apply queue's position was last read.
-    var released: [ActorID: IntervalSet] = [:]
+    var partialValues: PartialValues
+    var rates: DeliveryRates
+    /// What has been passed to the apply queue since its position was last read.
+    var arrived = ReceivedVersions()
+    /// The versions that broadcast is pulling. Sessions wait for them instead of requesting them.
+    var pulled: [ActorID: IntervalSet] = [:]
+    /// The node has reported that it has caught up.
+    var hasCaughtUp = false
     /// The node started with an empty ledger and has not caught up with any peer yet.
     var isNewcomer: Bool
     var caughtUp: CaughtUpTracker
@@ -114,6 +118,10 @@ public struct Sync {
         var lastFingerprint: Fingerprint?
         /// True if a session has found something to request since then.
         var hasAsked = false
+        /// True if a session has made progress since then, and has ended with work left.
+        var hasAdvanced = false
+        /// The peer for which a slow session has made room.
+        var preferred: ActorID?
         var pause: Duration
         /// A member that came up and whose digest is not known yet.
         var newcomer: ActorID?
@@ -132,7 +140,9 @@ public struct Sync {
         chaos = Chaos(configuration.chaos, random: random)
         peerDigests = DigestTracker(own: fingerprint)
         absent = AbsentVersions(own: configuration.actor)
-        catchUp = CatchUp(limits: configuration.limits)
+        catchUp = CatchUp(limits: configuration.limits, stallTimeout: configuration.sync.validated.sessionTimeout / 2)
+        partialValues = PartialValues(limits: configuration.limits)
+        rates = DeliveryRates(limits: configuration.limits)
         audit = Audit(interval: configuration.sync.auditInterval)
         isNewcomer = fingerprint == .zero
         caughtUp = CaughtUpTracker(isNew: isNewcomer)
@@ -187,7 +197,7 @@ public struct Sync {
         precondition(own.count <= limits.ownSessions, "the number of client sessions exceeds its limit")
         precondition(served.count <= limits.servedSessions, "the number of served sessions exceeds its limit")
         precondition(peerDigests.differences.count <= DigestTracker.differencesLimit, "the number of differing peers exceeds its limit")
-        catchUp.checkInvariants()
+        catchUp.checkInvariants(sessions: own)
         audit.checkInvariants()
         if let id = snapshotReceiver.session {
             precondition(own.contains { $0.id == id && $0.isFetching }, "a snapshot transfer must have an open session")
@@ -251,6 +261,7 @@ public struct Sync {
     /// New versions were stored, which ends the backoff after fruitless sessions.
     mutating func ledgerChanged(to digest: Fingerprint, now: Instant, into outputs: inout [Output]) {
         peerDigests.cover(digest)
+        catchUp.ledgerChanged()
         guard round.pause > configuration.minimumInterval else { return }
         round.pause = configuration.minimumInterval
         if !peerDigests.differences.isEmpty { plan(at: max(now + jittered(configuration.settleTime), earliestRound), into: &outputs) }
@@ -262,6 +273,10 @@ public struct Sync {
         restUntil.removeAll { $0.until <= now }
         caughtUp.age(to: now, sessions: own)
         backlog.prune(context.ledger, now: now)
+        if !catchUp.isIdle { catchUp.tick(now: now, few: configuration.rangeVersions, members: context.members, context.ledger) }
+        partialValues.prune(context.ledger, now: now)
+        rates.prune(now: now)
+        if own.count >= limits.ownSessions { relieveSlowestSession(now: now) }
         if !refusals.isEmpty { expireRefusals(now: now, context: context) }
         if usesSnapshots { tickSnapshots(now: now, ledger: context.ledger, into: &outputs) }
         if own.count < limits.ownSessions, now >= earliestRound, !snapshotReceiver.excludesVersions, !chaos.point(.roundSkipped),
@@ -269,27 +284,39 @@ public struct Sync {
         {
             // Back off after a session that requested versions and changed nothing. Otherwise a peer with a version that the store refuses
             // would be asked for it every second.
+            let isAdvancing = round.hasAdvanced || own.contains { $0.isFetching && $0.wasProductive }
             let isFruitless =
-                round.hasAsked && round.lastFingerprint == context.ledger.fingerprint && !incomplete.isSearching(at: now)
-            round.hasAsked = false
+                round.hasAsked && round.lastFingerprint == context.ledger.fingerprint && !isAdvancing && !incomplete.isSearching(at: now)
+            (round.hasAsked, round.hasAdvanced) = (false, false)
             round.pause = isFruitless ? min(round.pause * 2, configuration.maximumInterval) : configuration.minimumInterval
             round.lastFingerprint = context.ledger.fingerprint
             round.lastOpened = now
             open(server, now: now, context: context, into: &outputs)
         }
         let isDifferent = !peerDigests.differences.isEmpty || round.newcomer != nil || audit.isHurried || !audit.suspects.isEmpty
-        let pause = isDifferent || snapshotReceiver.sought != nil ? round.pause : configuration.maximumInterval
+        let pause = isDifferent || snapshotReceiver.sought != nil || catchUp.isUnderway ? round.pause : configuration.maximumInterval
         plan(at: max(now + jittered(pause), earliestRound), into: &outputs)
     }
 
-    /// Prefers a peer whose digest has differed for a while, then a member that has just come up. If no session has been opened for long,
-    /// it picks any member, because digests arrive by chance and a small cluster should not depend on that.
+    private func isAvailable(_ peer: ActorID) -> Bool {
+        peer != actor && !restUntil.contains { $0.peer == peer } && !own.contains { $0.server.actor == peer }
+    }
+
+    /// The available peers whose digests have differed for a while.
+    func ripeDifferences(now: Instant) -> [DigestTracker.Difference] {
+        peerDigests.differences.filter { $0.since + settleTime <= now && isAvailable($0.actor) }
+    }
+
+    /// Prefers a peer with which a transfer was interrupted, then one whose digest has differed for a while, then a member that has just
+    /// come up. If no session has been opened for long, it picks any member, because digests arrive by chance and a small cluster should not
+    /// depend on that.
     private mutating func chooseServer(now: Instant, members: MemberTable) -> MemberRecord? {
-        func isAvailable(_ peer: ActorID) -> Bool {
-            peer != actor && !restUntil.contains { $0.peer == peer } && !own.contains { $0.server.actor == peer }
-        }
+        let preferred = round.preferred
+        round.preferred = nil
         if let sender = snapshotReceiver.sought, isAvailable(sender), let member = members.member(sender) { return member }
-        let ripe = peerDigests.differences.filter { $0.since + settleTime <= now && isAvailable($0.actor) }
+        if let preferred, isAvailable(preferred), let member = members.member(preferred) { return member }
+        for server in catchUp.interruptedServers where isAvailable(server) { if let member = members.member(server) { return member } }
+        let ripe = ripeDifferences(now: now)
         // A peer that was heard from recently is alive. After a large outage most of the others may not be.
         let fresh = ripe.filter { now - $0.heardAt <= Self.freshness }
         if incomplete.isSearching(at: now), let next = incomplete.next(among: [fresh, ripe].map { $0.map(\.actor) }, now: now) {
@@ -311,7 +338,7 @@ public struct Sync {
         nextNumber += 1
         let decoder = FrameDecoder(cluster: envelope.cluster, limit: limits.messageBytes)
         let isAskedAgain = incomplete.wasAsked(server.actor, now: now)
-        own.append(ClientSession(id: id, server: server, openedAt: now, heardAt: now, isAskedAgain: isAskedAgain, decoder: decoder))
+        own.append(ClientSession(id: id, server: server, openedAt: now, liveness: SessionLiveness(heardAt: now), isAskedAgain: isAskedAgain, decoder: decoder))
         outputs.append(.openSession(id, to: server.address))
         let greeting = greeting(for: server.actor, context: context)
         var writer = envelope.writer(capacity: 48 + 8 * greeting.buckets.count)
@@ -337,7 +364,9 @@ public struct Sync {
         restUntil.append((peer, instant))
     }
 
-    func write(_ writer: ByteWriter, to id: SessionID, into outputs: inout [Output]) {
+    mutating func write(_ writer: ByteWriter, to id: SessionID, into outputs: inout [Output]) {
+        if let index = own.firstIndex(where: { $0.id == id }) { own[index].liveness.unansweredBytes += writer.count }
+        if let index = served.firstIndex(where: { $0.id == id }) { served[index].liveness.unansweredBytes += writer.count }
         outputs.append(.write(id, bytes: writer.bytes))
         outputs.append(.measure(.sent(.sync, bytes: writer.count)))
     }

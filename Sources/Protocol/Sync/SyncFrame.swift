@@ -14,6 +14,8 @@ enum SyncFrame {
         case sketch = 11
         case snapshot = 12
         case wider = 13
+        case keepAlive = 14
+        case part = 15
     }
 
     /// Client: its actor ID and the digest of its ledger.
@@ -46,6 +48,12 @@ enum SyncFrame {
     case wider
     /// Either side: part of a snapshot transfer.
     case snapshot(SnapshotFrame)
+    /// Client: a request whose response may have a chunk in parts, with the chunks that the client has begun.
+    case resumingRequest(ReadRequest, [ResumePoint])
+    /// Client: a response is still arriving. An older server skips this frame, and so restarts its idle timeout too.
+    case keepAlive
+    /// Server: a part of a chunk that is larger than the response.
+    case part(ChunkPart)
 
     struct Greeting: Hashable, Sendable {
         var actor: ActorID
@@ -76,6 +84,8 @@ enum SyncFrame {
 
     /// Precedes an audit question, which follows the empty list of wants in a request.
     private static let auditMark: UInt8 = 0xA7
+    /// Precedes the resume points, which follow the wants in a request.
+    private static let resumeMark: UInt8 = 0x52
     /// Precedes the sample in a greeting.
     fileprivate static let sampleMark: UInt8 = 0x5C
     /// Follows a sketch whose sender can provide a wider one.
@@ -97,8 +107,24 @@ enum SyncFrame {
         case .request:
             let byteLimit = try reader.readVarint()
             let request = ReadRequest(wants: try reader.readWants(), byteLimit: Int(min(byteLimit, UInt64(Int32.max))))
-            if !reader.isAtEnd, try reader.readByte() == auditMark { return .examine(try reader.readAuditQuestion()) }
-            return .request(request)
+            let mark = try? reader.readByte()
+            if mark == auditMark { return .examine(try reader.readAuditQuestion()) }
+            guard mark == resumeMark else { return .request(request) }
+            var points: [ResumePoint] = []
+            for _ in 0..<(try reader.readListCount(of: "resume points", least: 17)) {
+                let digest = try reader.readFingerprint()
+                points.append(ResumePoint(digest: digest, offset: try reader.readCount(limit: Int(Int32.max), of: "resume offset")))
+            }
+            return .resumingRequest(request, points)
+        case .keepAlive: return .keepAlive
+        case .part:
+            let (chunk, digest) = (try reader.readChunk(), try reader.readFingerprint())
+            let size = try reader.readCount(limit: Int(Int32.max), of: "size of a chunk")
+            let offset = try reader.readCount(limit: size, of: "offset in a chunk")
+            guard !chunk.body.isEmpty, chunk.body.count <= size - offset else {
+                throw MalformedInput("a part that is empty or extends beyond its chunk")
+            }
+            return .part(ChunkPart(chunk: chunk, digest: digest, size: size, offset: offset))
         case .chunk: return .chunk(try reader.readChunk())
         case .empties:
             let count = try reader.readListCount(of: "empty ranges", least: 18)
@@ -146,6 +172,23 @@ enum SyncFrame {
             body.write(Kind.request.rawValue)
             body.writeVarint(UInt64(max(0, request.byteLimit)))
             body.writeWants(request.wants)
+        case .resumingRequest(let request, let points):
+            body.write(Kind.request.rawValue)
+            body.writeVarint(UInt64(max(0, request.byteLimit)))
+            body.writeWants(request.wants)
+            body.write(Self.resumeMark)
+            body.writeList(points) { writer, point in
+                writer.write(point.digest)
+                writer.writeVarint(UInt64(point.offset))
+            }
+        case .keepAlive:
+            body.write(Kind.keepAlive.rawValue)
+        case .part(let part):
+            body.write(Kind.part.rawValue)
+            body.write(part.chunk)
+            body.write(part.digest)
+            body.writeVarint(UInt64(part.size))
+            body.writeVarint(UInt64(part.offset))
         case .examine(let question):
             body.write(Kind.request.rawValue)
             body.writeVarint(UInt64(AuditTask.answerBytes))

@@ -4,11 +4,15 @@
 /// that a long history does not delay the others. Nothing is requested twice in a session: a version that the server turns out not to have,
 /// or that the store refuses, is left to a later session.
 struct SyncNeeds: Sendable {
-    /// Versions that must not be requested: they are in flight from another server, or received and not yet applied.
+    /// Versions that must not be requested now.
     struct Reserved: Sendable {
+        /// Versions that are in flight from another server, or that broadcast is pulling. They stay in the queue until they have arrived.
         var wants: [ReadRequest.Want] = []
-        /// Versions that are held back by `CatchUp`.
-        var held: [ActorID: IntervalSet] = [:]
+        var pulled: [ActorID: IntervalSet] = [:]
+        /// Versions that the store would refuse. They are left to a later session.
+        var avoided: [[ActorID: IntervalSet]] = []
+        /// Versions that are held back or in the apply queue.
+        var received: [ReceivedVersions] = []
     }
 
     private var actors: [ActorNeeds]
@@ -16,6 +20,8 @@ struct SyncNeeds: Sendable {
     private var turn = 0
     /// Wants that did not fit a request or its response. They are requested first.
     private var putBack: [ReadRequest.Want] = []
+    /// The rest of huge values, which comes last so that it does not delay small versions.
+    private var postponed: [ReadRequest.Want] = []
     private let blockVersions: UInt64
 
     init(_ needs: [ActorNeeds], blockVersions: UInt64) {
@@ -23,19 +29,23 @@ struct SyncNeeds: Sendable {
         self.blockVersions = max(1, blockVersions)
     }
 
-    var isEmpty: Bool { actors.isEmpty && putBack.isEmpty }
+    var isEmpty: Bool { actors.isEmpty && putBack.isEmpty && postponed.isEmpty }
 
     /// The number of versions left to request, completely or in part. Saturates.
     var versions: UInt64 {
-        actors.reduce(0) { sum, actor in
-            let (total, overflow) = sum.addingReportingOverflow(actor.versions.count)
-            return overflow ? .max : max(total, total &+ UInt64(actor.pieces.count))
+        var sum: UInt64 = 0
+        func add(_ count: UInt64) { sum += min(count, .max - sum) }
+        for actor in actors {
+            add(actor.versions.count)
+            add(UInt64(actor.pieces.count))
         }
+        for want in putBack + postponed { add(IntervalSet(want.versions).count) }
+        return sum
     }
 
     /// Everything that is left, in at most `limit` wants.
     func all(limit: Int) -> [ReadRequest.Want] {
-        var wants = putBack
+        var wants = putBack + postponed
         for needs in actors where wants.count < limit {
             wants += needs.versions.ranges.map { .versions(needs.actor, $0) }
             wants += needs.pieces.map { .sequences(needs.actor, version: $0.version, $0.sequences) }
@@ -46,8 +56,11 @@ struct SyncNeeds: Sendable {
     /// Puts wants that the server did not finish at the front of the queue.
     mutating func putBack(_ wants: [ReadRequest.Want]) { putBack = wants + putBack }
 
-    /// Removes and returns up to `limit` wants, without versions that are now stored or reserved. The result is empty only if nothing is
-    /// left.
+    /// Puts the rest of a huge value behind everything else.
+    mutating func postpone(_ want: ReadRequest.Want) { postponed.insert(want, at: 0) }
+
+    /// Removes and returns up to `limit` wants, without versions that have arrived or are reserved. If the result is empty, all that is left
+    /// is in flight elsewhere.
     mutating func take(limit: Int, ledger: VersionLedger, reserved: Reserved) -> [ReadRequest.Want] {
         var wants: [ReadRequest.Want] = []
         let waiting = putBack
@@ -55,6 +68,10 @@ struct SyncNeeds: Sendable {
         for want in waiting { append(want, to: &wants, limit: limit, ledger: ledger, reserved: reserved) }
         while wants.count < limit, let want = nextBlock(ledger) {
             append(want, to: &wants, limit: limit, ledger: ledger, reserved: reserved)
+        }
+        // One value at a time, because the server keeps only the one that it is sending.
+        while wants.isEmpty, !postponed.isEmpty {
+            append(postponed.removeFirst(), to: &wants, limit: limit, ledger: ledger, reserved: reserved)
         }
         return wants
     }
@@ -77,8 +94,20 @@ struct SyncNeeds: Sendable {
     private mutating func append(
         _ want: ReadRequest.Want, to wants: inout [ReadRequest.Want], limit: Int, ledger: VersionLedger, reserved: Reserved
     ) {
-        for piece in want.without(ledger).without(reserved) {
-            if wants.count < limit { wants.append(piece) } else { putBack.append(piece) }
+        guard wants.count < limit else { return putBack.append(want) }
+        var missing = [want]
+        // The rest of a partial version is requested by sequence numbers, so only whole versions are avoided.
+        for case let avoided? in reserved.avoided.map({ $0[want.actor] }) where want.isWholeVersions {
+            missing = missing.flatMap { $0.restricted(to: avoided.gaps(in: $0.versions)) }
+        }
+        missing = missing.flatMap { $0.without(ledger) }
+        for received in reserved.received { missing = missing.flatMap { received.lacking($0) } }
+        var busy = reserved.pulled[want.actor] ?? IntervalSet()
+        for other in reserved.wants where other.actor == want.actor { busy.insert(other.versions) }
+        for piece in missing {
+            let free = busy.gaps(in: piece.versions)
+            for part in piece.restricted(to: free) { if wants.count < limit { wants.append(part) } else { putBack.append(part) } }
+            if !busy.isEmpty { putBack += piece.restricted(to: IntervalSet(piece.versions).subtracting(free)) }
         }
     }
 }
@@ -110,18 +139,31 @@ extension ActorNeeds {
 }
 
 extension ReadRequest.Want {
+    fileprivate var isWholeVersions: Bool { if case .versions = self { true } else { false } }
+
     /// The parts of the want that are not on disk.
     fileprivate func without(_ ledger: VersionLedger) -> [Self] {
         guard let entry = ledger[actor] else { return [self] }
+        let (range, numbers) = (versions, entry.partials.keys)
+        let begun = numbers.partitioningIndex { $0 >= range.lowerBound }..<numbers.partitioningIndex { $0 > range.upperBound }
+        let pieces = begun.map { VersionPiece(version: numbers[$0], sequences: entry.partials.values[$0].missing) }
+        return restricted(to: entry.incomplete(in: range), missing: pieces)
+    }
+
+    /// The parts of the want that lie in `kept`, a subset of its versions, newest first.
+    ///
+    /// - Parameter missing: the versions in `kept` of which only these sequence numbers are wanted.
+    func restricted(to kept: IntervalSet, missing: [VersionPiece] = []) -> [Self] {
         switch self {
-        case .versions(let actor, let versions):
-            // Newest first here too.
-            return entry.incomplete(in: versions).ranges.reversed().map { .versions(actor, $0) }
+        case .versions(let actor, _):
+            guard !missing.isEmpty else { return kept.ranges.reversed().map { .versions(actor, $0) } }
+            var whole = kept
+            for piece in missing { whole.remove(piece.version...piece.version) }
+            let pieces = missing.filter { !$0.sequences.isEmpty }.map { Self.sequences(actor, version: $0.version, $0.sequences) }
+            return (pieces + whole.ranges.map { Self.versions(actor, $0) }).sorted { $0.versions.upperBound > $1.versions.upperBound }
         case .sequences(let actor, let version, let sequences):
-            guard !entry.isComplete(version) else { return [] }
-            guard let partial = entry.partials[version] else { return [self] }
-            let missing = sequences.subtracting(partial.received)
-            return missing.isEmpty ? [] : [.sequences(actor, version: version, missing)]
+            let rest = missing.first.map { sequences.intersection($0.sequences) } ?? sequences
+            return kept.isEmpty || rest.isEmpty ? [] : [.sequences(actor, version: version, rest)]
         }
     }
 
@@ -141,31 +183,6 @@ extension ReadRequest.Want {
 }
 
 extension [ReadRequest.Want] {
-    /// The wants without every version that is reserved, even in part.
-    fileprivate func without(_ reserved: SyncNeeds.Reserved) -> [ReadRequest.Want] {
-        guard !reserved.wants.isEmpty || !reserved.held.isEmpty else { return self }
-        return flatMap { want -> [ReadRequest.Want] in
-            // The rest of a partial version is requested by sequence numbers, so only whole versions are filtered here.
-            guard case .versions(let actor, let versions) = want, let held = reserved.held[actor] else { return [want] }
-            return held.gaps(in: versions).ranges.reversed().map { .versions(actor, $0) }
-        }.flatMap { want -> [ReadRequest.Want] in
-            let taken = reserved.wants.filter { $0.actor == want.actor && $0.versions.overlaps(want.versions) }
-            guard !taken.isEmpty else { return [want] }
-            switch want {
-            case .sequences: return []
-            case .versions(let actor, let versions):
-                var rest = IntervalSet(versions)
-                for other in taken { rest.remove(other.versions) }
-                return rest.ranges.reversed().map { .versions(actor, $0) }
-            }
-        }
-    }
-
-    /// The wants without every version that `others` mention, even in part.
-    func leavingOut(_ others: [ReadRequest.Want]) -> [ReadRequest.Want] {
-        others.isEmpty ? self : without(SyncNeeds.Reserved(wants: others))
-    }
-
     /// The parts of `others` that lie within these wants. A response may cover only what was requested.
     func restricting(_ others: [ReadRequest.Want]) -> [ReadRequest.Want] {
         others.flatMap { other in flatMap { $0.intersection(other) } }

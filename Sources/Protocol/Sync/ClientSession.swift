@@ -48,6 +48,8 @@ struct ClientSession: Sendable {
     var isFarBehind = false
     /// The server sent a large state that contained nothing new.
     var isCostly = false
+    /// The size of the server's state, which is what another session would cost.
+    var stateBytes = 0
     /// The number and size of the chunks fetched.
     var chunks = 0
     var bytes = 0

@@ -39,7 +39,7 @@ struct DeliveryRates: Sendable {
     }
 
     /// The size of the first request to a peer, and the smallest size.
-    static let firstRequestBytes = 128 * 1_024
+    static let firstRequestBytes = 64 * 1_024
     static let leastRequestBytes = 32 * 1_024
     /// A peer is much faster than another if it delivers this many times as fast.
     static let muchFaster = 4

@@ -146,7 +146,7 @@ extension Sync {
         absent.compared(with: state, needs: missing, context.ledger)
         if missing.count > 1, chaos.point(.needsForgotten) { missing.removeSubrange(1...) }
         let needs = SyncNeeds(missing, blockVersions: configuration.rangeVersions)
-        own[index].offer = state
+        (own[index].offer, own[index].stateBytes) = (state, bytes)
         backlog.add(state, of: own[index].server.actor, versions: needs.versions)
         if !refusals.isEmpty { planAroundRefusals(at: index, now: now, context: context) }
         if needs.isEmpty {

@@ -7,8 +7,8 @@ extension Sync {
     private static let waitingInterval = Duration.seconds(1)
     /// A response that has taken this long may be abandoned in favour of a faster server.
     private static let responseTimeout = Duration.seconds(6)
-    /// A slow session that has run for this long may have to make room for another peer.
-    private static let reliefAfter = Duration.seconds(5)
+    /// A slow session may have to make room for another peer once it has delivered this many times the size of its server's state.
+    private static let reliefFactor = 8
     private static let updateRounds = 8
 
     /// True if a session could send its next request, or if held chunks could be released.
@@ -157,10 +157,14 @@ extension Sync {
     /// finishes after its current response, and that peer is next.
     mutating func relieveSlowestSession(now: Instant) {
         guard own.allSatisfy({ !$0.asked.isEmpty && !$0.isRelieved }) else { return }
-        let speeds = own.indices.map { (rate: rates.rate(of: own[$0].server.actor) ?? rates.fullRate, index: $0) }
-        guard let (rate, index) = speeds.min(by: { $0 < $1 }), rate < rates.fullRate, now - own[index].openedAt >= Self.reliefAfter else {
-            return
+        let speeds = own.indices.map { index in
+            let meter = own[index].response.meter
+            let current = meter.transferTime(at: now) >= .seconds(1) ? meter.rate(at: now) : rates.fullRate
+            return (rate: rates.rate(of: own[index].server.actor) ?? current, index: index)
         }
+        guard let (rate, index) = speeds.min(by: { $0 < $1 }), rate < rates.fullRate,
+            own[index].bytes >= Self.reliefFactor * own[index].stateBytes
+        else { return }
         let faster = ripeDifferences(now: now).filter { rates.rate(of: $0.actor) ?? .max > DeliveryRates.muchFaster * rate }
         guard let next = random.element(of: faster) else { return }
         (own[index].isRelieved, round.preferred) = (true, next.actor)

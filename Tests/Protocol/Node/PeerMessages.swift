@@ -227,7 +227,7 @@ struct PeerMessages {
     }
 
     private mutating func frame() -> SyncFrame {
-        switch choices.below(11) {
+        switch choices.below(14) {
         case 0: .equal
         case 1: .refusal(.init(reason: choices.one(in: 2) ? .busy : .storeFailed, retryAfter: .milliseconds(Int64(choices.below(256)))))
         case 2: .state(state())
@@ -237,8 +237,19 @@ struct PeerMessages {
         case 7: .end(remaining: wants(), updates: choices.one(in: 2) ? state() : nil)
         case 8: .sample(.fine(of: ledger()), actors: Int(min(choices.counter(), UInt64(Int32.max))))
         case 9: choices.below(8) == 0 ? .wider : .sketch(Sketch(of: ledger(), width: 1 + choices.below(8)), canWiden: choices.below(2) == 0)
+        case 10: .keepAlive
+        case 11: .resumingRequest(ReadRequest(wants: wants(), byteLimit: choices.below(256)), [ResumePoint(digest: fingerprint(), offset: 1)])
+        case 12: part()
         default: .rows(AuditAnswer())
         }
+    }
+
+    private mutating func part() -> SyncFrame {
+        var chunk = chunk()
+        let (digest, size) = (ChunkPart.digest(of: chunk.body), chunk.body.count)
+        let offset = choices.below(size + 1)
+        chunk.body = Array(chunk.body.dropFirst(offset).prefix(choices.below(size + 1)))
+        return .part(ChunkPart(chunk: chunk, digest: digest, size: size, offset: offset))
     }
 
     private mutating func ledger() -> VersionLedger {

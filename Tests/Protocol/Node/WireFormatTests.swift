@@ -150,6 +150,7 @@ import Testing
             "sync-state": frame(state),
             "sync-request": frame(.request(request)),
             "sync-empties": frame(.empties([EmptyVersions(actor: actor, versions: 5...10)])),
+            "sync-part": frame(.part(ChunkPart(chunk: piece, digest: Fingerprint(high: 1, low: 2), size: 70_000, offset: 300))),
             "sync-end": frame(.end(remaining: [])),
             "sync-refusal": frame(.refusal(.init(reason: .busy, retryAfter: .seconds(2)))),
             "condition-news": conditionNews,

@@ -145,6 +145,9 @@ import Testing
             .snapshot(.decline(.noSpace)), .snapshot(.offer(snapshot: 3, offset: 2_048, databaseBytes: 1 << 30)),
             .snapshot(.piece([1, 2, 3], isLast: true)),
             .snapshot(.more),
+            .resumingRequest(ReadRequest(wants: wants, byteLimit: 70_000), [ResumePoint(digest: fingerprint, offset: 300)]),
+            .keepAlive,
+            .part(ChunkPart(chunk: Sample.chunk(1, 3), digest: fingerprint, size: 1_000, offset: 300)),
         ]
     }()
 
@@ -187,10 +190,11 @@ import Testing
     func cuts() throws {
         for frame in Self.samples {
             let bytes = try Self.body(frame)
-            // Three frames grew: they may end where they did before.
+            // Four frames grew: they may end where they did before.
             var earlier: Int?
             if case .greeting(let greeting) = frame, greeting.sample != nil { earlier = bytes.count - 9 }
             if case .end(let remaining, _) = frame { earlier = try Self.body(.end(remaining: remaining)).count - 1 }
+            if case .resumingRequest(let request, _) = frame { earlier = try Self.body(.request(request)).count }
             if case .examine = frame {
                 earlier = try Self.body(.request(ReadRequest(wants: [], byteLimit: AuditTask.answerBytes))).count
             }

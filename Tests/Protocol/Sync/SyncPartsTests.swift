@@ -67,7 +67,7 @@ import Testing
         #expect(take(&other, limit: 1) == [.versions(Sample.actor(2), (.max - 63)...(.max))])
     }
 
-    @Test("needs: what is reserved is left to the session that reserved it")
+    @Test("needs: what another session has reserved waits until that reservation ends")
     func reserved() {
         let reserved: [ReadRequest.Want] = [
             .versions(Sample.actor(1), 12...14), .sequences(Sample.actor(1), version: 18, IntervalSet(0...1)),
@@ -79,6 +79,12 @@ import Testing
             take(&line, reserved: more) == [
                 .sequences(Sample.actor(1), version: 30, IntervalSet(0...9)), .versions(Sample.actor(1), 19...20),
                 .versions(Sample.actor(1), 15...17), .versions(Sample.actor(1), 10...11),
+            ])
+        #expect(take(&line, reserved: more).isEmpty && !line.isEmpty)
+        #expect(
+            take(&line) == [
+                .sequences(Sample.actor(1), version: 25, IntervalSet(0...9)), .versions(Sample.actor(1), 18...18),
+                .versions(Sample.actor(1), 12...14),
             ])
         #expect(line.isEmpty)
     }
@@ -107,10 +113,6 @@ import Testing
         #expect(asked.restricting(EmptyVersions(actor: Sample.actor(1), versions: 1...(.max))).map(\.versions) == [5...9])
         #expect(asked.restricting(EmptyVersions(actor: Sample.actor(2), versions: 1...9)).map(\.versions) == [3...3])
         #expect(asked.restricting(EmptyVersions(actor: Sample.actor(3), versions: 1...9)).isEmpty)
-        #expect(
-            asked.leavingOut([.sequences(Sample.actor(1), version: 7, IntervalSet(0...1))]) == [
-                .versions(Sample.actor(1), 8...9), .versions(Sample.actor(1), 5...6), asked[1],
-            ])
     }
 }
 

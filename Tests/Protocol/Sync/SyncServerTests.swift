@@ -87,7 +87,7 @@ import Testing
         let chunks = (1...5).map { Sample.chunk(0, $0, body: Array(repeating: 1, count: 200_000)) }
         harness.handle(.read(.read(chunks: chunks, empties: [], remaining: []), for: id))
         let writes = harness.outputs.count { if case .write = $0 { true } else { false } }
-        #expect(writes == 3)
+        #expect(writes == 5)
         #expect(try harness.written(isFirst: false).count == 6)
     }
 
@@ -183,7 +183,8 @@ import Testing
             let isInPlace =
                 switch frame {
                 case .greeting: !isGreeted
-                case .request, .examine, .snapshot(.ask): isGreeted
+                case .request, .resumingRequest, .examine, .snapshot(.ask): isGreeted
+                case .keepAlive: true
                 default: false
                 }
             let harness = isGreeted ? greeted() : SyncHarness(ledger: ledger())

@@ -18,11 +18,11 @@ public struct MemberFeatures: OptionSet, Hashable, Sendable {
     @inlinable package static var snapshots: MemberFeatures { MemberFeatures(rawValue: 1 << 5) }
     /// Gossips health reports. An engine that sets this must send `NodeCommand.reportHealth`.
     @inlinable package static var healthReports: MemberFeatures { MemberFeatures(rawValue: 1 << 6) }
-    /// Serves a large chunk in parts, and resumes inside it.
+    /// Serves a large chunk in parts, and resumes inside it. The engine sets this, so that it can also run a node without it.
     @inlinable package static var chunkParts: MemberFeatures { MemberFeatures(rawValue: 1 << 12) }
 
     /// The features that this release's state machines support with any engine.
-    package static let core: MemberFeatures = [.routes, .packedLists, .sketches, .chunkParts]
+    package static let core: MemberFeatures = [.routes, .packedLists, .sketches]
 
     /// Bits beyond the 64th belong to newer releases and are ignored.
     package init(bytes: ArraySlice<UInt8>) {

@@ -94,8 +94,9 @@ struct CatchUp: Sendable {
     // MARK: A session
 
     /// Starts a session's group, and lets it take over suspended groups.
-    mutating func open(_ session: SessionID, with server: ActorID, offer: PeerState, needs: [ActorNeeds], ledger: VersionLedger, now: Instant)
-    {
+    mutating func open(
+        _ session: SessionID, with server: ActorID, offer: PeerState, needs: [ActorNeeds], ledger: VersionLedger, now: Instant
+    ) {
         guard !needs.isEmpty || !isIdle else { return }
         groups.append(HeldGroup(session: session, server: server, offer: offer, required: VersionSets(), progressAt: now))
         require(needs, at: groups.count - 1)
@@ -151,7 +152,8 @@ struct CatchUp: Sendable {
         let group = groups[index]
         let blockers = groups.filter { $0.session != session && $0.isUnfinished && group.depends(on: $0.content) }
         func isSlight(_ other: HeldGroup) -> Bool {
-            other.isLong && other.content.chunks.reduce(0) { $0 + (group.required.contains($1.id) ? $1.body.count : 0) } <= Self.duplicateBytes
+            other.isLong
+                && other.content.chunks.reduce(0) { $0 + (group.required.contains($1.id) ? $1.body.count : 0) } <= Self.duplicateBytes
         }
         let goesAlone = !blockers.isEmpty && (blockers.contains(where: \.isStalled) || blockers.allSatisfy(isSlight))
         if goesAlone { groups[index].isSelfContained = true }
@@ -187,7 +189,8 @@ struct CatchUp: Sendable {
             let isSameServer = old.server == groups[index].server
             let content = isSameServer ? old.content : old.confirmedContent
             let isCovered = old.required.allSatisfy { actor, versions in
-                let missing = broadcast.versions.lacking(content.versions.lacking(ledger.lacking(versions, of: actor), of: actor), of: actor)
+                let missing = broadcast.versions.lacking(
+                    content.versions.lacking(ledger.lacking(versions, of: actor), of: actor), of: actor)
                 return missing.subtracting(groups[index].required[actor] ?? IntervalSet()).isEmpty
             }
             guard isCovered else { continue }

@@ -24,7 +24,10 @@ struct HeldChunks: Sendable {
 
     mutating func append(_ other: HeldChunks) {
         guard let begun = other.since else { return }
-        guard let since else { return self = other }
+        guard let since else {
+            self = other
+            return
+        }
         self.since = min(since, begun)
         chunks += other.chunks
         empties += other.empties

@@ -72,7 +72,9 @@ struct PartialValues: Sendable {
         entry.bytes += part.chunk.body.dropFirst(entry.bytes.count - part.offset)
         (entry.id, entry.extendedAt) = (part.chunk.id, now)
         guard entry.bytes.count < entry.size else {
-            guard ChunkPart.digest(of: entry.bytes) == entry.digest else { throw MalformedInput("chunk \(entry.id) does not match its digest") }
+            guard ChunkPart.digest(of: entry.bytes) == entry.digest else {
+                throw MalformedInput("chunk \(entry.id) does not match its digest")
+            }
             return Chunk(id: entry.id, timestamp: part.chunk.timestamp, body: entry.bytes, ties: part.chunk.ties)
         }
         entries.append(entry)

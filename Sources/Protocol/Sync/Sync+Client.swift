@@ -71,7 +71,8 @@ extension Sync {
             (.learning, .end), (.requesting, .equal), (.requesting, .state), (.holding, .equal), (.holding, .state), (.holding, .chunk),
             (.holding, .empties), (.holding, .end), (.auditing, _), (_, .greeting), (_, .request), (_, .examine), (_, .rows),
             (.comparing, _),
-            (_, .sample), (_, .sketch), (_, .wider), (_, .snapshot), (.receivingSnapshot, _), (_, .resumingRequest), (_, .keepAlive), (_, .part):
+            (_, .sample), (_, .sketch), (_, .wider), (_, .snapshot), (.receivingSnapshot, _), (_, .resumingRequest), (_, .keepAlive),
+            (_, .part):
             throw MalformedInput("unexpected frame")
         }
     }

@@ -38,7 +38,9 @@ extension Sync {
         guard !whole.content.isEmpty else { return }
         arrived.insert(whole.content.versions)
         let group = VersionGroup(chunks: whole.content.chunks, empties: whole.content.empties)
-        guard refusals.isEmpty else { return releaseAroundRefusals(group, offers: whole.offers, now: now, context: context, into: &outputs) }
+        guard refusals.isEmpty else {
+            return releaseAroundRefusals(group, offers: whole.offers, now: now, context: context, into: &outputs)
+        }
         outputs.append(.arrivedTogether(group.chunks, group.empties))
     }
 

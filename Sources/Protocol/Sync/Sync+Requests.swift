@@ -86,7 +86,9 @@ extension Sync {
         own[index].liveness.heardAt = now
         own[index].state = .requesting(wants, needs)
         var writer = ByteWriter()
-        if context.features(of: server).contains(.chunkParts) {
+        // Right after a start the server's features may be unknown. An older server ignores the resume points.
+        let features = context.features(of: server)
+        if usesParts, features.isEmpty || features.contains(.chunkParts) {
             SyncFrame.resumingRequest(request, partialValues.resumePoints).write(to: &writer)
         } else {
             SyncFrame.request(request).write(to: &writer)
@@ -138,7 +140,9 @@ extension Sync {
 
     /// Whether a response is overdue, and an idle session would probably deliver its versions sooner. An older server sends a large value
     /// in one response, and any link may slow down.
-    private func shouldReplace(_ holder: ClientSession, by idle: ClientSession, needing needs: SyncNeeds, now: Instant, _ context: NodeContext)
+    private func shouldReplace(
+        _ holder: ClientSession, by idle: ClientSession, needing needs: SyncNeeds, now: Instant, _ context: NodeContext
+    )
         -> Bool
     {
         let meter = holder.response.meter
@@ -146,7 +150,9 @@ extension Sync {
         guard !holder.asked.isEmpty, now - meter.requestedAt >= Self.responseTimeout, meter.bytes > 0,
             !holder.asked.restricting(needs.all(limit: limits.syncRequestRanges)).isEmpty
         else { return false }
-        guard let rate = rates.rate(of: idle.server.actor) else { return context.features(of: idle.server.actor).contains(.chunkParts) }
+        guard let rate = rates.rate(of: idle.server.actor) else {
+            return usesParts && context.features(of: idle.server.actor).contains(.chunkParts)
+        }
         return rate > DeliveryRates.muchFaster * meter.rate(at: now)
     }
 

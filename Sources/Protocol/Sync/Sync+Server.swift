@@ -59,7 +59,7 @@ extension Sync {
             outputs.append(.examine(question.answerable(with: context.ledger), for: served[index].id))
         case (.idle, .request(let request)): serve(request, resuming: nil, at: index, now: now, ledger: context.ledger, into: &outputs)
         case (.idle, .resumingRequest(let request, let points)):
-            serve(request, resuming: points, at: index, now: now, ledger: context.ledger, into: &outputs)
+            serve(request, resuming: usesParts ? points : nil, at: index, now: now, ledger: context.ledger, into: &outputs)
         case (_, .snapshot(let frame)): try serverReceived(snapshot: frame, at: index, now: now, into: &outputs)
         case (.reading, .request), (.examining, .request), (.estimatingSnapshot, .request), (.sendingSnapshot, .request),
             (.reading, .resumingRequest), (.reading, .examine),
@@ -87,7 +87,8 @@ extension Sync {
         }
         served[index].large = nil
         served[index].state = .reading(overflow: Array(wants.dropFirst(limits.syncRequestRanges)))
-        outputs.append(.read(ReadRequest(wants: Array(wants.prefix(limits.syncRequestRanges)), byteLimit: byteLimit), for: served[index].id))
+        outputs.append(
+            .read(ReadRequest(wants: Array(wants.prefix(limits.syncRequestRanges)), byteLimit: byteLimit), for: served[index].id))
     }
 
     private static func want(for id: ChunkID) -> ReadRequest.Want { .sequences(id.actor, version: id.version, IntervalSet(id.sequences)) }
@@ -134,7 +135,9 @@ extension Sync {
             for chunk in chunks where chunk.body.count > largest { outputs.append(.measure(.dropped(.messageBytes))) }
             if chunks.contains(where: { $0.body.count > largest }) { chunks.removeAll { $0.body.count > largest } }
             // The store exceeds the byte limit only with a single chunk.
-            if served[index].resumePoints != nil, chunks.count == 1, chunks[0].body.count > max(served[index].byteLimit, Self.leastSplitBytes) {
+            if served[index].resumePoints != nil, chunks.count == 1,
+                chunks[0].body.count > max(served[index].byteLimit, Self.leastSplitBytes)
+            {
                 let chunk = chunks.removeLast()
                 served[index].large = (chunk, ChunkPart.digest(of: chunk.body))
             }

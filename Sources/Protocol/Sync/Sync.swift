@@ -77,6 +77,8 @@ public struct Sync {
     let limits: Limits
     /// True if this node sends and receives snapshots.
     let usesSnapshots: Bool
+    /// True if this node sends and receives large chunks in parts.
+    let usesParts: Bool
     var snapshotReceiver: SnapshotReceiver
     var snapshotSender: SnapshotSender
     var random: Random
@@ -133,6 +135,7 @@ public struct Sync {
         self.configuration = configuration.sync.validated
         limits = configuration.limits
         usesSnapshots = configuration.sync.copyBytes > 0 && configuration.attributes.features.contains(.snapshots)
+        usesParts = configuration.attributes.features.contains(.chunkParts)
         snapshotReceiver = SnapshotReceiver(
             configuration: configuration.sync.validated, region: MemberTraits(configuration.attributes).region)
         snapshotSender = SnapshotSender(thresholdBytes: configuration.sync.copyBytes, limits: configuration.limits)
@@ -338,7 +341,10 @@ public struct Sync {
         nextNumber += 1
         let decoder = FrameDecoder(cluster: envelope.cluster, limit: limits.messageBytes)
         let isAskedAgain = incomplete.wasAsked(server.actor, now: now)
-        own.append(ClientSession(id: id, server: server, openedAt: now, liveness: SessionLiveness(heardAt: now), isAskedAgain: isAskedAgain, decoder: decoder))
+        own.append(
+            ClientSession(
+                id: id, server: server, openedAt: now, liveness: SessionLiveness(heardAt: now), isAskedAgain: isAskedAgain, decoder: decoder
+            ))
         outputs.append(.openSession(id, to: server.address))
         let greeting = greeting(for: server.actor, context: context)
         var writer = envelope.writer(capacity: 48 + 8 * greeting.buckets.count)

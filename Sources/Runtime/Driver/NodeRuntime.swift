@@ -395,7 +395,7 @@ extension RuntimeConfiguration {
             actor: opened.actor, address: address, generation: opened.generation, cluster: network(of: cluster), bootstrap: bootstrap,
             membership: membership, broadcast: broadcast, sync: sync, limits: limits, seed: seed ?? system.next())
         let compressed: MemberFeatures = [.compression, .packedDigits, .sessionDictionaries]
-        let features: MemberFeatures = [.pauses, compressed, .healthReports, sync.copyBytes > 0 ? .snapshots : []]
+        let features: MemberFeatures = [.pauses, .chunkParts, compressed, .healthReports, sync.copyBytes > 0 ? .snapshots : []]
         configuration.attributes = attributes.with(opened.life, former: opened.former).with(features: features)
         return configuration
     }

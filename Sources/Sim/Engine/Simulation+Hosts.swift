@@ -81,6 +81,7 @@ extension Simulation {
         if store != nil, host.settings.machine.copies, host.nextWire != .earlier {
             configuration.attributes = configuration.attributes.with(features: .snapshots)
         }
+        if host.nextWire != .earlier { configuration.attributes = configuration.attributes.with(features: .chunkParts) }
         if host.settings.machine.reportsHealth, host.nextWire != .earlier {
             configuration.attributes = configuration.attributes.with(features: .healthReports)
         }

@@ -34,7 +34,7 @@ struct PeerMessages {
     private init(_ choices: Choices) {
         self.choices = choices
         count = 1 + self.choices.below(Self.mostNodes)
-        cluster = TestCluster(count) { $0.attributes = MemberAttributes(features: .healthReports) }
+        cluster = TestCluster(count) { $0.attributes = MemberAttributes(features: [.healthReports, .chunkParts]) }
         cluster.keepsMeasurements = false
         let (opened, count) = (opened, count)
         cluster.filter = { node, effect in
@@ -238,7 +238,8 @@ struct PeerMessages {
         case 8: .sample(.fine(of: ledger()), actors: Int(min(choices.counter(), UInt64(Int32.max))))
         case 9: choices.below(8) == 0 ? .wider : .sketch(Sketch(of: ledger(), width: 1 + choices.below(8)), canWiden: choices.below(2) == 0)
         case 10: .keepAlive
-        case 11: .resumingRequest(ReadRequest(wants: wants(), byteLimit: choices.below(256)), [ResumePoint(digest: fingerprint(), offset: 1)])
+        case 11:
+            .resumingRequest(ReadRequest(wants: wants(), byteLimit: choices.below(256)), [ResumePoint(digest: fingerprint(), offset: 1)])
         case 12: part()
         default: .rows(AuditAnswer())
         }

@@ -160,7 +160,7 @@ private func end(left versions: ClosedRange<UInt64>? = nil) -> SyncFrame { .end(
 
     @Test("sync: an overdue response is abandoned only for a server that can resume", arguments: [true, false])
     func overdueResponse(canResume: Bool) throws {
-        let harness = SyncHarness()
+        let harness = SyncHarness { $0.attributes = MemberAttributes(features: .chunkParts) }
         let slow = try harness.fetch(from: 1, head: 4)
         harness.advance(.seconds(6))
         harness.respond(slow, chunk(4, .shared))
@@ -170,7 +170,9 @@ private func end(left versions: ClosedRange<UInt64>? = nil) -> SyncFrame { .end(
         #expect(harness.asked(idle) == (canResume ? [.versions(writer, 1...3)] : []))
     }
 
-    @Test("sync: the size of a request follows the link, and not the server's delay (bytes per second)", arguments: [10_000, 100_000, 10_000_000])
+    @Test(
+        "sync: the size of a request follows the link, and not the server's delay (bytes per second)",
+        arguments: [10_000, 100_000, 10_000_000])
     func requestSize(rate: Int) {
         var rates = DeliveryRates(limits: Limits())
         var meter = ResponseMeter(requestedAt: .zero, limit: DeliveryRates.firstRequestBytes)
@@ -182,12 +184,16 @@ private func end(left versions: ClosedRange<UInt64>? = nil) -> SyncFrame { .end(
         #expect(rates.requestBytes(for: writer) == min(max(4 * rate, DeliveryRates.leastRequestBytes), 8 * meter.limit))
     }
 
-    @Test("sync: once a node has caught up, it holds back only the broadcasts of writers whose history it is fetching", arguments: [true, false])
+    @Test(
+        "sync: once a node has caught up, it holds back only the broadcasts of writers whose history it is fetching",
+        arguments: [true, false])
     func broadcasts(hasCaughtUp: Bool) throws {
         let harness = SyncHarness()
         (harness.sync.hasCaughtUp, harness.sync.isNewcomer) = (hasCaughtUp, false)
         _ = try harness.fetch(from: 1, head: 100)
-        let kept = [Sample.chunk(9, 101), Sample.chunk(8, 1)].map { harness.sync.keep($0, ledger: harness.context.ledger, now: harness.now) }
+        let kept = [Sample.chunk(9, 101), Sample.chunk(8, 1)].map {
+            harness.sync.keep($0, ledger: harness.context.ledger, now: harness.now)
+        }
         #expect(kept == [true, !hasCaughtUp])
     }
 
@@ -220,7 +226,10 @@ private func end(left versions: ClosedRange<UInt64>? = nil) -> SyncFrame { .end(
     static func server(_ configure: (inout NodeConfiguration) -> Void = { _ in }) -> SyncHarness {
         var ledger = VersionLedger()
         ledger.apply(.completed(writer, versions: 1...2))
-        let server = SyncHarness(ledger: ledger, configure: configure)
+        let server = SyncHarness(ledger: ledger) {
+            $0.attributes = MemberAttributes(features: .chunkParts)
+            configure(&$0)
+        }
         server.handle(.sessionOpened(SessionID(.peer, 0), from: Sample.address(3)))
         server.receive(SessionID(.peer, 0), .greeting(.init(actor: Sample.actor(3), fingerprint: .zero, buckets: [0])), isFirst: true)
         return server
@@ -229,7 +238,9 @@ private func end(left versions: ClosedRange<UInt64>? = nil) -> SyncFrame { .end(
     private func value(_ salt: UInt8) -> Chunk { Sample.chunk(9, 2, body: Array(repeating: salt, count: 250_000) + [1, 2, 3]) }
 
     /// Runs up to `responses` exchanges with a new server whose version 2 is `large`. Returns what arrived, and the store's reads.
-    private func exchange(_ client: SyncHarness, peer: Int, large: Chunk, responses: Int) throws -> (chunks: [Chunk], bytes: Int, reads: Int) {
+    private func exchange(_ client: SyncHarness, peer: Int, large: Chunk, responses: Int) throws -> (
+        chunks: [Chunk], bytes: Int, reads: Int
+    ) {
         let (server, served) = (Self.server(), SessionID(.peer, 0))
         let id = try client.fetch(from: peer, head: 2)
         var result: (chunks: [Chunk], bytes: Int, reads: Int) = ([], 0, 0)
@@ -254,7 +265,10 @@ private func end(left versions: ClosedRange<UInt64>? = nil) -> SyncFrame { .end(
 
     @Test("sync: a small version overtakes a large value, which any server resumes unless its value differs", arguments: [true, false])
     func resumed(isSame: Bool) throws {
-        let client = SyncHarness { $0.limits.syncRequestBytes = 40_000 }
+        let client = SyncHarness {
+            $0.attributes = MemberAttributes(features: .chunkParts)
+            $0.limits.syncRequestBytes = 40_000
+        }
         client.context.traits[0].features = .chunkParts
         let first = try exchange(client, peer: 1, large: value(1), responses: 5)
         #expect(first.chunks == [Sample.chunk(9, 1)])

@@ -20,6 +20,8 @@ public struct MemberFeatures: OptionSet, Hashable, Sendable {
     @inlinable package static var healthReports: MemberFeatures { MemberFeatures(rawValue: 1 << 6) }
     /// Forwards and answers the probes that find a detour around a cut between regions.
     @inlinable package static var detours: MemberFeatures { MemberFeatures(rawValue: 1 << 10) }
+    /// Serves a large chunk in parts, and resumes inside it. The engine sets this, so that it can also run a node without it.
+    @inlinable package static var chunkParts: MemberFeatures { MemberFeatures(rawValue: 1 << 12) }
 
     /// The features that this release's state machines support with any engine.
     package static let core: MemberFeatures = [.routes, .packedLists, .sketches, .detours]

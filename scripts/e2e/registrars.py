@@ -27,15 +27,15 @@ def test_py_consul(workspace: Workspace) -> None:
     agent = Finder(workspace, "hub").start().find()
     print("    " + run([workspace.root / ".venv" / "bin" / "python3", "-P",
                         workspace.root / "scripts" / "e2e" / "py_consul.py", agent.consul_port]).stdout.strip())
-    for method, path in (("PUT", "kv/x"), ("DELETE", "kv/x"), ("GET", "kv/"), ("PUT", "session/create"), ("PUT", "txn")):
+    for method, path in (("PUT", "kv/x?cas=0"), ("PUT", "kv/x?acquire=s"), ("PUT", "session/create"), ("PUT", "txn")):
         status, _, content, _ = recorded.ask(agent.consul_port, {"method": method, "path": f"/v1/{path}"}, {})
         check(status == 501 and "Patina has no" in content, f"{method} {path}: {status} {content}")
     # A key that is not there is waited for, or consul-template would ask again and again.
     # Its `ls` and `tree` ask for all below a name, which may be empty.
-    for query, least in (("a/key", 0), ("a/key?index=1&wait=500ms", 480), ("a/key?recurse=", 0), ("?recurse=", 0),
-                         ("a?keys&separator=/", 0)):
-        status, headers, content, milliseconds = recorded.ask(agent.consul_port, {"path": f"/v1/kv/{query}"}, {})
-        check_equal((status, headers.get("x-consul-index"), "no key-value store" in content), (404, "1", True), f"{query}: {content}")
+    memory: dict[str, str] = {}
+    for query, least in (("a/key", 0), ("a/key?index={index}&wait=500ms", 480), ("a/key?recurse=", 0), ("a?keys&separator=/", 0)):
+        status, headers, content, milliseconds = recorded.ask(agent.consul_port, {"path": f"/v1/kv/{query}"}, memory)
+        check_equal((status, "x-consul-index" in headers, content), (404, True, ""), query)
         check(milliseconds >= least, f"a missing key is waited for: {milliseconds} ms")
 
 
@@ -98,7 +98,7 @@ def test_recorded_registrations(workspace: Workspace) -> None:
             if recording["id"] == "bridge-life":
                 compare(own(agent.ask("agent/checks")[0]), own(state["agent_checks"]), state["about"])
         agent.terminate()
-    check(states > 10 and refused <= {"shadow"}, f"{states} states, refused were {refused}")
+    check(states > 10 and refused == {"db"}, f"{states} states, refused were {refused}")
 
 
 def test_at_once(workspace: Workspace) -> None:
@@ -200,15 +200,17 @@ def test_tables(workspace: Workspace) -> None:
     three = Agent(workspace, "three", [one], lines='host_name = "three"').start()
     four = Agent(workspace, "four", [one]).start()
     workspace.wait_for_members([one, two, three, four])
+    check_equal(four.cli("service", "list").stdout, "", "the list on a host without the tables")
     for agent in (one, two, three):
         # The third has no door for services: its first service makes the tables.
         agent.cli("service", "register", agent.name, "--port", 80)
     # The fourth has nothing to do with services, but for what others write.
-    wait_until(lambda: "created the service tables" in four.log_text(), 15, f"it makes the tables\n{four.log_end()}")
+    wait_until(lambda: four.cli("service", "list").stdout, 15, "it lists the services")
     for agent in (one, two, three, four):
         wait_until(lambda agent=agent: agent.client().query("SELECT node FROM consul_services ORDER BY node")
                    == [["one"], ["three"], ["two"]], 15,
                    f"{agent.name} has the services of all: {agent.client().query('SELECT * FROM consul_services')}\n{agent.log_end()}")
+    check("unknown table" not in four.log_text(), f"no version was deferred\n{four.log_end()}")
     # One that gets such a file later takes it as it is, and what is new in it.
     (three.directory / "schema.sql").write_text(schema.replace("source TEXT,", "source TEXT, mine TEXT NOT NULL DEFAULT 'x',", 1))
     three.cli("reload")

@@ -15,8 +15,17 @@ protocol AgentNode: NodeAccess {
     /// Advertises `external`, or else one of the machine's addresses. Returns the new address, or nil if it has not changed.
     func advertise(_ external: Address?) async -> Address?
 
+    /// Sets the work that must run each time the node catches up, before it counts as synced and ready.
+    func prepare(with work: @escaping @Sendable () async -> Void)
+
     /// Adds a source of health problems to the node's own.
     func addHealthCheck(_ symptoms: @escaping @Sendable () -> [Symptom])
+
+    /// Sets the source of the table `__patina_services`, or releases it.
+    func show(services: (any ServiceInstanceSource)?)
+
+    /// Runs the subscribed queries of `__patina_services` again.
+    func servicesChanged()
 
     /// Waits for a fatal storage error. Returns nil if the node is shut down or the task is cancelled first.
     func untilFatal() async -> StoreError?
@@ -28,7 +37,10 @@ protocol AgentNode: NodeAccess {
 extension AgentNode {
     var quarantine: Quarantine? { nil }
     func ping() async {}
+    func show(services: (any ServiceInstanceSource)?) {}
+    func servicesChanged() {}
     func advertise(_ external: Address?) async -> Address? { nil }
+    func prepare(with work: @escaping @Sendable () async -> Void) {}
     func addHealthCheck(_ symptoms: @escaping @Sendable () -> [Symptom]) {}
 }
 

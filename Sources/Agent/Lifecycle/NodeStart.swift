@@ -25,7 +25,8 @@ let startRuntime: NodeStarter = { configuration, logger in
         location: .file(configuration.database.path),
         quic: QUICConfiguration(bind: configuration.gossip.bind, security: QUICSecurity(configuration.gossip.security)))
     runtime.store = configuration.database.store
-    runtime.store.builtInTables = ServiceTables.files
+    runtime.store.builtIn = ServiceTables.builtIn
+    runtime.store.latestWriteWins += BuiltInTable.all.filter(\.latestWriteWins).map(\.name)
     runtime.writer = configuration.database.writer
     runtime.subscriptionsPath = configuration.database.subscriptionsPath
     runtime.maintenance = configuration.database.maintenance
@@ -39,6 +40,7 @@ let startRuntime: NodeStarter = { configuration, logger in
     runtime.store.takeOver = .logging(to: logger, for: runtime)
     runtime.sync = configuration.gossip.sync
     runtime.healthSettings = configuration.healthSettings
+    (runtime.availability, runtime.awaitsPreparation) = (configuration.availability, true)
     runtime.quarantine = Quarantine(
         database: configuration.database.path, templates: configuration.templates.map { ($0.source, $0.destination) }, logger: logger)
     runtime.quic.source = configuration.gossip.source

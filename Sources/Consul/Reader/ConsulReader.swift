@@ -12,9 +12,11 @@ struct ConsulReader: Sendable {
     let datacenter: String
     /// The local registrations.
     let given: RegisteredDefinitions
+    /// The address of the agent's DNS server, if it has one.
+    var dns: Address?
 
     /// The documents for the `/v1/agent` routes.
-    var ownDocuments: ConsulDocuments { ConsulDocuments(datacenter: datacenter, index: 0, given: given) }
+    var ownDocuments: ConsulDocuments { ConsulDocuments(datacenter: datacenter, given: given) }
 
     /// The topic that a blocking query on this route waits for; nil if the route never blocks.
     func topic(of route: ConsulRoute) -> CatalogueTopic? {
@@ -26,7 +28,7 @@ struct ConsulReader: Sendable {
         case .node(let name), .nodeServices(let name): .node(catalogue.node(name)?.name ?? name)
         case .health(let name): .health(name.lowercased())
         case .checks, .nodeChecks, .state, .tallies: .checks
-        case .events, .others, .key: .nothing
+        case .events, .others: .nothing
         case .datacenters, .leader, .peers, .members, .agent, .agentServices, .agentChecks, .agentService,
             .serviceHealth, .serviceHealthByName:
             nil
@@ -35,15 +37,17 @@ struct ConsulReader: Sendable {
 
     /// Validates a request before it reads or blocks.
     func check(_ route: ConsulRoute, _ request: ConsulRequest) throws(Refusal) {
-        if let wanted = request.query["dc"], !wanted.isEmpty, wanted.lowercased() != datacenter.lowercased() {
-            throw Refusal(500, "No path to datacenter")
-        }
+        try check(datacenter: request.query["dc"])
         switch route {
         case .service(""), .health(""), .checks(""): throw Refusal(400, "Bad request: Missing service name")
         case .node(""), .nodeServices(""), .nodeChecks(""): throw Refusal(400, "Bad request: Missing node name")
         case .state(""): throw Refusal(400, "Bad request: Missing check state")
         default: _ = try filter(route, request)
         }
+    }
+
+    func check(datacenter wanted: String?) throws(Refusal) {
+        if let wanted, !wanted.isEmpty, wanted.lowercased() != datacenter.lowercased() { throw Refusal(500, "No path to datacenter") }
     }
 
     private func filter(_ route: ConsulRoute, _ request: ConsulRequest) throws(Refusal) -> FilterExpression? {
@@ -66,9 +70,8 @@ struct ConsulReader: Sendable {
 
     // MARK: Answers
 
-    /// - Parameter index: the response's index, which its objects report too.
-    func answer(_ route: ConsulRoute, _ request: ConsulRequest, index: UInt64) throws(Refusal) -> JSONValue {
-        let documents = ConsulDocuments(datacenter: datacenter, index: index)
+    func answer(_ route: ConsulRoute, _ request: ConsulRequest) throws(Refusal) -> JSONValue {
+        let documents = ConsulDocuments(datacenter: datacenter)
         let isWanted = Self.nodeFilter(request)
         func passed(_ elements: [JSONValue]) throws(Refusal) -> [JSONValue] {
             guard let filter = try filter(route, request) else { return elements }
@@ -76,7 +79,8 @@ struct ConsulReader: Sendable {
         }
         func checks(_ all: [HealthCheck]) throws(Refusal) -> JSONValue {
             let wanted = isWanted.map { isWanted in all.filter { isWanted(catalogue.node($0.node) ?? ServiceNode(name: $0.node)) } }
-            return .array(try passed((wanted ?? all).map(documents.check)))
+            let ordered = sorted(wanted ?? all, by: request) { catalogue.node($0.node) ?? ServiceNode(name: $0.node) }
+            return .array(try passed(ordered.map(documents.check)))
         }
         switch route {
         case .datacenters: return .array([.string(datacenter)])
@@ -87,18 +91,20 @@ struct ConsulReader: Sendable {
             let nodes = catalogue.nodes().filter { isWanted?($0) ?? true }
             return .array(try passed(sorted(nodes, by: request, { $0 }).map(documents.node)))
         case .service(let name):
-            return .array(try passed(instances(name, request, isWanted).map(documents.catalogueEntry)))
+            let all = (catalogue.service(name)?.registered ?? []).filter(Self.instanceFilter(request))
+            if all.contains(where: \.lacksHost) { throw .noLeader }
+            return .array(try passed(sorted(all, by: request) { $0.node }.map(documents.catalogueEntry)))
         case .node(let name):
             guard let node = catalogue.node(name) else { return .null }
-            let services = try passed(catalogue.instances(on: name).map(documents.service))
+            let services = try passed(catalogue.instances(on: name).map { documents.service($0, on: node) })
             return .members(
                 ("Node", documents.node(node)), ("Services", .object(services.map { .init($0["ID"]?.string ?? "", $0) })))
         case .nodeServices(let name):
             guard let node = catalogue.node(name) else { return .members(("Node", .null), ("Services", .null)) }
-            return .members(
-                ("Node", documents.node(node)), ("Services", .array(try passed(catalogue.instances(on: name).map(documents.service)))))
+            let services = try passed(catalogue.instances(on: name).map { documents.service($0, on: node) })
+            return .members(("Node", documents.node(node)), ("Services", .array(services)))
         case .health(let name):
-            let wanted = instances(name, request, isWanted).filter { !request.onlyPassing || $0.health == .passing }
+            let wanted = sorted(try health(of: name, request), by: request) { $0.node }
             return .array(try passed(wanted.map(documents.healthEntry)))
         case .checks(let name):
             return try checks(catalogue.checks().filter { $0.serviceName.lowercased() == name.lowercased() })
@@ -112,14 +118,15 @@ struct ConsulReader: Sendable {
         case .agent:
             let node = catalogue.node(host) ?? ServiceNode(name: host)
             return documents.agent(
-                node, services: catalogue.instances(on: host).count, checks: catalogue.checks(on: host).count { $0.id != "serfHealth" })
+                node, services: catalogue.instances(on: host).count, checks: catalogue.checks(on: host).count { $0.id != "serfHealth" },
+                dns: dns)
         case .agentServices:
             return .object(
                 try passed(catalogue.instances(on: host).map(ownDocuments.agentService)).map { .init($0["ID"]?.string ?? "", $0) })
         case .agentChecks:
             let own = catalogue.checks(on: host).filter { $0.id != "serfHealth" }
             return .object(try passed(own.map(ownDocuments.ownCheck)).map { .init($0["CheckID"]?.string ?? "", $0) })
-        case .agentService, .serviceHealth, .serviceHealthByName, .key: preconditionFailure("handled by ConsulHandler")
+        case .agentService, .serviceHealth, .serviceHealthByName: preconditionFailure("handled by ConsulHandler")
         }
     }
 
@@ -129,19 +136,22 @@ struct ConsulReader: Sendable {
             ServiceHealth.allCases.map { health in .init(health.rawValue, .integer(Int64(instances.count { $0.health == health }))) })
     }
 
-    private func instances(
-        _ name: String, _ request: ConsulRequest, _ isWanted: ((ServiceNode) -> Bool)?
-    ) -> [ServiceView.Instance] {
-        var instances = catalogue.service(name)?.instances ?? []
-        let tags = request.query.values("tag").map { $0.lowercased() }
-        if !tags.isEmpty {
-            instances.removeAll { instance in
-                let own = instance.service.tags.map { $0.lowercased() }
-                return !tags.allSatisfy { !$0.isEmpty && own.contains($0) }
-            }
+    private func health(of service: String, _ request: ConsulRequest) throws(Refusal) -> [ServiceView.Instance] {
+        guard let view = catalogue.service(service) else { return [] }
+        guard let instances = view.instances(upTo: request.onlyPassing ? .passing : .warning, where: Self.instanceFilter(request)) else {
+            throw .noLeader
         }
-        if let isWanted { instances.removeAll { !isWanted($0.node) } }
-        return sorted(instances, by: request) { $0.node }
+        return request.onlyPassing ? instances.filter { $0.health == .passing } : instances
+    }
+
+    /// `?tag` and `?node-meta`
+    private static func instanceFilter(_ request: ConsulRequest) -> (ServiceView.Instance) -> Bool {
+        let (tags, isWanted) = (request.query.values("tag").map { $0.lowercased() }, nodeFilter(request))
+        return { instance in
+            if request.onlyConnect, instance.service.details?.fields["Connect"] == nil { return false }
+            let own = tags.isEmpty ? [] : instance.service.tags.map { $0.lowercased() }
+            return tags.allSatisfy { !$0.isEmpty && own.contains($0) } && isWanted?(instance.node) ?? true
+        }
     }
 
     /// `?node-meta=key:value`; a host must match all pairs.
@@ -153,15 +163,12 @@ struct ConsulReader: Sendable {
         return wanted.isEmpty ? nil : { node in wanted.allSatisfy(node.meta.contains) }
     }
 
-    /// `?near=`: sorts by round-trip time from this host, where it is known.
-    private func sorted<Element>(
-        _ elements: [Element], by request: ConsulRequest, _ node: (Element) -> ServiceNode
-    ) -> [Element] {
-        guard let near = request.query["near"], near == "_agent" || near.lowercased() == host.lowercased() else { return elements }
-        func distance(_ element: Element) -> Int64 {
-            let node = node(element)
-            return node.name == host ? -1 : node.member?.distance ?? .max
-        }
-        return elements.enumerated().sorted { (distance($0.element), $0.offset) < (distance($1.element), $1.offset) }.map(\.element)
+    /// The order that `?near=` asks for, if any.
+    private func order(_ request: ConsulRequest) -> DistanceOrder? {
+        request.query["near"].flatMap { DistanceOrder(near: $0, host: host, catalogue) }
+    }
+
+    private func sorted<Element>(_ elements: [Element], by request: ConsulRequest, _ node: (Element) -> ServiceNode) -> [Element] {
+        order(request)?.sorted(elements, by: node) ?? elements
     }
 }

@@ -37,6 +37,8 @@ package enum SnapshotTask: Hashable, Sendable {
 package struct SnapshotEstimate: Hashable, Sendable {
     /// A hash of the replicated tables' schema. A snapshot can be installed only where it is equal.
     package var shape: UInt64
+    /// Hashes that allow for built-in tables which only one side has. A sender accepts these too, and a receiver asks with each in turn.
+    package var otherShapes: [UInt64] = []
     /// The free disk space in bytes.
     package var freeSpace: UInt64
     package var databaseBytes: UInt64 = 0
@@ -100,6 +102,10 @@ package enum SnapshotLimits {
     package static let longPause = Duration.seconds(3_600)
     /// Replaces `pause` if a sender was busy, because a sender that works in step is free as soon as its receiver has finished.
     package static let busyPause = Duration.seconds(5)
+    /// A link is thin if it needs longer than this for `SyncConfiguration.copyBytes`. A session then switches to a snapshot only if it has
+    /// more than `thinLinkFactor` times as many versions left as it has fetched.
+    package static let thinLinkSeconds = 16
+    package static let thinLinkFactor = 8
     /// The number of nearer members that a receiver tries before it asks its current sync server.
     package static let detours = 3
     /// The free space required, as a multiple of the sender's database size. The receiver needs it for the snapshot, the WAL and the rows.

@@ -78,11 +78,13 @@ struct SnapshotSender: Sendable {
     }
 
     /// The receiver has written a piece, so another one may be sent.
-    mutating func acknowledged(on session: SessionID, into actions: inout [SnapshotAction]) throws(MalformedInput) {
+    mutating func acknowledged(on session: SessionID, now: Instant, into actions: inout [SnapshotAction]) throws(MalformedInput) {
         guard let index = index(of: session), let credit = clients[index].transfer?.credit, credit < SnapshotLimits.window else {
             throw MalformedInput("acknowledgement of a snapshot piece that was not sent")
         }
         clients[index].transfer?.credit += 1
+        // On a thin link, the last window takes longer to arrive than an unused snapshot is kept.
+        snapshot?.usedAt = now
         startNextTask(into: &actions)
     }
 
@@ -182,7 +184,7 @@ struct SnapshotSender: Sendable {
     ) -> SnapshotFrame.Reason? {
         let (request, address) = (clients[index].request, clients[index].address)
         guard case .facts(let facts) = estimate else { return .unable }
-        guard facts.shape == request.shape else { return .otherShape }
+        guard facts.shape == request.shape || facts.otherShapes.contains(request.shape) else { return .otherShape }
         guard facts.isWorthwhile(least: thresholdBytes) else { return .notWorth }
         guard facts.databaseBytes <= request.freeSpace / SnapshotLimits.receiverSpaceFactor else { return .noSpace }
         var offset: UInt64 = 0
@@ -190,7 +192,7 @@ struct SnapshotSender: Sendable {
         case nil: return .busy
         case .resumed: offset = request.offset
         case .shared:
-            guard snapshot?.shape == request.shape else { return .busy }
+            guard snapshot?.shape == facts.shape else { return .busy }
             snapshot?.pace.hurry()
         case .new:
             guard facts.databaseBytes <= facts.freeSpace / SnapshotLimits.senderSpaceFactor, now >= notBefore else { return .unable }

@@ -9,6 +9,8 @@ public struct NodeSettings: Hashable, Sendable {
     public var sync = SyncConfiguration()
     public var limits = Limits()
     public var machine = Machine()
+    /// The tables in which the latest write wins, as with an agent's `db.latest_write_wins`.
+    package var latestWriteWins: [String] = []
 
     public init() {}
 
@@ -104,15 +106,19 @@ struct NodeKey: Sendable {
     let text: @Sendable (NodeSettings) -> String
 
     /// All keys, in the order of the canonical form.
-    static let all: [NodeKey] = membership + broadcast + sync + limits + machine + network
+    static let all: [NodeKey] = membership + broadcast + sync + limits + machine + database + network
 
     private static let copyKey = "sync.copy_above"
     private static let conditionsKey = "swim.conditions"
     private static let coldKey = "transport.cold"
+    private static let membersKey = "limits.members"
+    static let latestWriteKey = "db.latest_write_wins"
 
     /// The canonical form omits newer keys unless they are set, so that existing scenarios keep their hashes.
     func isPrinted(of settings: NodeSettings) -> Bool {
         if name == Self.conditionsKey { return settings.machine.reportsHealth }
+        if name == Self.membersKey { return settings.limits.members != Limits().members }
+        if name == Self.latestWriteKey { return !settings.latestWriteWins.isEmpty }
         if name.hasPrefix("network.") { return text(settings) != text(NodeSettings()) }
         if name == Self.coldKey { return settings.machine.isCold }
         return name != Self.copyKey || settings.machine.copies || settings.sync.copyBytes == 0
@@ -200,6 +206,7 @@ struct NodeKey: Sendable {
         integer("limits.missing_chunks", \.limits.missingChunks, 0...1_000_000),
         integer("limits.served_sessions", \.limits.servedSessions, 1...1_000),
         integer("limits.own_sessions", \.limits.ownSessions, 1...1_000),
+        integer(membersKey, \.limits.members, 2...1_000_000),
     ]
 
     private static let machine: [NodeKey] = [
@@ -228,6 +235,17 @@ struct NodeKey: Sendable {
         duration("transport.idle_timeout", \.machine.idleTimeout),
         duration("transport.connect_timeout", \.machine.connectTimeout),
         flag(coldKey, \.machine.isCold),
+    ]
+
+    private static let database: [NodeKey] = [
+        NodeKey(name: latestWriteKey, example: "a list of tables, like [\"flags\"]") { value, settings in
+            // A single name needs no brackets, which a shell would need quoted in `--set`.
+            let values = if case .array(let values) = value { values } else { [value] }
+            settings.latestWriteWins = values.compactMap { if case .string(let name) = $0 { name } else { nil } }
+            return settings.latestWriteWins.count == values.count
+        } text: {
+            "[\($0.latestWriteWins.map(TOMLText.quote).joined(separator: ", "))]"
+        }
     ]
 
     private static let network: [NodeKey] = [
@@ -331,7 +349,7 @@ struct NodeKey: Sendable {
                 try read(entry.value, at: inner, prefix: name + ".", in: source, into: &settings, written: &written)
             } else {
                 // At the top level, suggest group names as well as keys.
-                let groups = ["swim", "broadcast", "sync", "limits", "disk", "clock", "cpu", "transport", "network", "where"]
+                let groups = ["swim", "broadcast", "sync", "limits", "db", "disk", "clock", "cpu", "transport", "network", "where"]
                 let near = Spelling.nearest(to: name, among: all.map(\.name) + (prefix.isEmpty ? groups : []))
                 throw source.error(at: inner, "unknown key \"\(name)\" in [node]", suggestion: near)
             }

@@ -10,6 +10,8 @@ struct CompressedSessions {
         var isIgnored = false
         /// An incomplete envelope or piece.
         var buffer: [UInt8] = []
+        /// When the node last got an event for this session.
+        var reportedAt: Instant?
         /// The dictionary that this end mentioned. It is retained here, because the cache may evict it.
         var mentioned: CompressionDictionary?
         /// The dictionary that the other end mentioned.
@@ -87,7 +89,7 @@ extension PeerCompression {
         format.writeMention(of: dictionary, to: &sent)
     }
 
-    func received(_ bytes: [UInt8], in session: SessionID) {
+    func received(_ bytes: [UInt8], in session: SessionID, now: Instant) {
         guard let incoming = sessions.incoming[session] else { return outlet.deliver(.sessionReceived(session, bytes: bytes)) }
         if incoming.isIgnored { return }
         if incoming.buffer.isEmpty { incoming.buffer = bytes } else { incoming.buffer += bytes }
@@ -110,7 +112,15 @@ extension PeerCompression {
                 case .mention(let fingerprint): incoming.theirs = fingerprint
                 }
             }
-            if rest.count < incoming.buffer.count { incoming.buffer = Array(rest) }
+            if rest.count < incoming.buffer.count {
+                (incoming.buffer, incoming.reportedAt) = (Array(rest), now)
+            } else if let reportedAt = incoming.reportedAt {
+                guard now - reportedAt >= CompressionLimits.progressInterval else { return }
+                incoming.reportedAt = now
+                outlet.deliver(.sessionReceived(session, bytes: []))
+            } else {
+                incoming.reportedAt = now
+            }
         } catch {
             counted.unread += 1
             forget(session)

@@ -2,8 +2,10 @@
 enum CompressionLimits {
     /// The input size of one piece. It is below zstd's 128 KiB block size, because newer zstd releases split a full block in two.
     static let pieceBytes = 127 << 10
-    /// The size of a piece on the wire. The node sees nothing until a piece is complete, and times out a session that delivers nothing.
+    /// The size of a piece on the wire. The node gets none of its bytes until it is complete.
     static let sentPieceBytes = 48 << 10
+    /// While a piece is arriving, the node gets an empty event this often, so that it does not time out the session.
+    static let progressInterval = Duration.milliseconds(500)
     /// Messages and writes shorter than this are not worth compressing.
     static let leastBytes = 48
     /// The highest zstd level between nodes. Compression runs on the event loop, which higher levels would block for seconds.

@@ -129,7 +129,7 @@ final class PeerCompression {
                 outlet.refuse(nil, from: sender, reason: "a compressed message: \(error)")
             }
             return
-        case .sessionReceived(let session, let bytes): return received(bytes, in: session)
+        case .sessionReceived(let session, let bytes): return received(bytes, in: session, now: now)
         case .sessionOpened(let session, let peer): opened(session, with: peer)
         case .sessionFinished(let session): sessions.incoming[session] = nil
         case .sessionLost(let session): forget(session)

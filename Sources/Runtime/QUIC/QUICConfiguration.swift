@@ -69,6 +69,10 @@ public struct QUICConfiguration: Hashable, Sendable {
     public var queuedBytes = 64 * 1_024 * 1_024
     /// The same for all peers together.
     public var allQueuedBytes = 1_024 * 1_024 * 1_024
+    /// A peer with more than this many bytes queued is slow. Slow peers must leave a quarter of `allQueuedBytes` to the others.
+    static let slowPeerBytes = 1_024 * 1_024
+    /// A message that has waited this long on an open connection is dropped and counted. Sync has fetched its content by then, or will.
+    var messageLifetime = Duration.seconds(5)
     /// Datagrams that may wait for one peer. Further ones are dropped and counted.
     public var queuedDatagrams = 256
     /// Sessions that may wait for one peer. Further ones are lost at once.

@@ -87,7 +87,11 @@ extension QUICConnection {
 
     func streamAcknowledged(_ id: Int64, to offset: UInt64) {
         guard let stream = streams[id] else { return }
-        peer?.bytes -= stream.buffer.acknowledge(to: offset)
+        let (inFlight, count) = (stream.buffer.inFlight, stream.buffer.acknowledge(to: offset))
+        peer?.bytes -= count
+        if case .session = stream.purpose {
+            sessionWindow.delivered(count, of: inFlight, after: .nanoseconds(Int64(clamping: patina_ngtcp2_latest_round_trip(handle))))
+        }
         let taken = stream.lane.acknowledge(to: offset)
         guard taken > 0 else { return }
         messageCount -= taken

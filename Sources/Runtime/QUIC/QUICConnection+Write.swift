@@ -101,14 +101,10 @@ extension QUICConnection {
             endpoint.sessionConnected(stream, on: self)
             makeReady(stream)
         }
-        while messageCount < endpoint.configuration.messagesUnderWay, let bytes = peer.messages.first,
-            ngtcp2_conn_get_max_data_left(handle) > 0, let lane = laneWithCapacity(peer)
-        {
-            peer.messages.popFirst()
-            messageCount += 1
-            lane.buffer.append(message: bytes)
-            lane.lane.append(endingAt: lane.buffer.end)
-            makeReady(lane)
+        // The two sizes take turns, so that neither starves the other.
+        while !peer.messages.isEmpty {
+            let (small, large) = (feed(.small, from: peer), feed(.large, from: peer))
+            if !small, !large { break }
         }
         guard !parked.isEmpty, ngtcp2_conn_get_max_data_left(handle) > 0 else { return }
         let waiting = parked
@@ -118,14 +114,28 @@ extension QUICConnection {
         }
     }
 
+    /// Moves the next message of this size onto a lane. Returns false if there is none, or no space for it.
+    private func feed(_ size: MessageQueue.Size, from peer: QUICPeer) -> Bool {
+        guard peer.messages.has(size), messageCount < endpoint.configuration.messagesUnderWay, ngtcp2_conn_get_max_data_left(handle) > 0
+        else { return false }
+        // Large messages leave the last lane to small ones.
+        let usable = max(1, endpoint.configuration.messageLanes - (size == .large ? 1 : 0))
+        guard let lane = laneWithCapacity(peer, amongFirst: usable), let bytes = peer.messages.popFirst(size) else { return false }
+        messageCount += 1
+        lane.buffer.append(message: bytes)
+        lane.lane.append(endingAt: lane.buffer.end)
+        makeReady(lane)
+        return true
+    }
+
     /// The unsent bytes that a lane may hold. Further messages stay in the peer's queue, since another lane may become free first.
     private static let laneBytes: UInt64 = 65_536
 
     /// The lane for the next message: an idle one, else a new one, else the least loaded one if it is not full.
-    private func laneWithCapacity(_ peer: QUICPeer) -> SendStream? {
-        let least = lanes.filter { !$0.isAbandoned }.min { ($0.buffer.unsent, $0.id) < ($1.buffer.unsent, $1.id) }
+    private func laneWithCapacity(_ peer: QUICPeer, amongFirst usable: Int) -> SendStream? {
+        let least = lanes.prefix(usable).filter { !$0.isAbandoned }.min { ($0.buffer.unsent, $0.id) < ($1.buffer.unsent, $1.id) }
         if let least, least.buffer.unsent == 0 { return least }
-        if lanes.count < endpoint.configuration.messageLanes, ngtcp2_conn_get_streams_uni_left(handle) > 0 {
+        if lanes.count < usable, ngtcp2_conn_get_streams_uni_left(handle) > 0 {
             let lane = SendStream(purpose: .messages, isFinished: false)
             if ngtcp2_conn_open_uni_stream(handle, &lane.id, nil) == 0 {
                 lane.buffer.append([], after: .messages)
@@ -202,9 +212,19 @@ extension QUICConnection {
 
     /// The next stream to write. Streams with nothing left to write are removed from their queue.
     private func nextStream() -> SendStream? {
-        let session = firstWithWork(&readySessions)
+        let session = nextSession()
         let lane = firstWithWork(&readyLanes)
         return sessionsTurn ? session ?? lane : lane ?? session
+    }
+
+    /// The next session with work and with space in its window. An acknowledgement opens the window and causes another write.
+    private func nextSession() -> SendStream? {
+        for _ in 0..<readySessions.count {
+            guard let session = firstWithWork(&readySessions) else { break }
+            if session.buffer.inFlight < sessionWindow.bytes { return session }
+            rotate(session)
+        }
+        return nil
     }
 
     private func firstWithWork(_ queue: inout Queue<SendStream>) -> SendStream? {

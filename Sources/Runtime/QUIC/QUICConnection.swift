@@ -51,6 +51,8 @@ final class QUICConnection {
     var readySessions = Queue<SendStream>()
     var parked: [SendStream] = []
     var sessionsTurn = false
+    /// Limits the unacknowledged bytes of each session.
+    var sessionWindow = DelayWindow()
     var largestDatagram = 0
     /// Sessions on this connection, and those of them that the peer opened.
     var sessionCount = 0

@@ -51,7 +51,8 @@ extension QUICEndpoint {
     func scheduleLivenessCheck() {
         let due = Instant.now + Self.period
         liveness = loop.schedule(at: due) { [self] in
-            let late = Instant.now - due
+            checkedAt = .now
+            let late = checkedAt - due
             if late > Self.stallThreshold { reconnectAfterStall(late) } else { checkConnections() }
             scheduleLivenessCheck()
         }
@@ -69,6 +70,7 @@ extension QUICEndpoint {
             for connection in peer.connections where connection.phase == .established {
                 connection.liveness.update(isUnanswered: connection.isUnanswered)
             }
+            if peer.active != nil, !peer.messages.isEmpty { peer.dropMessages(before: checkedAt - configuration.messageLifetime) }
             if let active = peer.active, active.liveness.isFailing { replace(active, of: peer) }
         }
     }

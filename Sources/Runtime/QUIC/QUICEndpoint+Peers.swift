@@ -184,10 +184,8 @@ extension QUICEndpoint {
         let doubled = configuration.backoffMinimum.nanoseconds << min(Int64(peer.failures - 1), 20)
         let delay = min(doubled, configuration.backoffMaximum.nanoseconds)
         peer.notBefore = now + .nanoseconds(Int64.random(in: delay / 2...delay))
-        counters.messagesDropped += UInt64(peer.messages.count)
+        peer.dropMessages(before: Instant(nanoseconds: .max))
         counters.datagramsDropped += UInt64(peer.datagrams.count)
-        for bytes in peer.messages { peer.bytes -= bytes.count + MessageLane.headerBytes }
-        peer.messages.removeAll()
         peer.datagrams.removeAll()
         let waiting = peer.waitingSessions
         peer.waitingSessions.removeAll()

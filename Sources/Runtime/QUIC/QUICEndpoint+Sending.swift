@@ -35,7 +35,7 @@ extension QUICEndpoint {
             counters.messagesDropped += 1
             return
         }
-        peer.messages.append(bytes)
+        peer.messages.append(bytes, now: checkedAt)
         peer.bytes += bytes.count + MessageLane.headerBytes
         flush(peer)
     }

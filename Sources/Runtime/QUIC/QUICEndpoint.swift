@@ -60,6 +60,8 @@ public final class QUICEndpoint: @unchecked Sendable {
     private var watches: [Watch] = []
     private var sweep: Deadline?
     var liveness: Deadline?
+    /// When the connections were last checked. It is precise enough for the age of a queued message, and costs no clock reading.
+    var checkedAt = Instant.now
     private let closed = OneShot<Void>()
     var answerLimit: RateLimit
     var warningLimit: RateLimit

@@ -9,7 +9,7 @@ final class QUICPeer {
     private(set) var connections: [QUICConnection] = []
     /// The connection that new messages, datagrams and sessions go to. Both ends choose the same one.
     private(set) var active: QUICConnection?
-    var messages = Queue<[UInt8]>()
+    var messages = MessageQueue()
     var datagrams = Queue<[UInt8]>()
     /// Sessions that wait for a connection, or for stream credit from the peer.
     var waitingSessions = Queue<SendStream>()
@@ -41,7 +41,16 @@ final class QUICPeer {
 
     /// Whether `count` more bytes fit both this peer's queue limit and the endpoint's.
     func hasCapacity(for count: Int) -> Bool {
-        bytes + count <= endpoint.configuration.queuedBytes && endpoint.queuedBytes + count <= endpoint.configuration.allQueuedBytes
+        let all = endpoint.configuration.allQueuedBytes
+        let shared = bytes > QUICConfiguration.slowPeerBytes ? all - all / 4 : all
+        return bytes + count <= endpoint.configuration.queuedBytes && endpoint.queuedBytes + count <= shared
+    }
+
+    /// Drops and counts the messages that were queued before `instant`.
+    func dropMessages(before instant: Instant) {
+        let dropped = messages.remove(before: instant)
+        endpoint.counters.messagesDropped += UInt64(dropped.count)
+        bytes -= dropped.bytes
     }
 
     var hasWork: Bool { !messages.isEmpty || !datagrams.isEmpty || !waitingSessions.isEmpty }

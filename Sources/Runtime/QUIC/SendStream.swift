@@ -28,6 +28,7 @@ struct SendBuffer: ~Copyable {
     private(set) var end: UInt64 = 0
 
     var unsent: UInt64 { end - sent }
+    var inFlight: Int { Int(sent - acknowledged) }
     var unacknowledged: Int { Int(end - acknowledged) }
 
     /// - Parameter kind: at the start of a stream, the byte to write before `bytes`.

@@ -96,6 +96,7 @@ struct TestPeer {
         // Tests share two cores with much else.
         configuration.connectTimeout = .seconds(20)
         configuration.drainTimeout = .seconds(10)
+        configuration.messageLifetime = .seconds(120)
         configuration.backoffMinimum = .milliseconds(10)
         configuration.backoffMaximum = .milliseconds(100)
         configuration.attemptsPerMinute = 1_000

@@ -15,7 +15,7 @@ public struct Agent: Sendable {
     /// The signals that trigger a graceful shutdown.
     public var signals: [CInt] = [SIGTERM, SIGINT]
     /// The time limit for the whole shutdown.
-    var shutdownLimit = Duration.milliseconds(4_900)
+    var shutdownLimit: Duration
     private let log: AgentLog
     private let logger: Logger
     private let environment: [String: String]
@@ -31,13 +31,14 @@ public struct Agent: Sendable {
 
     init(configuration: AgentConfiguration, log: AgentLog, environment: [String: String], startNode: @escaping NodeStarter) {
         self.configuration = configuration
+        shutdownLimit = configuration.shutdownTimeout - .milliseconds(100)
         self.log = log
         self.environment = environment
         self.startNode = startNode
         logger = log.logger(label: "patina.agent")
     }
 
-    /// Runs until a signal, task cancellation or a fatal error, and then shuts down within 5 seconds.
+    /// Runs until a signal, task cancellation or a fatal error, and then shuts down within `perf.shutdown_timeout`.
     ///
     /// - Throws: `AgentError` if startup or the storage failed.
     public func run() async throws {
@@ -78,6 +79,7 @@ public struct Agent: Sendable {
             Task {
                 do {
                     try await serve(node, until: end, reloader) { [shutdownLimit] in
+                        node.expectShutdown()
                         Task {
                             try await Task.sleep(for: shutdownLimit)
                             outcome.complete(.failure(AgentError.shutdownTimedOut))
@@ -144,6 +146,7 @@ public struct Agent: Sendable {
             notifier.send("STATUS=the database failed: \(failure)")
         }
         if failure != .identityTaken { notifier.send("STOPPING=1") }
+        notifier.extendStopTimeout(for: configuration.shutdownTimeout)
         await listeners.close()
         if failure == .identityTaken { throw AgentError.identityTaken(path: configuration.database.path) }
         if let failure { throw AgentError.storageFailed(path: configuration.database.path, reason: failure.description) }

@@ -108,7 +108,8 @@ extension StatusMetric {
     /// Never null, because typed clients reject that.
     static let lag = StatusMetric(
         "p99_lag", .gauge, .seconds,
-        "99th percentile of replication lag over the last two minutes; 0 if no remote changes arrived"
+        "99th percentile of replication lag over the last two minutes, or how long the oldest missing change has been missing if "
+            + "that is longer; 0 without either"
     ) { .real($0.lagSeconds) }
     static let auditRows = StatusMetric("audit.rows", .counter, "rows compared with other nodes by audits") {
         $0.audit.rows

@@ -16,7 +16,8 @@ public struct TelemetrySnapshot: Hashable, Sendable {
     public var missingTables: [String] = []
     /// Remote values and rows that the local schema rejects.
     public var heldValues: Int
-    /// The 99th percentile of replication lag over the last two minutes; nil if no remote versions arrived.
+    /// The 99th percentile of replication lag over the last two minutes, or how long the oldest missing version has been missing if that is
+    /// longer; nil without either.
     public var lag99: Duration?
     /// The replication state of every actor, in ascending order of actor.
     public var progress: [Progress]

@@ -34,7 +34,7 @@ public enum AgentError: Error, Hashable, Sendable, CustomStringConvertible {
         case .configuration(let key, let reason): "\(key): \(reason)"
         case .storageFailed(let path, let reason): "the database \(path) failed: \(reason)"
         case .identityTaken(let path): "the database \(path) failed: \(StoreError.identityTaken)"
-        case .shutdownTimedOut: "the shutdown did not finish within 5 seconds and was aborted"
+        case .shutdownTimedOut: "the shutdown did not finish within perf.shutdown_timeout and was aborted"
         }
     }
 }

@@ -33,6 +33,8 @@ public struct AgentConfiguration: Sendable {
     public var requestBytes: Int?
     /// `perf.temporary_mb` in bytes: the limit for the temporary files of all statements.
     public var temporaryBytes = 4 << 30
+    /// `perf.shutdown_timeout`: the time limit for a graceful stop.
+    public var shutdownTimeout = Duration.seconds(5)
     /// Warnings, one sentence each: misspelled keys, Corrosion keys without effect, and listeners that require no token.
     public var warnings: [String] = []
     var metrics = MetricsConfiguration()

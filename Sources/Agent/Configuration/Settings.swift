@@ -373,6 +373,13 @@ public enum Settings {
             }
         },
         Setting(
+            "perf.shutdown_timeout", ours: true, "5",
+            "how many seconds a graceful stop may take, 5 to 3600. The agent waits for all but 1.5 of them while its own writes are "
+                + "still reaching a peer"
+        ) { (reader, key, new) throws(ConfigurationError) in
+            if let seconds = try reader.integer(key, in: 5...3_600) { new.shutdownTimeout = .seconds(seconds) }
+        },
+        Setting(
             "perf.wal_threshold_mb", "64", fallback: "`64` (Corrosion: 5120)",
             "the size to which the WAL file is truncated when it is reset, 1 to 1048576. At four times this size the agent "
                 + "warns: either a long read is blocking checkpoints, or writes exceed the disk's speed and are throttled. At "

@@ -21,13 +21,17 @@ protocol AgentNode: NodeAccess {
     /// Waits for a fatal storage error. Returns nil if the node is shut down or the task is cancelled first.
     func untilFatal() async -> StoreError?
 
-    /// Finishes accepted transactions, leaves the cluster and closes everything. A second call waits for the first.
+    /// Starts the shutdown period, of which closing the listeners takes the first part.
+    func expectShutdown()
+
+    /// Finishes accepted transactions, hands them over to a peer, leaves the cluster and closes everything. A second call waits for the first.
     func shutdown() async
 }
 
 extension AgentNode {
     var quarantine: Quarantine? { nil }
     func ping() async {}
+    func expectShutdown() {}
     func advertise(_ external: Address?) async -> Address? { nil }
     func addHealthCheck(_ symptoms: @escaping @Sendable () -> [Symptom]) {}
 }

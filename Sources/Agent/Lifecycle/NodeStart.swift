@@ -37,6 +37,7 @@ let startRuntime: NodeStarter = { configuration, logger in
     let schema = StartupSchema(database: configuration.database, logger: logger)
     runtime.schema = try schema.files()
     runtime.store.takeOver = .logging(to: logger, for: runtime)
+    runtime.shutdownTimeout = configuration.shutdownTimeout
     runtime.sync = configuration.gossip.sync
     runtime.healthSettings = configuration.healthSettings
     runtime.quarantine = Quarantine(

@@ -30,6 +30,12 @@ struct SystemdNotifier: Sendable {
         }
     }
 
+    /// Keeps systemd from killing the agent during a shutdown that may take longer than the packaged unit's `TimeoutStopSec` of 30 seconds.
+    func extendStopTimeout(for shutdown: Duration) {
+        let needed = shutdown + .seconds(5)
+        if needed > .seconds(30) { send("EXTEND_TIMEOUT_USEC=\(needed.milliseconds * 1_000)") }
+    }
+
     /// - Parameter state: lines such as `READY=1`.
     func send(_ state: String) {
         guard let path else { return }

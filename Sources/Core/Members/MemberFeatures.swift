@@ -18,6 +18,8 @@ public struct MemberFeatures: OptionSet, Hashable, Sendable {
     @inlinable package static var snapshots: MemberFeatures { MemberFeatures(rawValue: 1 << 5) }
     /// Gossips health reports. An engine that sets this must send `NodeCommand.reportHealth`.
     @inlinable package static var healthReports: MemberFeatures { MemberFeatures(rawValue: 1 << 6) }
+    /// Pulls the chunks of large transactions when they are offered. The engine sets this, so that older event logs replay unchanged.
+    @inlinable package static var offers: MemberFeatures { MemberFeatures(rawValue: 1 << 9) }
 
     /// The features that this release's state machines support with any engine.
     package static let core: MemberFeatures = [.routes, .packedLists, .sketches]

@@ -104,8 +104,10 @@ extension Broadcast {
         guard indices.count > 2 * configuration.fanout else {
             // All leaves share one array of bytes.
             let bytes = message(parcel, route.with(.none))
+            let offer = parcel.isBulky ? offer(parcel.chunks, as: .routed(route.with(.none))) : nil
             for index in indices where index != map.ownIndex && !chaos.point(.pushSkipped) {
-                send(bytes, to: members[map.local[index]].record.address, into: &outputs)
+                let pulls = offer != nil && context.traits(at: map.local[index]).features.contains(.offers)
+                send(pulls ? offer ?? bytes : bytes, to: members[map.local[index]].record.address, into: &outputs)
             }
             return
         }
@@ -156,7 +158,10 @@ extension Broadcast {
             outputs.append(.measure(.dropped(.missingChunks)))
         }
         if chaos.point(.pushSkipped) { return }
-        send(message(parcel, route, ticket: Ticket(address: address, number: relay.ticket)), to: member.address, into: &outputs)
+        let ticket = Ticket(address: address, number: relay.ticket)
+        let pulls = parcel.isBulky && context.traits(at: place).features.contains(.offers)
+        let offer = pulls ? offer(parcel.chunks, as: .routed(route), ticket: ticket) : nil
+        send(offer ?? message(parcel, route, ticket: ticket), to: member.address, into: &outputs)
     }
 
     /// Sends an empty assignment, which only asks for an acknowledgement.

@@ -96,6 +96,7 @@ extension Broadcast {
     /// no substitute. Other peers get nothing, or the whole cluster would reconnect to a node that has closed its connections.
     mutating func peerLost(_ peer: Address, now: Instant, context: NodeContext, into outputs: inout [Output]) {
         guard !hasLeft else { return }
+        if pulls.isActive { repeatRequests(to: peer, into: &outputs) }
         if let member = contacts.lost(peer) { greet(member, now: now, into: &outputs) }
         if now >= losses.until { losses = (0, now + .seconds(1)) }
         guard isRegional(among: context.members.count), losses.count < Self.lossesLimit else { return }
@@ -122,7 +123,7 @@ extension Broadcast {
     }
 
     mutating func graft(now: Instant, context: NodeContext, into outputs: inout [Output]) {
-        let due = missing.due(now: now) { context.isKnown($0) }
+        let due = missing.due(now: now) { [pulls] in context.isKnown($0) || pulls.contains($0) }
         if due.abandoned > 0 { outputs.append(.measure(.leftToSync(chunks: due.abandoned))) }
         var rest = due.grafts.sorted { ($0.0, $0.1) < ($1.0, $1.1) }[...]
         while let (announcer, first) = rest.first {
@@ -138,13 +139,17 @@ extension Broadcast {
     }
 
     /// Answers a graft from the cache, and returns the number of chunks sent.
-    mutating func serve(_ list: ChunkList, limit: Int, into outputs: inout [Output]) -> Int {
+    mutating func serve(_ list: ChunkList, limit: Int, context: NodeContext, into outputs: inout [Output]) -> Int {
         if chaos.point(.graftUnanswered) { return 0 }
         if isLearnt { learnt.graft(list.sender) }
         // Limit the response, so that a peer cannot make this node send gigabytes by asking for more than an announcement holds.
         if list.ids.count > max(0, limit) { outputs.append(.measure(.dropped(.announcedChunks))) }
-        let payloads = list.ids.prefix(max(0, limit)).compactMap { cache.payload($0) }
+        var payloads = list.ids.prefix(max(0, limit)).compactMap { cache.payload($0) }
+        let (count, large) = (payloads.count, payloads.map(\.id).filter(offered.cache.contains))
+        if !large.isEmpty, offer(large, as: .grafted, to: [list.sender], context: context, into: &outputs).isEmpty {
+            payloads.removeAll { offered.cache.contains($0.id) }
+        }
         for message in pack(payloads[...], as: .grafted) { send(message, to: list.sender, into: &outputs) }
-        return payloads.count
+        return count
     }
 }

@@ -67,6 +67,10 @@ public struct Broadcast {
     var chaos: Chaos
     private(set) var cache: PayloadCache
     var missing: MissingChunks
+    /// True if this node offers large transactions instead of pushing them. The baselines always push.
+    let usesOffers: Bool
+    var offered = OfferedChunks()
+    var pulls = ChunkPulls()
     /// The chunk IDs for the next announcement.
     var announcing: [(id: ChunkID, audience: Audience)] = []
     /// When the pending timers fire; nil if not set.
@@ -103,6 +107,9 @@ public struct Broadcast {
         envelope = Envelope(cluster: configuration.cluster, kind: .broadcast)
         self.configuration = configuration.broadcast.validated
         limits = configuration.limits
+        usesOffers =
+            configuration.attributes.features.contains(.offers) && configuration.broadcast.kind == .trees
+            && configuration.broadcast.shape != .learnt
         self.random = random
         home = MemberTraits(configuration.attributes).region
         chaos = Chaos(configuration.chaos, random: random)
@@ -132,8 +139,9 @@ public struct Broadcast {
             reassignOverdue(now: now, context: context, into: &outputs)
             sendBatches(now: now, context: context, into: &outputs)
             if let due = refreshAt, due <= now { refreshContacts(now: now, context: context, into: &outputs) }
+            expireOffers(now: now, into: &outputs)
             wakeAt = nil
-            let deadlines = [missing.nextDeadline, relays.nextDeadline, batches.deadline, refreshAt]
+            let deadlines = [missing.nextDeadline, relays.nextDeadline, batches.deadline, refreshAt, offered.expiry, pulls.nextDeadline]
             if let next = deadlines.lazy.compactMap({ $0 }).min() { wake(at: next, into: &outputs) }
         }
     }
@@ -156,6 +164,7 @@ public struct Broadcast {
         cache.checkInvariants()
         missing.checkInvariants()
         relays.checkInvariants()
+        pulls.checkInvariants()
         precondition(announcing.isEmpty || announceAt != nil, "queued announcements must have a timer")
         precondition(missing.count + relays.count + batches.count == 0 || wakeAt != nil, "pending deadlines must have a timer")
     }
@@ -168,12 +177,18 @@ public struct Broadcast {
         let isPushed = !isRegional || map.legacyMembers > 0
         var payloads: [Payload] = []
         payloads.reserveCapacity(chunks.count)
+        var bytes = 0
         for chunk in chunks {
+            bytes += chunk.body.count
             payloads.append(Payload(id: chunk.id, bytes: EncodedChunk(chunk).bytes, hops: 0))
             remember(payloads[payloads.count - 1], isPushed: isPushed, now: now, into: &outputs)
         }
+        if bytes > OfferedChunks.threshold {
+            let kept = keepForOffers(payloads, now: now, into: &outputs)
+            payloads.removeSubrange(kept...)
+        }
         if isRegional { originate(payloads, now: now, context: context, into: &outputs) }
-        if isPushed { push(payloads, members: context.members, into: &outputs) }
+        if isPushed { push(payloads, context: context, into: &outputs) }
         for payload in payloads where isPushed || needsAnnouncing(payload, now: now) {
             enqueueAnnouncement(of: payload.id, to: isPushed ? .lazy : .neighbour, now: now, members: context.members, into: &outputs)
         }
@@ -185,6 +200,8 @@ public struct Broadcast {
         var reader = message
         var pushing: [Payload] = []
         var served = 0
+        var pulled: [ChunkPulls.Pulled] = []
+        var requested: (ranges: [ChunkRange], by: Address) = ([], sender)
         do throws(MalformedInput) {
             while !reader.isAtEnd {
                 switch try BroadcastRecord.read(from: &reader) {
@@ -196,18 +213,30 @@ public struct Broadcast {
                 case .acknowledgement(let ticket, let member):
                     received(acknowledgement: ticket, from: member, now: now, context: context, into: &outputs)
                 case .announcement(let list): heard(list, now: now, context: context, into: &outputs)
-                case .graft(let list): served += serve(list, limit: limits.announcedChunks - served, into: &outputs)
+                case .graft(let list): served += serve(list, limit: limits.announcedChunks - served, context: context, into: &outputs)
                 case .prune(let peer): if isLearnt { learnt.prune(peer) }
                 case .question(let list): outputs.append(.asked(list))
                 case .confirmation(let list, let holder): outputs.append(.confirmed(list, by: holder))
                 case .indirectQuestion(let list, let asked): outputs.append(.sent(list, to: asked))
+                case .offer(let offer): heard(offer: offer, now: now, context: context, into: &outputs)
+                case .pull(let range, let receiver):
+                    requested.ranges.append(range)
+                    requested.by = receiver
+                case .range(let id, let offset, let bytes):
+                    switch pulls.received(bytes, of: id, at: offset, now: now) {
+                    case .incomplete: break
+                    case .complete(let chunk): pulled.append(chunk)
+                    case .failed: outputs.append(.measure(.leftToSync(chunks: 1)))
+                    }
                 case nil: outputs.append(.measure(.skipped(.broadcast)))
                 }
             }
         } catch {
             outputs.append(.notify(.malformed(from: sender, reason: "a broadcast message: \(error)")))
         }
-        push(pushing, from: sender, members: context.members, into: &outputs)
+        push(pushing, from: sender, context: context, into: &outputs)
+        if !requested.ranges.isEmpty { serve(requested.ranges, to: requested.by, now: now, into: &outputs) }
+        if !pulled.isEmpty { take(pulled: pulled, from: sender, now: now, context: context, into: &outputs) }
     }
 
     /// Passes a chunk to the apply queue unless it is known. Returns true if it was known.
@@ -233,28 +262,40 @@ public struct Broadcast {
         for _ in 0..<head.count {
             let hops = try reader.readVarint()
             let encoded = try EncodedChunk(from: &reader)
-            let isKnown = deliver(encoded, hops: hops, isRepair: head.route.isRepair, context: context, into: &outputs)
             let payload = Payload(id: encoded.id, bytes: encoded.bytes, hops: hops)
-            if !isKnown { flow.note(bytes: payload.bytes.count, now: now) }
-            let isAnnounced = !isKnown && needsAnnouncing(payload, now: now)
-            // A leaf need not cache a chunk that it does not announce, because no peer will request it.
-            guard mark != nil || isAnnounced || map.legacyMembers > 0 else { continue }
-            if !cache.contains(payload.id) {
-                remember(payload, isPushed: map.legacyMembers > 0, now: now, into: &outputs)
-                if map.legacyMembers > 0 {
-                    pushing.append(payload)
-                    enqueueAnnouncement(of: payload.id, to: .lazy, now: now, members: context.members, into: &outputs)
-                } else if isAnnounced {
-                    enqueueAnnouncement(of: payload.id, to: .neighbour, now: now, members: context.members, into: &outputs)
-                }
+            if take(encoded, payload, on: head.route, mark: mark, pushing: &pushing, now: now, context: context, into: &outputs) {
+                passing.append(payload)
             }
-            if let mark, cache.markDone(payload.id, mark, in: head.route.tree) { passing.append(payload) }
         }
         if !passing.isEmpty { take(head.route, for: passing, now: now, context: context, into: &outputs) }
         guard let ticket = head.ticket else { return }
         var writer = envelope.writer(capacity: 28)
         writer.write(acknowledgement: ticket.number, from: actor)
         send(writer.bytes, to: ticket.address, into: &outputs)
+    }
+
+    /// Handles a chunk with a route. Returns true if the route's assignment must be carried out for it.
+    @inline(__always)
+    mutating func take(
+        _ encoded: EncodedChunk, _ payload: Payload, on route: ChunkRoute, mark: UInt32?, pushing: inout [Payload], now: Instant,
+        context: NodeContext, into outputs: inout [Output]
+    ) -> Bool {
+        let isKnown = deliver(encoded, hops: payload.hops, isRepair: route.isRepair, context: context, into: &outputs)
+        if !isKnown { flow.note(bytes: payload.bytes.count, now: now) }
+        let isAnnounced = !isKnown && needsAnnouncing(payload, now: now)
+        // A leaf need not cache a chunk that it does not announce, because no peer will request it.
+        guard mark != nil || isAnnounced || map.legacyMembers > 0 else { return false }
+        if !cache.contains(payload.id) {
+            remember(payload, isPushed: map.legacyMembers > 0, now: now, into: &outputs)
+            if map.legacyMembers > 0 {
+                pushing.append(payload)
+                enqueueAnnouncement(of: payload.id, to: .lazy, now: now, members: context.members, into: &outputs)
+            } else if isAnnounced {
+                enqueueAnnouncement(of: payload.id, to: .neighbour, now: now, members: context.members, into: &outputs)
+            }
+        }
+        guard let mark else { return false }
+        return cache.markDone(payload.id, mark, in: route.tree)
     }
 
     /// Two trees with acknowledgements reach every member, provided that all nodes have the same member list and respond. Otherwise
@@ -264,7 +305,7 @@ public struct Broadcast {
     }
 
     /// Handles a chunk without a route. Returns true if it must be pushed on.
-    private mutating func take(
+    mutating func take(
         _ encoded: EncodedChunk, hops: UInt64, isGraft: Bool, now: Instant, context: NodeContext, into outputs: inout [Output]
     ) -> Bool {
         let payload = Payload(id: encoded.id, bytes: encoded.bytes, hops: hops)
@@ -301,6 +342,8 @@ public struct Broadcast {
         let isBrief = gathers(now: now) && map.legacyMembers == 0 && !relays.hasSilentMember(now: now)
         cache.lifetime = isBrief ? min(configuration.cacheLifetime, Self.gatheredLifetime) : configuration.cacheLifetime
         if isPushed { ringUsedAt = now }
+        // An older release pushes even a large value.
+        if payload.bytes.count > OfferedChunks.threshold { _ = keepForOffers([payload], now: now, into: &outputs) }
         let isShort = chaos.point(.cacheShort) && cache.dropOldest()
         let evicted = cache.insert(payload.id, bytes: payload.bytes, hops: payload.hops, isPushed: isPushed, now: now)
         if evicted > 0 || isShort { outputs.append(.measure(.dropped(.cachedChunks))) }
@@ -308,8 +351,9 @@ public struct Broadcast {
 
     // MARK: Pushing without routes
 
-    private mutating func push(_ payloads: [Payload], from sender: Address? = nil, members: MemberTable, into outputs: inout [Output]) {
-        guard !payloads.isEmpty, let own = members.memberIndex(of: actor) else { return }
+    mutating func push(_ payloads: [Payload], from sender: Address? = nil, context: NodeContext, into outputs: inout [Output]) {
+        guard !payloads.isEmpty, let own = context.members.memberIndex(of: actor) else { return }
+        let members = context.members
         var rest = payloads[...]
         // Nearly always all chunks have the same origin.
         while let origin = rest.first?.id.actor {
@@ -322,7 +366,13 @@ public struct Broadcast {
                 push(run, to: learnt.eager.filter { $0 != sender }, into: &outputs)
             } else {
                 let tree = RingTree(members: members, own: own, origin: origin, fanout: configuration.fanout)
-                push(run, to: tree.eagerPositions.lazy.map { tree.eagerChild($0).address }, into: &outputs)
+                let children = tree.eagerPositions.lazy.map { tree.eagerChild($0).address }
+                if offered.expiry != nil, run[run.startIndex].isBulky {
+                    let others = offer(run.map(\.id), as: .eager, to: Array(children), context: context, into: &outputs)
+                    push(run, to: others, into: &outputs)
+                } else {
+                    push(run, to: children, into: &outputs)
+                }
             }
         }
     }

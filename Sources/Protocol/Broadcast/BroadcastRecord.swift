@@ -21,6 +21,12 @@ enum BroadcastRecord {
         case acknowledgement = 9
         /// Asks the receiver to announce chunks from now on instead of pushing them.
         case prune = 10
+        /// Stands for a record with the chunks of a large transaction.
+        case offer = 11
+        /// Requests a range of an offered chunk.
+        case pull = 12
+        /// The response to a pull.
+        case range = 13
     }
 
     case payload(EncodedChunk, hops: UInt64, isGraft: Bool)
@@ -33,6 +39,9 @@ enum BroadcastRecord {
     case routed(RoutedHead, chunks: ByteReader)
     case acknowledgement(ticket: UInt64, from: ActorID)
     case prune(Address)
+    case offer(ChunkOffer)
+    case pull(ChunkRange, by: Address)
+    case range(of: ChunkID, offset: Int, ArraySlice<UInt8>)
 
     /// Reads the next record. Returns nil for a kind from a newer release, which is skipped.
     static func read(from reader: inout ByteReader) throws(MalformedInput) -> BroadcastRecord? {
@@ -58,6 +67,11 @@ enum BroadcastRecord {
             let sender = try record.readActor()
             return .acknowledgement(ticket: try record.readVarint(), from: sender)
         case .prune: return .prune(try record.readAddress())
+        case .offer: return .offer(try ChunkOffer(from: &record))
+        case .pull:
+            let (receiver, id) = (try record.readAddress(), try record.readChunkID())
+            return .pull(ChunkRange(id: id, offset: try record.readChunkPosition(), length: try record.readChunkPosition()), by: receiver)
+        case .range: return .range(of: try record.readChunkID(), offset: try record.readChunkPosition(), try record.readBytes())
         case nil: return nil
         }
     }

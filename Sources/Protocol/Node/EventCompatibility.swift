@@ -19,6 +19,8 @@ extension Event {
         case .command(.reportHealth(let bytes)): self = .sessionReceived(SessionID(.node, .max), bytes: bytes)
         case .command(.requestLags): self = .sessionFinished(SessionID(.node, .max))
         case .command(.gossipHealth): self = .deadlinePassed(.healthGossipDue)
+        case .command(.handOver(let timeout)):
+            self = .commanded(.confirm(ConfirmationRequest(number: .max, version: 0, wanted: .all, patience: timeout)))
         case .storeReplied(let token, let reply): self = .stored(token, StoreResult(reply))
         case .storeUpdated(let update): self = .storeChanged(update.encoded)
         }
@@ -33,6 +35,7 @@ extension Event {
         case .sessionReceived(let session, let bytes) where session.number == .max && session.initiator == .node: .reportHealth(bytes)
         case .sessionFinished(let session) where session.number == .max && session.initiator == .node: .requestLags
         case .deadlinePassed(.sync(.request(let session))) where session.initiator == .peer: .gossipHealth
+        case .commanded(.confirm(let request)) where request.number == .max && request.version == 0: .handOver(timeout: request.patience)
         default: nil
         }
     }

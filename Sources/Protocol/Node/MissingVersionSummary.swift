@@ -26,6 +26,15 @@ extension Node {
             lack.spans[actor] = first.lowerBound...last.upperBound
             lack.versions += min(missing.count, .max - lack.versions)
         }
+        // Versions above this node's heads leave no gaps. They stay missing when a session breaks or nothing arrives at all.
+        var known = sync.backlog.missing(from: ledger) { membership.members.member($0) != nil }
+        for actor in broadcast.pulls.versions.keys.sorted() { known.append((actor, broadcast.pulls.versions[actor] ?? IntervalSet())) }
+        for (actor, versions) in known {
+            guard let first = versions.min, let last = versions.max else { continue }
+            let span = lack.spans[actor] ?? first...last
+            lack.spans[actor] = min(span.lowerBound, first)...max(span.upperBound, last)
+            lack.versions = max(lack.versions, versions.count)
+        }
         if !sync.catchUp.isEmpty { lack.fetchingSince = sync.catchUp.since }
         for session in sync.own {
             switch session.state {

@@ -34,6 +34,7 @@ public struct Node {
     var operations = StoreOperations()
     var persistedMembers: PersistedMembers
     var confirmations: Confirmations
+    var handover: WriteHandover
     /// Nil without `MemberFeatures.healthReports`.
     var healthGossip: HealthGossip?
     var notified = NotificationState()
@@ -81,6 +82,7 @@ public struct Node {
         applyQueue = ApplyQueue(limits: configuration.limits)
         persistedMembers = PersistedMembers(saved: members)
         confirmations = Confirmations(configuration: configuration)
+        handover = WriteHandover(configuration: configuration)
         chaos = Chaos(configuration.chaos, random: random)
         if configuration.attributes.features.contains(.healthReports) {
             healthGossip = HealthGossip(configuration: configuration, random: random.fork("conditions"))
@@ -139,6 +141,7 @@ public struct Node {
         case .command(.move(let address)): move(to: address, now: now)
         case .command(.reportHealth(let bytes)): report(bytes, now: now, into: &effects)
         case .command(.requestLags): askForLags(now: now, into: &effects)
+        case .command(.handOver(let timeout)): beginHandover(timeout: timeout, now: now)
         case .command(.gossipHealth): gossipHealth(now: now, into: &effects)
         case .storeReplied(let token, let reply): storeReplied(token, reply, now: now, into: &effects)
         case .storeUpdated(let update): storeUpdated(update, now: now, into: &effects)
@@ -155,6 +158,7 @@ public struct Node {
             routeMembership(now: now, into: &effects)
             routeBroadcast(now: now, into: &effects)
         }
+        if broadcast.pulls.isActive { pullOfferedChunks(now: now, into: &effects) }
         routeSync(into: &effects)
         if sync.isHolding {
             toSync(.applyQueueChanged, now)
@@ -162,9 +166,23 @@ public struct Node {
         }
         fillStore(into: &effects)
         confirmations.answer(from: ledger, into: &effects)
+        if handover.isWaiting { advanceHandover(now: now, into: &effects) }
         if let changes = membership.takeChanges(now: now) { effects.append(.showMembers(changes)) }
         if configuration.chaos.isOn { reportChaos(into: &effects) }
         appendNotifications(into: &effects)
+    }
+
+    /// Lets broadcast request further ranges. Broadcast and sync never fetch the same version at the same time.
+    @inline(never)
+    private mutating func pullOfferedChunks(now: Instant, into effects: inout Effects) {
+        let (asked, held) = (sync.own.flatMap(\.asked), sync.catchUp)
+        func isSyncing(_ id: ChunkID) -> Bool {
+            held.contains(id) || asked.contains { $0.actor == id.actor && $0.versions.contains(id.version) }
+        }
+        broadcast.pull(now: now, context: context, isSyncing: isSyncing, into: &broadcastOutputs)
+        routeBroadcast(now: now, into: &effects)
+        broadcast.pulls.settle(applyQueue)
+        sync.pulled = broadcast.pulls.versions
     }
 
     private mutating func move(to address: Address, now: Instant) {
@@ -233,6 +251,9 @@ public struct Node {
             chunks.allSatisfy { $0.id.actor == configuration.actor && $0.id.version == first.version },
             "a local transaction must be one version of this node's own actor")
         note([.completed(first.actor, versions: first.version...first.version)], now: now)
+        if chunks.count > 1 || chunks[0].body.count > configuration.limits.chunkBytes {
+            handover.wrote(bytes: chunks.reduce(0) { $0 + $1.body.count }, now: now)
+        }
         toBroadcast(.committed(chunks), now)
     }
 
@@ -250,6 +271,7 @@ public struct Node {
             // This comes with every probe, so it bypasses `toSync` and the cost of building a context.
             case .digestHeard(let peer, let digest):
                 sync.absent.heard(digest, ledger)
+                handover.heard(digest, ledger)
                 sync.heard(digest, from: peer, now: now, into: &syncOutputs)
             case .notify(let notice):
                 effects.append(.notify(notice))
@@ -278,6 +300,7 @@ public struct Node {
                 if isGraft { effects.append(.measure(.repaired(chunk.id))) }
             case .asked(let list): confirmations.asked(list, ledger: ledger, now: now, into: &effects)
             case .confirmed(let list, let holder):
+                handover.confirmed(list, now: now)
                 confirmations.confirmed(list, by: holder, asker: membership.members.member(list.actor), into: &effects)
             case .sent(let list, let asked):
                 confirmations.sent(list, to: membership.members.member(asked), into: &effects)

@@ -11,6 +11,8 @@ package enum NodeCommand: Hashable, Sendable {
     case requestLags
     /// Gossips the health reports that are queued. The node schedules this itself, as `Timer.healthGossipDue`.
     case gossipHealth
+    /// Begins a graceful stop: waits until each of the node's writes has reached a peer. The result is `NodeNotification.handedOver`.
+    case handOver(timeout: Duration)
 }
 
 /// Everything that the simulator and the runtime give to a node. `Event` is its public form, which cannot gain cases.

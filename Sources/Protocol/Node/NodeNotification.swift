@@ -12,6 +12,8 @@ package enum NodeNotification: Hashable, Sendable {
     case absentVersionsChanged
     /// Another node has this node's actor ID. The engine must have the store take this step, and retry until it succeeds.
     indirect case resolveClone(CloneResolution)
+    /// `NodeCommand.handOver` has ended, and the engine should make the node leave.
+    indirect case handedOver(HandoverOutcome)
     /// A snapshot transfer started, progressed or ended.
     indirect case snapshot(SnapshotNotification)
 }

@@ -36,5 +36,14 @@ struct Backlog: Sendable {
         if !arrivals.isEmpty { arrivals.removeAll { now - $0.at >= Self.arrivalTimeout } }
     }
 
+    /// The offered versions that the ledger lacks completely or in part, from the peers that are present. An actor may appear repeatedly.
+    func missing(from ledger: VersionLedger, isPresent: (ActorID) -> Bool) -> [(actor: ActorID, versions: IntervalSet)] {
+        offers.filter { isPresent($0.peer) }.flatMap { ledger.needs(comparedTo: $0.state) }.map { needs in
+            var versions = needs.versions
+            for piece in needs.pieces { versions.insert(piece.version) }
+            return (needs.actor, versions)
+        }
+    }
+
     func isStored(in ledger: VersionLedger) -> Bool { arrivals.isEmpty && offers.allSatisfy { ledger.needs(comparedTo: $0.state).isEmpty } }
 }

@@ -173,7 +173,7 @@ extension Sync {
                 // A server whose versions must not be requested now also counts towards the backoff between sessions.
                 if refused.contains(where: { !$0.isEmpty }) { own[index].hasAsked = true }
                 if !isOverdue, requestUpdates(at: index, now: now, ledger: context.ledger, into: &outputs) { continue }
-                if !isOverdue, needs.isEmpty { markCaughtUp(with: own[index].server.actor) }
+                if !isOverdue, needs.isEmpty, pulled.isEmpty { markCaughtUp(with: own[index].server.actor) }
                 if isOverdue {
                     finish(at: index, restFor: .zero, now: now, into: &outputs)
                 } else {
@@ -203,7 +203,8 @@ extension Sync {
                 return both
             }
         }
-        return SyncNeeds.Reserved(wants: own.flatMap(\.asked) + landing.flatMap(\.wants), held: held)
+        let pulling = pulled.keys.sorted().flatMap { actor in (pulled[actor]?.ranges ?? []).map { ReadRequest.Want.versions(actor, $0) } }
+        return SyncNeeds.Reserved(wants: own.flatMap(\.asked) + landing.flatMap(\.wants) + pulling, held: held)
     }
 
     // MARK: Versions written during the session

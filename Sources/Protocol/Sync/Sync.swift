@@ -94,6 +94,8 @@ public struct Sync {
     var refusals = RefusalTracker()
     var backlog = Backlog()
     var incomplete = IncompleteVersions()
+    /// The versions that broadcast is pulling. The node keeps this up to date.
+    var pulled: [ActorID: IntervalSet] = [:]
     var audit: Audit
     /// The versions that `CatchUp` has released since the apply queue's position was last read.
     var released: [ActorID: IntervalSet] = [:]

@@ -69,7 +69,7 @@ extension NodeDriver {
         condition.hasCaughtUp = monitor?.catchUp == .caughtUp
         condition.behind = ownHealth.lagMeter.behind
         condition.missingVersions = ownHealth.lacking(hasCaughtUp: condition.hasCaughtUp)
-        condition.lag99 = monitor?.lag99(now: now)
+        condition.lag99 = ownHealth.lagMeter.reported(beside: monitor?.lag99(now: now))
         condition.freeBytes = ownHealth.findings?.freeBytes
         condition.healthProblems = ownHealth.findings?.healthProblems ?? []
         return condition

@@ -60,7 +60,10 @@ extension NodeDriver {
         if let ledger = running?.node.ledger, let reports = configuration.quarantine?.reports {
             status?.include(quarantined: reports.map(\.entry.work), beside: ledger)
         }
-        status?.lag99 = monitor.lag99(now: .now)
+        // The last periodic sample may be seconds old.
+        var meter = ownHealth.lagMeter
+        if let lack = running?.node.lack { meter.update(with: lack, now: .now) }
+        status?.lag99 = meter.reported(beside: monitor.lag99(now: .now))
         status?.counters = monitor.counters
         status?.copy = monitor.snapshots.progress
         if let compression { status?.compression = compression.counters }

@@ -41,6 +41,8 @@ final class NodeDriver: @unchecked Sendable {
 
     let loop: EventLoop
     private let commits: CommitNotifier
+    /// Completed when a graceful stop has handed over the node's writes, or has given up.
+    let handedOver = OneShot<Void>()
     /// Completed when the graceful leave has been sent.
     let left = OneShot<Void>()
     /// The advertised address; nil before the start. Readable from any thread.
@@ -392,6 +394,7 @@ final class NodeDriver: @unchecked Sendable {
     private func observe(_ notification: NodeNotification, now: Instant) {
         monitor?.observe(notification, now: now)
         switch notification {
+        case .handedOver(let outcome): handoverEnded(outcome)
         case .absentVersionsChanged: passOnAbsentVersions()
         case .resolveClone(let resolution): if let writer = running?.writer { carryOut(resolution, writer, logger) }
         case .audited: if monitor?.auditLog.isBehind == true { repeatAuditLater() }

@@ -11,9 +11,13 @@ import Synchronization
 ///
 /// Any task may use it. Call `shutdown()` before releasing it, or its threads run until the process exits.
 public final class NodeRuntime: Sendable {
-    /// The timeouts of the shutdown steps. Without a recording they add up to 5 seconds.
+    /// The timeouts of the shutdown steps.
     private enum ShutdownTimeout {
+        /// What the handover leaves of the shutdown period for the steps after it.
+        static let afterHandover = Duration.milliseconds(1_500)
         static let commits = Duration.milliseconds(1_500)
+        /// The shortest handover, in which peers only confirm what they have.
+        static let question = Duration.milliseconds(300)
         static let gracefulLeave = Duration.milliseconds(700)
         static let transport = Duration.milliseconds(1_000)
         static let readers = Duration.milliseconds(500)
@@ -46,6 +50,8 @@ public final class NodeRuntime: Sendable {
     let healthMonitor: SharedHealthMonitor
     private let fatal: OneShot<StoreError>
     private let isEnding = Mutex(false)
+    /// When the shutdown period began, if that was before `shutdown()`.
+    private let stoppingSince = Mutex<Instant?>(nil)
     private let ended = OneShot<Void>()
     /// The event loop, if the runtime started its own.
     private let ownLoop: EventLoop?
@@ -317,8 +323,11 @@ public final class NodeRuntime: Sendable {
         }
     }
 
-    /// Finishes accepted transactions, leaves the cluster gracefully and closes everything, within 5 seconds. Queries are cancelled
-    /// immediately. A second call waits for the first.
+    /// Starts the shutdown period, for a caller that has other things to close before it calls `shutdown()`.
+    package func expectShutdown() { stoppingSince.withLock { $0 = $0 ?? .now } }
+
+    /// Finishes accepted transactions, hands this node's writes over to a peer, cancels queries, leaves the cluster gracefully and closes
+    /// everything, within `RuntimeConfiguration.shutdownTimeout`. A second call waits for the first.
     public func shutdown() async {
         let isFirst = isEnding.withLock { isEnding in
             defer { isEnding = true }
@@ -330,15 +339,21 @@ public final class NodeRuntime: Sendable {
     }
 
     private func end() async {
-        // Queries first: they hold connections, their clients are going away, and no data is lost with them.
-        async let queriesEnded = readers.close(atMost: ShutdownTimeout.readers)
+        let began = stoppingSince.withLock { $0 } ?? .now
         async let censusEnded = census.close(atMost: ShutdownTimeout.readers)
         await writer.drain(atMost: ShutdownTimeout.commits)
         if await !subscriptions.close(atMost: ShutdownTimeout.subscriptions) {
             logger.warning("shutdown: timed out closing the subscriptions")
         }
-        // The loop has the events of all commits by now, so the leave message follows the last broadcast.
+        // The loop has the events of all commits by now, so the handover covers every acknowledged write.
         let driver = driver
+        // A failed database cannot serve its writes, so the handover only reports them.
+        let remaining = configuration.shutdownTimeout - ShutdownTimeout.afterHandover - (Instant.now - began)
+        let timeout = fatal.current == nil ? max(remaining, ShutdownTimeout.question) : ShutdownTimeout.question
+        _ = try? await driver.loop.submit { driver.handOver(timeout: timeout) }
+        _ = await driver.handedOver.wait(atMost: timeout + ShutdownTimeout.question)
+        // The readers have served peers' sync sessions until now.
+        async let queriesEnded = readers.close(atMost: ShutdownTimeout.readers)
         _ = try? await driver.loop.submit { driver.deliver(.commanded(.leave)) }
         if await driver.left.wait(atMost: ShutdownTimeout.gracefulLeave) == nil { logger.warning("shutdown: the graceful leave timed out") }
         let transport = transport
@@ -395,7 +410,7 @@ extension RuntimeConfiguration {
             actor: opened.actor, address: address, generation: opened.generation, cluster: network(of: cluster), bootstrap: bootstrap,
             membership: membership, broadcast: broadcast, sync: sync, limits: limits, seed: seed ?? system.next())
         let compressed: MemberFeatures = [.compression, .packedDigits, .sessionDictionaries]
-        let features: MemberFeatures = [.pauses, compressed, .healthReports, sync.copyBytes > 0 ? .snapshots : []]
+        let features: MemberFeatures = [.pauses, .offers, compressed, .healthReports, sync.copyBytes > 0 ? .snapshots : []]
         configuration.attributes = attributes.with(opened.life, former: opened.former).with(features: features)
         return configuration
     }

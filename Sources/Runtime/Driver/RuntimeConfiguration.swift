@@ -58,6 +58,8 @@ public struct RuntimeConfiguration: Sendable {
     /// How often bootstrap names are resolved, normally and while this node is alone.
     public var resolvePeriod = Duration.seconds(60)
     public var resolvePeriodAlone = Duration.seconds(5)
+    /// The time limit of a shutdown. The node spends what the other steps leave on handing its writes over to a peer.
+    public var shutdownTimeout = Duration.seconds(5)
     /// The seed of the node's random decisions; nil takes one from the system.
     public var seed: UInt64?
     /// The event loop for the node. With nil, it gets its own, so that nothing else delays the protocol.

@@ -34,6 +34,9 @@ struct ReplicationLagMeter {
     /// Records that the store failed to write or refused chunks. They have left its queue and are still missing.
     mutating func storeDropped() { hasStoreDropped = true }
 
+    /// The lag to report: that of the versions that arrived, or of those that are still missing if it is higher. Nil without either.
+    func reported(beside arrived: Duration?) -> Duration? { behind > arrived ?? .zero ? behind : arrived }
+
     mutating func update(with lack: MissingVersionSummary, now: Instant) {
         for index in marks.indices {
             if hasStoreDropped { marks[index].adopt(lack) }

@@ -100,7 +100,8 @@ extension LeaveAction: SimulatedFault {
     package func begin(in simulation: Simulation, firing: Int) {
         for node in nodes where simulation.hosts[node].isUp {
             simulation.faultEffects.mark(firing)
-            simulation.deliver(.commanded(.leave), to: simulation.hosts[node])
+            if isFinal { simulation.hosts[node].process?.isStopping = true }
+            simulation.deliver(input: .command(.handOver(timeout: handover)), to: simulation.hosts[node])
         }
     }
 }

@@ -84,6 +84,7 @@ extension Simulation {
         if host.settings.machine.reportsHealth, host.nextWire != .earlier {
             configuration.attributes = configuration.attributes.with(features: .healthReports)
         }
+        if host.nextWire != .earlier { configuration.attributes = configuration.attributes.with(features: .offers) }
         configuration.chaos = scenario.chaos.configuration
         store?.chaos = Chaos(configuration.chaos, random: host.nodeRandom.fork("store", UInt64(host.processID)))
         host.wire = host.nextWire

@@ -24,7 +24,7 @@ extension Simulation {
 
     func submit(_ transaction: PlannedTransaction) {
         let host = hosts[transaction.node]
-        guard host.isUp, host.waiting.count < Self.waitingMaximum else { return refuse(at: host) }
+        guard host.process?.isStopping == false, host.waiting.count < Self.waitingMaximum else { return refuse(at: host) }
         host.waiting.append(transaction)
         scheduleCommit(at: host)
     }

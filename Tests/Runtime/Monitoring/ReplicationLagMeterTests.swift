@@ -20,6 +20,17 @@ import Testing
         }
     }
 
+    @Test("behind: the reported lag is the age of the oldest missing version, even if nothing arrives")
+    func reported() {
+        var (meter, lack) = (ReplicationLagMeter(), MissingVersionSummary())
+        #expect(meter.reported(beside: nil) == nil)
+        lack.spans[writer] = 1...4_300
+        for second in [0, 20] { meter.update(with: lack, now: .zero + .seconds(second)) }
+        #expect([nil, .milliseconds(5), .seconds(30)].map(meter.reported) == [.seconds(20), .seconds(20), .seconds(30)])
+        meter.update(with: MissingVersionSummary(), now: .zero + .seconds(21))
+        #expect(meter.reported(beside: .milliseconds(5)) == .milliseconds(5))
+    }
+
     @Test("behind: a busy node that lacks something else at every look is not")
     func busy() {
         let said = behind(checks: 5) { lack, look in

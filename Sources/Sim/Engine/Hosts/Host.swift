@@ -178,6 +178,8 @@ package final class Process {
     var content: (digest: Fingerprint, of: VerifiedState)?
     /// A low threshold, so that small databases are checkpointed too.
     var log = LogGrowth(enough: 200)
+    /// The process is shutting down and accepts no transactions.
+    var isStopping = false
 
     package convenience init(node: consuming Node, store: Store?) { self.init(node: node, store: store, queries: nil) }
 

@@ -13,9 +13,15 @@ package struct CrashAction: FaultAction {
 /// Makes some nodes leave the cluster gracefully, as SIGTERM does.
 package struct LeaveAction: FaultAction {
     package let nodes: [Int]
+    /// How long a node may wait for its writes to reach a peer before it leaves.
+    package let handover: Duration
+    /// A node that never returns refuses further transactions, as an agent does. They could not be replicated.
+    package let isFinal: Bool
 
-    package init(nodes: [Int]) {
+    package init(nodes: [Int], handover: Duration = .milliseconds(500), isFinal: Bool = false) {
+        self.isFinal = isFinal
         self.nodes = nodes
+        self.handover = handover
     }
 }
 
@@ -75,6 +81,18 @@ extension FaultKind {
             return [
                 TimedAction(start: planning.start, end: planning.start, action: LeaveAction(nodes: nodes)),
                 TimedAction(start: stop, end: stop + planning.drawn("down"), action: CrashAction(nodes: nodes)),
+            ]
+        },
+        FaultKind(
+            "shutdown", "the process hands its writes over to a peer, leaves gracefully, and never restarts",
+            keys: [.select, FaultKey("timeout", .duration, .duration(.seconds(5)), "the time until it exits, like `perf.shutdown_timeout`")],
+            lasts: false, engines: [.sim, .live]
+        ) { planning in
+            let (nodes, timeout) = (planning.nodes(), planning.duration("timeout"))
+            let leave = LeaveAction(nodes: nodes, handover: max(timeout - .milliseconds(1_500), .zero), isFinal: true)
+            return [
+                TimedAction(start: planning.start, end: planning.start, action: leave),
+                TimedAction(start: planning.start + timeout, end: nil, action: CrashAction(nodes: nodes)),
             ]
         },
         FaultKind(

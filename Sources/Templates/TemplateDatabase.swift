@@ -7,6 +7,13 @@ import PatinaRhai
 protocol TemplateDatabase: AnyObject {
     /// Gives up when the rows or the wait exceed the budget.
     func rows(of statement: Statement, within budget: ScriptBudget) throws(TemplateError) -> QueryRows
+
+    /// Records that the output would be wrong if members that count as down are running.
+    func noteDependenceOnMembers()
+}
+
+extension TemplateDatabase {
+    func noteDependenceOnMembers() {}
 }
 
 /// Sends each query to the agent, without subscribing to it.
@@ -22,8 +29,9 @@ final class PlainDatabase: TemplateDatabase {
         guard budget.allows(wait: .zero) else { throw .overBudget }
         // The agent interrupts a query that is silent for the rest of the rendering's time. Zero would mean no timeout.
         let timeout = budget.remainingTime.flatMap { $0 < Self.rowTimeout ? $0 + .milliseconds(10) : nil }
+        var code: ErrorCode?
         do throws(AgentClientError) {
-            let answer = try client.rows(of: statement, timeout: timeout)
+            let answer = try client.rows(of: statement, timeout: timeout, code: &code)
             let result = QueryRows(columns: answer.columns, budget)
             while let row = try answer.next() {
                 result.append(row)
@@ -31,7 +39,9 @@ final class PlainDatabase: TemplateDatabase {
             }
             if budget.allows(wait: .zero) { return result }
         } catch {
-            if budget.allows(wait: .zero) { throw TemplateError(error) }
+            var fault = TemplateError(error)
+            fault.isMissingTable = code == .noSuchTable
+            if budget.allows(wait: .zero) { throw fault }
         }
         throw .overBudget
     }
@@ -52,7 +62,7 @@ extension TemplateError {
     }
 }
 
-/// The functions that Patina adds to the template language: `sql`, `hostname`, `import`, output and escaping.
+/// The functions that Patina adds to the template language: `sql`, service discovery, `hostname`, `import`, output and escaping.
 struct TemplateFunctions {
     let database: any TemplateDatabase
     let budget: ScriptBudget
@@ -68,17 +78,27 @@ struct TemplateFunctions {
         func hostname(_ arguments: [ScriptValue]) throws(ScriptHostError) -> ScriptValue? {
             arguments.isEmpty ? .string(Environment.hostName ?? "localhost") : nil
         }
-        func sql(_ arguments: [ScriptValue]) throws(ScriptHostError) -> ScriptValue? {
-            guard case .string(let sql, _)? = arguments.first, let parameters = parameters(arguments.dropFirst()) else { return nil }
+        func query(_ statement: Statement, tableMayBeMissing: Bool) throws(ScriptHostError) -> QueryRows {
             do throws(TemplateError) {
                 guard budget.allows(wait: .zero) else { throw .overBudget }
-                return .object(try database.rows(of: Statement(sql, parameters), within: budget))
+                return try database.rows(of: statement, within: budget)
             } catch {
+                if tableMayBeMissing, error.isMissingTable { return QueryRows(columns: [], budget) }
                 note(error)
                 throw ScriptHostError(error.description)
             }
         }
+        func sql(_ arguments: [ScriptValue]) throws(ScriptHostError) -> ScriptValue? {
+            guard case .string(let sql, _)? = arguments.first, let parameters = parameters(arguments.dropFirst()) else { return nil }
+            return .object(try query(Statement(sql, parameters), tableMayBeMissing: false))
+        }
         environment.functions = ["hostname": hostname, "sql": sql]
+        for name in DiscoveryFunctions.names {
+            func discover(_ arguments: [ScriptValue]) throws(ScriptHostError) -> ScriptValue? {
+                try DiscoveryFunctions(query: query, foundNoTag: database.noteDependenceOnMembers).call(name, arguments)
+            }
+            environment.functions[name] = discover
+        }
         for name in SafeText.names {
             func keep(_ arguments: [ScriptValue]) throws(ScriptHostError) -> ScriptValue? {
                 guard arguments.count == 1 else { return nil }

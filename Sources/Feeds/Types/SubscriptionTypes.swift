@@ -186,6 +186,24 @@ public protocol TableSink: AnyObject, Sendable {
     func end(_ reason: SubscriptionEnd)
 }
 
+/// A `TableSink` that wants to know when a missing table is created, so that it can subscribe again without polling.
+package protocol AwaitingTableSink: TableSink {
+    /// Called once, after `refuse` has reported the table as missing.
+    func tableWasCreated()
+}
+
+/// A `TableSink` that receives whole rows instead of keys, so that it need not query them. It cannot apply backpressure.
+package protocol RowTableSink: TableSink {
+    /// - Parameter rows: in commit order. A changed key appears as a deletion and an insertion.
+    func take(_ rows: [CommittedChanges.Row], columns: [String])
+}
+
+extension RowTableSink {
+    package func send(_ changes: [ChangedKey], resume: @escaping @Sendable () -> Void) -> RowSinkState {
+        preconditionFailure("a sink for rows is never sent keys")
+    }
+}
+
 /// The key of a row that was written or deleted.
 public struct ChangedKey: Hashable, Sendable {
     public var isDeleted: Bool

@@ -27,6 +27,8 @@ enum BroadcastRecord {
         case pull = 12
         /// The response to a pull.
         case range = 13
+        /// Tests a detour to a region.
+        case detourProbe = 14
     }
 
     case payload(EncodedChunk, hops: UInt64, isGraft: Bool)
@@ -42,6 +44,7 @@ enum BroadcastRecord {
     case offer(ChunkOffer)
     case pull(ChunkRange, by: Address)
     case range(of: ChunkID, offset: Int, ArraySlice<UInt8>)
+    case detourProbe(DetourProbe)
 
     /// Reads the next record. Returns nil for a kind from a newer release, which is skipped.
     static func read(from reader: inout ByteReader) throws(MalformedInput) -> BroadcastRecord? {
@@ -72,6 +75,7 @@ enum BroadcastRecord {
             let (receiver, id) = (try record.readAddress(), try record.readChunkID())
             return .pull(ChunkRange(id: id, offset: try record.readChunkPosition(), length: try record.readChunkPosition()), by: receiver)
         case .range: return .range(of: try record.readChunkID(), offset: try record.readChunkPosition(), try record.readBytes())
+        case .detourProbe: return .detourProbe(try DetourProbe(from: &record))
         case nil: return nil
         }
     }

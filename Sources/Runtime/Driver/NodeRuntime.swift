@@ -110,7 +110,7 @@ public final class NodeRuntime: Sendable {
         var storeOptions = configuration.store
         storeOptions.limits = configuration.limits
         storeOptions.leavesCheckpoints = true
-        storeOptions.awaitsCatchUp = true
+        (storeOptions.awaitsCatchUp, storeOptions.remembersCluster) = (true, true)
         storeOptions.feed = subscriptions.feed
         let opened: WriterThread.Opened
         do {
@@ -140,7 +140,8 @@ public final class NodeRuntime: Sendable {
                 node: configuration.node(opened, in: cluster, address: address, bootstrap: resolver.literal), ledger: opened.ledger,
                 members: opened.members, transport: transport, writer: opened.writer, readers: readers, resolver: resolver,
                 recorder: recorder, absentVersions: opened.absentVersions, keptFiles: opened.keptFiles, storeProblems: opened.problems,
-                dictionaries: DictionaryFiles(configuration.compression) { logger.warning("\($0)") })
+                dictionaries: DictionaryFiles(configuration.compression) { logger.warning("\($0)") },
+                memory: opened.memory)
             try await loop.submit { [adoption = applied.adoption] in
                 driver.start(start, in: cluster)
                 if let adoption { driver.adopted(adoption) }
@@ -411,7 +412,8 @@ extension RuntimeConfiguration {
             membership: membership, broadcast: broadcast, sync: sync, limits: limits, seed: seed ?? system.next())
         let compressed: MemberFeatures = [.compression, .packedDigits, .sessionDictionaries]
         let features: MemberFeatures = [.pauses, .offers, compressed, .healthReports, sync.copyBytes > 0 ? .snapshots : []]
-        configuration.attributes = attributes.with(opened.life, former: opened.former).with(features: features)
+        configuration.attributes = attributes.with(opened.life, former: opened.former)
+            .with(features: store.builtIn.isEmpty ? features : features.union(.builtInTables))
         return configuration
     }
 }

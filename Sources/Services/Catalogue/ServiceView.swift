@@ -12,6 +12,9 @@ public final class ServiceView: Sendable {
         /// The instance's own address, or else that of its host.
         public let address: ServiceAddress
 
+        /// Its share of the traffic in its present health, as SRV records give it.
+        package var weight: Int64 { health == .warning ? service.weights.warning : service.weights.passing }
+
         init(_ service: ServiceInstance, on node: ServiceNode, _ checks: [HealthCheck]) {
             self.service = service
             self.node = node
@@ -23,11 +26,20 @@ public final class ServiceView: Sendable {
 
     /// The service's name, as its first instance spells it.
     public let name: String
-    /// Sorted by host, then by ID.
+    /// Sorted by host, then by ID. While the node may be isolated, they can have their last known health.
     public let instances: [Instance]
+    /// No instance is known to be healthy, but some may be, so a query for the service's health must fail.
+    package let isUnknown: Bool
+    /// All instances with the health that follows from the member list.
+    package let registered: [Instance]
+    let hasDoubts: Bool
 
     init(name: String, instances: [Instance]) {
         self.name = name
-        self.instances = instances
+        registered = instances
+        hasDoubts = instances.contains { $0.lacksHost || $0.node.member?.doubt != nil }
+        let served = hasDoubts ? Self.served(instances, upTo: .warning) : instances
+        self.instances = served ?? instances
+        isUnknown = served == nil
     }
 }

@@ -21,6 +21,8 @@ final class SendQueue {
     /// The agent's `QUICConfiguration.messageLanes` and `queuedBytes`.
     static let laneCount = 4
     static let messageBytesMaximum = 64 << 20
+    /// Larger messages queue separately, and leave one lane to the others.
+    private static let smallBytes = 8 << 10
     /// The length prefix of a message, and the size of a session item without data.
     private static let framingBytes = 4
 
@@ -33,20 +35,21 @@ final class SendQueue {
     var failures = 0
     private var lanes = Queue<Lane>()
     private var waiting = Queue<SimulatorEvent.Message>()
+    private var waitingLarge = Queue<SimulatorEvent.Message>()
     private var messageBytes = 0
     private var streams: [Outgoing] = []
     private var isSessionsTurn = false
 
     init(connection: Int, from: Int, to: Int) { (self.connection, self.from, self.to) = (connection, from, to) }
 
-    var messageCount: Int { lanes.count + waiting.count }
+    var messageCount: Int { lanes.count + waiting.count + waitingLarge.count }
 
     /// Returns false if the queue is full.
     func append(_ message: SimulatorEvent.Message) -> Bool {
         let size = message.bytes.count + Self.framingBytes
         guard messageBytes + size <= Self.messageBytesMaximum else { return false }
         messageBytes += size
-        waiting.append(message)
+        if message.bytes.count > Self.smallBytes { waitingLarge.append(message) } else { waiting.append(message) }
         return true
     }
 
@@ -93,6 +96,11 @@ final class SendQueue {
     }
 
     private func takeFromLane(_ room: inout Int, _ arrival: Instant, _ processID: Int, _ schedule: (SimulatorEvent, Instant) -> Void) {
+        while !waitingLarge.isEmpty, lanes.count < Self.laneCount,
+            lanes.count(where: { $0.message.bytes.count > Self.smallBytes }) < Self.laneCount - 1, let message = waitingLarge.popFirst()
+        {
+            lanes.append(Lane(message: message, unsent: message.bytes.count + Self.framingBytes))
+        }
         while lanes.count < Self.laneCount, let message = waiting.popFirst() {
             lanes.append(Lane(message: message, unsent: message.bytes.count + Self.framingBytes))
         }

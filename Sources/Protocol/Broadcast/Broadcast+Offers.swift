@@ -132,7 +132,8 @@ extension Broadcast {
     }
 
     /// Delivers and forwards chunks that were offered.
-    mutating func take(pulled: [ChunkPulls.Pulled], from sender: Address, now: Instant, context: NodeContext, into outputs: inout [Output]) {
+    mutating func take(pulled: [ChunkPulls.Pulled], from sender: Address, now: Instant, context: NodeContext, into outputs: inout [Output])
+    {
         var pushing: [Payload] = []
         var passing: [(route: ChunkRoute, payloads: [Payload])] = []
         for chunk in pulled {
@@ -150,7 +151,8 @@ extension Broadcast {
                     continue
                 }
                 refreshMap(context)
-                guard take(encoded, chunk.payload, on: route, mark: route.mark, pushing: &pushing, now: now, context: context, into: &outputs)
+                guard
+                    take(encoded, chunk.payload, on: route, mark: route.mark, pushing: &pushing, now: now, context: context, into: &outputs)
                 else { continue }
                 if passing.last?.route != route { passing.append((route, [])) }
                 passing[passing.count - 1].payloads.append(chunk.payload)

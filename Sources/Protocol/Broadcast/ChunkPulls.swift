@@ -73,7 +73,8 @@ struct ChunkPulls: Sendable {
         }
         var chunk = wanted[item.id] ?? Wanted(item: item)
         if chunk.deliveries.count < Self.offerLimit, !chunk.deliveries.contains(delivery) { chunk.deliveries.append(delivery) }
-        if chunk.source == nil, chunk.item.size == item.size, chunk.candidates.count < Self.offerLimit, !chunk.candidates.contains(address) {
+        if chunk.source == nil, chunk.item.size == item.size, chunk.candidates.count < Self.offerLimit, !chunk.candidates.contains(address)
+        {
             chunk.candidates.append(address)
             sources[index].offered.append(item.id)
         }
@@ -130,7 +131,8 @@ struct ChunkPulls: Sendable {
         }
         guard let rest = sources[index].rest else { return nil }
         let length = min(rest.length, limit)
-        sources[index].rest = length < rest.length ? ChunkRange(id: rest.id, offset: rest.offset + length, length: rest.length - length) : nil
+        sources[index].rest =
+            length < rest.length ? ChunkRange(id: rest.id, offset: rest.offset + length, length: rest.length - length) : nil
         return ChunkRange(id: rest.id, offset: rest.offset, length: length)
     }
 

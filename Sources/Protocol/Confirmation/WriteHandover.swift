@@ -67,7 +67,9 @@ struct WriteHandover: Sendable {
     }
 
     /// Records a local transaction that is too large to arrive at once.
-    mutating func wrote(bytes: Int, now: Instant) { pushingUntil = min(max(pushingUntil, now) + Self.timePerByte * bytes, now + Self.longestTransfer) }
+    mutating func wrote(bytes: Int, now: Instant) {
+        pushingUntil = min(max(pushingUntil, now) + Self.timePerByte * bytes, now + Self.longestTransfer)
+    }
 
     /// Records that a peer has fetched some of this node's writes, of which `bytes` have yet to cross the link.
     mutating func served(bytes: Int = 0, at instant: Instant) {

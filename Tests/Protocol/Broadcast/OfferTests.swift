@@ -40,7 +40,9 @@ import Testing
         let cluster = cluster(3, older: [2])
         var largest: [Address: Int] = [:]
         cluster.filter = { sender, effect in
-            if sender == 0, case .sendMessage(let address, let bytes) = effect { largest[address] = max(largest[address] ?? 0, bytes.count) }
+            if sender == 0, case .sendMessage(let address, let bytes) = effect {
+                largest[address] = max(largest[address] ?? 0, bytes.count)
+            }
             return true
         }
         cluster.transact(0, bytes: 200_000)
@@ -89,7 +91,9 @@ import Testing
         let cluster = cluster(2)
         var samples: [(to: Int, bytes: [UInt8])] = []
         cluster.filter = { sender, effect in
-            if case .sendMessage(_, let bytes) = effect, Envelope.isBroadcast(bytes), bytes.count < 4_000 { samples.append((1 - sender, bytes)) }
+            if case .sendMessage(_, let bytes) = effect, Envelope.isBroadcast(bytes), bytes.count < 4_000 {
+                samples.append((1 - sender, bytes))
+            }
             return true
         }
         cluster.transact(0, bytes: 200_000)

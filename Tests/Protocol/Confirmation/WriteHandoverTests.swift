@@ -28,7 +28,8 @@ import Testing
         }
 
         mutating func confirm(_ version: UInt64, at seconds: Int64) {
-            machine.confirmed(VersionList(address: Sample.address(0), actor: Sample.actor(0), versions: [version]), now: .zero + .seconds(seconds))
+            machine.confirmed(
+                VersionList(address: Sample.address(0), actor: Sample.actor(0), versions: [version]), now: .zero + .seconds(seconds))
         }
 
         var asked: [Address] { effects.items.compactMap { if case .sendMessage(let address, _) = $0 { address } else { nil } } }

@@ -27,7 +27,9 @@ import Testing
 
     @Test("public encoding: a command survives as an event, and an update of the store is not mistaken for one")
     func input() {
-        let commands: [NodeCommand] = [.audit, .move(to: Sample.address(2)), .reportHealth([1, 2]), .requestLags, .gossipHealth, .handOver(timeout: .seconds(3))]
+        let commands: [NodeCommand] = [
+            .audit, .move(to: Sample.address(2)), .reportHealth([1, 2]), .requestLags, .gossipHealth, .handOver(timeout: .seconds(3)),
+        ]
         for command in commands { #expect(Event(NodeInput.command(command)).encodedCommand == command) }
         let merged = [LedgerChange.completed(Sample.actor(1), versions: 1...2)]
         for update in [StoreUpdate(changes: merged), .init(mayAcceptRefused: true), .init(changes: merged, mayAcceptRefused: true)] {

@@ -85,7 +85,9 @@ extension FaultKind {
         },
         FaultKind(
             "shutdown", "the process hands its writes over to a peer, leaves gracefully, and never restarts",
-            keys: [.select, FaultKey("timeout", .duration, .duration(.seconds(5)), "the time until it exits, like `perf.shutdown_timeout`")],
+            keys: [
+                .select, FaultKey("timeout", .duration, .duration(.seconds(5)), "the time until it exits, like `perf.shutdown_timeout`"),
+            ],
             lasts: false, engines: [.sim, .live]
         ) { planning in
             let (nodes, timeout) = (planning.nodes(), planning.duration("timeout"))

@@ -111,7 +111,7 @@ public struct ServiceNode: Hashable, Sendable {
     package var details: RecordDetails?
     package var indexes = RecordIndexes()
 
-    /// A UUID: the registered ID, or else the member's actor ID, or else a hash of the name. Clients such as Traefik tell hosts apart by it.
+    /// A UUID: the registered ID, or else the actor ID, or else a hash of the name. Clients such as Traefik tell hosts apart by it.
     package var id: String {
         if let id = details?.fields["ID"]?.string ?? member?.actor.description { return id }
         var hasher = Fingerprint.Hasher(seed: 0x6E6F_6465)

@@ -6,6 +6,8 @@ final class TableClient {
     let number: UInt64
     let table: String
     let sink: any TableSink
+    /// `sink`, if it wants rows.
+    let rowSink: (any RowTableSink)?
     /// A turn has started with no older transaction still running. That turn takes the last commit that may not have recorded this table's
     /// rows.
     var isSettled = false
@@ -18,6 +20,7 @@ final class TableClient {
         self.number = number
         self.table = table
         self.sink = sink
+        rowSink = sink as? any RowTableSink
     }
 
     func end(_ reason: SubscriptionEnd) { if isOpen { sink.end(reason) } else { sink.refuse(reason.refusal) } }
@@ -38,6 +41,10 @@ extension Subscriptions {
 
     /// Refuses a table that does not exist.
     private func admits(_ table: String, _ sink: any TableSink) -> Bool {
+        guard table != ServiceInstanceSchema.name else {
+            sink.refuse(.query("\(table) has no row updates: subscribe to a query of it", code: .invalidStatement))
+            return false
+        }
         if evaluator.schema.table(named: table) != nil { return true }
         sink.refuse(.query("table not found in schema: \(table)", code: .noSuchTable))
         if let sink = sink as? any AwaitingTableSink { awaitedTables.append((table, sink)) }
@@ -80,6 +87,12 @@ extension Subscriptions {
             return end(client, "the table was dropped", code: .noSuchTable)
         }
         if changed.missesRows(of: client.table) { return end(client, "too many rows changed to list them: read the table again") }
+        if let sink = client.rowSink {
+            // A commit that changes the schema does not record its rows.
+            if changed.changesSchema { return end(client, "the schema has changed: read the table again") }
+            for table in changed.tables where table.table.name == client.table { sink.take(table.rows, columns: table.table.columns) }
+            return
+        }
         let keys = changed.keys(of: client.table)
         guard !keys.isEmpty else { return }
         guard var waiting = client.waiting else { return send(keys, to: client) }

@@ -31,11 +31,16 @@ extension AgentConfiguration {
             throw .configuration(key: consul.tls == nil ? "consul.client.address" : "consul.client.tls", reason: "\(error)")
         }
         // Use the advertised host name, so that the rows can be joined with the members table.
-        return ConsulBridge(ConsulAgent(place, token: consul.token), client: client, node: gossip.knownName, report: report)
+        var bridge = ConsulBridge(ConsulAgent(place, token: consul.token), client: client, node: gossip.knownName, report: report)
+        bridge.criticalAfter = consul.criticalAfter
+        return bridge
     }
 
     /// Starts the sync if `consul.sync` is set. It runs until the returned task is cancelled.
-    func startConsulSync(_ addresses: AgentAddresses, _ logger: Logger, registry: ServiceRegistry) throws(AgentError) -> Task<Void, Never>?
+    ///
+    /// - Parameter problem: receives the health problem while Consul is unreadable.
+    func startConsulSync(_ addresses: AgentAddresses, problem: Monitor<String?>, _ logger: Logger, registry: ServiceRegistry)
+        throws(AgentError) -> Task<Void, Never>?
     {
         guard consul.isCopied else { return nil }
         if consul.address.hasSuffix(":0") {
@@ -53,6 +58,7 @@ extension AgentConfiguration {
             case .leftOut(let text): logger.warning("\(text)")
             }
         }
+        bridge.problem = problem
         bridge.hasOlderMembers = { await registry.hasOlderMembers() }
         return Task { [bridge] in await bridge.run() }
     }

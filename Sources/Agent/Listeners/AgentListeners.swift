@@ -28,10 +28,13 @@ struct AgentListeners: Sendable {
 
     let addresses: AgentAddresses
     let configuration: ConfigurationReload
+    /// The health problem of the sync from Consul, which starts after the API that it writes to.
+    let consulProblem: Monitor<String?>
     private let socket: AdminSocket
     private let context: ListenerContext
     private let listeners: [any FrontEndListener]
     private let services: Task<Void, Never>
+    private let keyPurge: Task<Void, Never>
     private let certificates: CertificateMonitor
     private let templates: Monitor<AgentTemplates?>
 
@@ -69,14 +72,17 @@ struct AgentListeners: Sendable {
             throw error
         }
         let failed = FailedListeners()
-        let templates = Monitor<AgentTemplates?>(nil)
+        let (templates, consulProblem) = (Monitor<AgentTemplates?>(nil), Monitor<String?>(nil))
         let context = ListenerContext(
             node: node, configuration: configuration, log: log, loop: loop, identity: identity,
             statusCollector: ClusterStatusCollector(backend: node, certificates: { certificates.inUse }), tokens: tokens,
             registry: registry,
-            catalogue: ServiceCatalogue(now: unixMilliseconds()), certificates: certificates, failedListeners: failed)
+            catalogue: ServiceCatalogue(now: unixMilliseconds(), availability: node.availability) { node.servicesChanged() },
+            certificates: certificates,
+            failedListeners: failed)
         node.addHealthCheck {
-            certificates.symptoms + (templates.withLock { $0 }?.problems ?? []).map { Symptom(.other, $0) }
+            let consul: [Symptom] = consulProblem.withLock { $0 }.map { [Symptom(.other, $0, about: "consul")] } ?? []
+            return certificates.symptoms + consul + (templates.withLock { $0 }?.problems ?? []).map { Symptom(.other, $0) }
                 + (registry.problems.withLock { $0 } + failed.problems + (tokens?.problems ?? [])).map { Symptom(.other, $0) }
         }
         var listeners: [any FrontEndListener] = []
@@ -92,13 +98,19 @@ struct AgentListeners: Sendable {
         }
         let services = await ServiceTableMaintenance.start(context)
         for warning in await UnknownTables.warnings(of: tokens, at: node) { log.logger(label: "patina.agent").warning("\(warning)") }
+        for warning in await UnknownTables.warnings(ofLatestWriteWins: configuration.database.store.latestWriteWins, at: node) {
+            log.logger(label: "patina.agent").warning("\(warning)")
+        }
         certificates.start()
         Task { await registry.start() }
+        node.prepare { await registry.prepare() }
+        let keyPurge = Task { await KeyValuePurge.run(node, logger: log.logger(label: "patina.services")) }
         var addresses = AgentAddresses(gossip: node.gossipAddress, adminSocket: socket.path)
         for listener in listeners { listener.addAddresses(to: &addresses) }
         return AgentListeners(
-            addresses: addresses, configuration: reload, socket: socket, context: context, listeners: listeners, services: services,
-            certificates: certificates, templates: templates)
+            addresses: addresses, configuration: reload, consulProblem: consulProblem, socket: socket, context: context,
+            listeners: listeners, services: services,
+            keyPurge: keyPurge, certificates: certificates, templates: templates)
     }
 
     /// Adds failing templates to this host's health problems. Templates start after the API that they query.
@@ -136,6 +148,7 @@ struct AgentListeners: Sendable {
         certificates.stop()
         await context.registry.stop()
         services.cancel()
+        keyPurge.cancel()
         let answered = OneShot<Void>()
         Task { [listeners, loop = context.loop] in
             await withDiscardingTaskGroup { group in
@@ -147,6 +160,8 @@ struct AgentListeners: Sendable {
         _ = await answered.wait(atMost: Grace.requests)
         await socket.stop(atMost: Grace.commands)
         await context.node.shutdown()
+        // The node and the catalog refer to each other.
+        context.node.show(services: nil)
         // Connections that are still open end with the process, or when their server's grace period expires.
         _ = await answered.wait(atMost: Grace.readers)
     }

@@ -12,6 +12,7 @@ struct ConsulHandler: WebHandler {
 
     let reader: ConsulReader
     let registry: ServiceRegistry
+    let keys: KeyValueStore
     /// The event loop of the connections.
     let loop: EventLoop
     let authenticator: Authenticator
@@ -19,11 +20,11 @@ struct ConsulHandler: WebHandler {
     let budget: ResponseBudget
 
     /// The maximum size of a request body.
-    private static let bodyLimit = 512 << 10
+    private static let bodyLimit = KeyValueTable.valueBytes
     /// Larger responses are streamed in pieces of this size, with backpressure.
-    private static let pieceBytes = 256 << 10
+    static let pieceBytes = 256 << 10
     /// Responses about at most this many instances are built directly on the event loop.
-    private static let fewInstances = 500
+    static let fewInstances = 500
 
     // MARK: Request headers
 
@@ -38,7 +39,11 @@ struct ConsulHandler: WebHandler {
         if let page = head.foreignPage, page.isCertain || head.method != .get {
             return .refuse(Self.text(Refusal(403, "cross-site browser requests may not use this API")))
         }
+        if KeyValueRequest.covers(path) { return acceptKeyRequest(head, path: path) }
         if ConsulAction(path) != nil { return checkMethod(head, "PUT", isWanted: head.method == .put) }
+        if let methods = QueryRoute(path)?.methods {
+            return checkMethod(head, methods.joined(separator: ","), isWanted: methods.contains(head.methodName))
+        }
         let match = ConsulRoute.match(path)
         if !match.isOffered(to: head), let reason = UnsupportedConsulRoutes.reason(path) {
             return .refuse(Self.text(Refusal(501, reason)))
@@ -58,7 +63,7 @@ struct ConsulHandler: WebHandler {
         return checkMethod(head, "GET", isWanted: head.method == .get)
     }
 
-    private func checkMethod(_ head: RequestHead, _ method: String, isWanted: Bool) -> Acceptance {
+    func checkMethod(_ head: RequestHead, _ method: String, isWanted: Bool) -> Acceptance {
         let allowed = HeaderField("allow", "OPTIONS,\(method)")
         if isWanted {
             do throws(Refusal) { _ = try admit(head) } catch { return .refuse(Self.text(error)) }
@@ -69,7 +74,10 @@ struct ConsulHandler: WebHandler {
     }
 
     func tooLarge(_ head: RequestHead, limit: Int) -> Response {
-        Self.text(Refusal(413, "Request body too large, max size: \(limit) bytes"))
+        guard KeyValueRequest.covers(head.path), let length = head.contentLength else {
+            return Self.text(Refusal(413, "Request body too large, max size: \(limit) bytes"))
+        }
+        return Self.text(Refusal(413, "Request body(\(length) bytes) too large, max size: \(limit) bytes."))
     }
 
     private static func unknown(_ path: String) -> Response {
@@ -90,7 +98,10 @@ struct ConsulHandler: WebHandler {
         guard let principal = authenticator.authenticate(token: token) else { throw Refusal(403, "ACL not found") }
         guard case .named(let bearer) = principal else { return nil }
         let caller = ServiceCaller(bearer)
-        if let reason = caller.refusal(isWriting: head.method != .get) { throw Refusal(403, "Permission denied: \(reason)") }
+        let path = QueryPairs.decoded(head.path[...])
+        let table: BuiltInTable? = KeyValueRequest.covers(path) ? .keyValues : QueryRoute(path)?.isExecution == false ? .queries : nil
+        let reason = caller.refusal(isWriting: head.method != .get, tables: table.map { [$0.name] })
+        if let reason { throw Refusal(403, "Permission denied: \(reason)") }
         return caller
     }
 
@@ -103,13 +114,16 @@ struct ConsulHandler: WebHandler {
         do throws(Refusal) { caller = authenticator.hasNamedTokens ? try admit(request.head) : nil } catch {
             return exchange.respond(Self.text(error))
         }
+        if mustAwaitSync(path) { return exchange.respond(noLeaderResponse) }
+        if KeyValueRequest.covers(path) { return answerKeyRequest(request, path: path, exchange, for: caller) }
         if let action = ConsulAction(path) { return perform(action, request, exchange, for: caller) }
+        if let route = QueryRoute(path) { return answer(route, request, exchange, for: caller) }
         let exchange = caller.map { exchange.relayed(revokedBy: $0.watch) } ?? exchange
         guard case .route(let route) = ConsulRoute.match(path) else { preconditionFailure("a path without a route was refused before") }
         do throws(Refusal) {
             let wanted = try ConsulRequest(request.head)
             try reader.check(route, wanted)
-            guard reader.catalogue.isLoaded else { throw Refusal(500, "No cluster leader") }
+            guard reader.catalogue.isLoaded else { throw .noLeader }
             if try waitForService(route, wanted, exchange) { return }
             if let answer = try agentAnswer(route, wanted) { return exchange.respond(answer) }
             guard let topic = reader.topic(of: route) else { return exchange.respond(try plainAnswer(route, wanted)) }
@@ -127,14 +141,11 @@ struct ConsulHandler: WebHandler {
 
     /// Slow responses are built in a task, so that they do not block the event loop.
     private func respond(_ call: ConsulCall, _ exchange: Exchange, isKnown: Bool) {
+        // The node may have moved to another cluster while the query was blocked.
+        if mustAwaitSync(call.path) { return exchange.respond(noLeaderResponse) }
         // The counts depend on both instances and checks, which no single topic covers.
         let index = call.route == .tallies ? reader.catalogue.version + 1 : reader.catalogue.index(of: call.topic)
-        if case .key = call.route {
-            // On 404, applications fall back to their default for the key and go on to register their services.
-            return exchange.respond(
-                Self.text(Refusal(404, UnsupportedConsulRoutes.reason(call.path) ?? ""), fields: Self.stateFields(index: index)))
-        }
-        let fields = Self.catalogueFields(call.request, index: index) + (call.request.isCached ? Self.cacheFields(isKnown) : [])
+        let fields = catalogueFields(call.request, index: index) + (call.request.isCached ? Self.cacheFields(isKnown) : [])
         let signature = call.request.signature(of: call.path)
         let known = bodies.body(signature, asOf: index)
         let make = { @Sendable () throws(Refusal) -> [UInt8] in
@@ -199,7 +210,7 @@ struct ConsulHandler: WebHandler {
 
     // MARK: Response formats
 
-    private static let defaultFields = [HeaderField("vary", "Accept-Encoding"), HeaderField("x-consul-default-acl-policy", "allow")]
+    static let defaultFields = [HeaderField("vary", "Accept-Encoding"), HeaderField("x-consul-default-acl-policy", "allow")]
 
     static func response(
         _ status: Int, contentType: StaticString? = nil, fields: [HeaderField] = [], _ body: [UInt8] = []
@@ -214,6 +225,7 @@ struct ConsulHandler: WebHandler {
 
     /// Consul's catalog routes send state headers with errors too.
     private func refusal(_ refusal: Refusal, _ route: ConsulRoute) -> Response {
+        if refusal == .noLeader { return noLeaderResponse }
         switch route {
         case .services, .nodes, .service, .node, .nodeServices:
             return Self.text(refusal, fields: refusal.status == 500 && !refusal.text.isEmpty ? Self.unknownState : [])
@@ -221,22 +233,14 @@ struct ConsulHandler: WebHandler {
         }
     }
 
-    private static let unknownState = [
+    static let unknownState = [
         HeaderField("x-consul-index", "1"), HeaderField("x-consul-knownleader", "false"), HeaderField("x-consul-lastcontact", "0"),
         HeaderField("x-consul-query-backend", "blocking-query"),
     ]
 
     /// The headers of a catalog response, in the order that Consul's own client library requires.
-    private static func catalogueFields(_ request: ConsulRequest, index: UInt64) -> [HeaderField] {
-        defaultFields + stateFields(index: index, [HeaderField("x-consul-effective-consistency", request.consistency)])
-    }
-
-    /// The headers that identify the catalog state of a response.
-    private static func stateFields(index: UInt64, _ more: [HeaderField] = []) -> [HeaderField] {
-        [
-            HeaderField("x-consul-index", "\(index)"), HeaderField("x-consul-knownleader", "true"),
-            HeaderField("x-consul-lastcontact", "0"),
-        ] + more + [HeaderField("x-consul-query-backend", "blocking-query")]
+    func catalogueFields(_ request: ConsulRequest, index: UInt64) -> [HeaderField] {
+        Self.defaultFields + stateFields(index: index, [HeaderField("x-consul-effective-consistency", request.consistency)])
     }
 
     private static func cacheFields(_ isKnown: Bool) -> [HeaderField] {

@@ -39,7 +39,7 @@ struct CatalogueState {
         var presenceIndexes: RecordIndexes?
 
         var isEmpty: Bool { services.isEmpty && checks.isEmpty && member == nil && record == nil }
-        var isNode: Bool { member != nil || record != nil }
+        var isNode: Bool { member.map { !$0.hasLeft } ?? (record != nil) }
     }
 
     struct NodeRecord: Hashable {
@@ -85,24 +85,32 @@ struct CatalogueState {
     private(set) var servicesIndex: UInt64
     private(set) var nodesIndex: UInt64
     private(set) var checksIndex: UInt64
+    private var queriesIndex: UInt64
     /// The index at which a service last lost its final instance. A client that waits for a missing service is woken only when it appears.
     private(set) var extinctionIndex: UInt64
     /// The topics that have changed since the last `takeChanged`.
     private var changed: Set<CatalogueTopic> = []
     /// While this is false, a host without a member may simply not have been discovered yet.
     private(set) var knowsMembers = false
+    /// Until then, instances that need such a host's address are not served.
+    var awaitsMembers = false
 
     /// The maximum number of cached views.
     static let viewLimit = 8_192
 
     init(index: UInt64) {
-        self.index = index
+        (self.index, queriesIndex) = (index, index)
         (servicesIndex, nodesIndex, checksIndex, extinctionIndex) = (index, index, index, index)
     }
 
     mutating func takeChanged() -> Set<CatalogueTopic> {
         defer { changed = [] }
         return changed
+    }
+
+    mutating func queriesChanged() {
+        queriesIndex += 1
+        changed.insert(.queries)
     }
 
     // MARK: Rows
@@ -193,6 +201,8 @@ struct CatalogueState {
         if isChange {
             if old?.record != new.record || old?.member?.isSameNode(as: new.member) != true && old?.member != new.member {
                 hosts[name]?.indexes = RecordIndexes(changing: old?.indexes, at: index)
+                // The lists of instances include the host's address.
+                for service in Set(new.services.values.map { Self.serviceKey($0.cells) }) { touchInstances(service, on: name) }
             }
             if Self.isChange(old?.member, new.member) {
                 hosts[name]?.presenceIndexes = RecordIndexes(changing: old?.presenceIndexes, at: index)
@@ -307,6 +317,7 @@ struct CatalogueState {
         case .nodes: nodesIndex
         case .node(let name): hosts[name]?.index ?? max(servicesIndex, nodesIndex)
         case .checks: checksIndex
+        case .queries: queriesIndex
         case .nothing: 1
         }
     }
@@ -331,7 +342,7 @@ struct CatalogueState {
 
     /// Decodes only the instances on changed hosts, and reuses the previous view for the rest.
     private func instances(of service: Service) -> [ServiceView.Instance] {
-        let known = service.view?.instances ?? []
+        let known = service.view?.registered ?? []
         var next = 0
         return service.places.compactMap { place in
             // Both lists are sorted by host and ID.
@@ -399,10 +410,12 @@ struct CatalogueState {
     func node(_ name: String) -> ServiceNode {
         let host = hosts[name]
         let address = host?.record?.address ?? ""
-        return ServiceNode(
-            name: name, address: address.isEmpty ? host?.member?.address.host ?? "" : address, meta: host?.record?.meta ?? [],
-            member: host?.member
+        var node = ServiceNode(
+            name: name, address: address.isEmpty ? host?.member?.address.host ?? "" : address,
+            meta: ServiceNode.meta(host?.record?.meta ?? [], region: host?.member?.region), member: host?.member
         ).with(host?.record?.details, host?.indexes)
+        node.isAwaited = awaitsMembers && !knowsMembers && host?.isNode != true
+        return node
     }
 
     /// The checks that determine an instance's health: its own and its host's.
@@ -435,12 +448,11 @@ struct CatalogueState {
     /// The host's SWIM state, presented as Consul's `serfHealth` check. Nil for a host that is not a cluster member.
     func presence(of name: String) -> HealthCheck? {
         let host = hosts[name]
-        guard host?.member != nil || (host?.record == nil && knowsMembers) else { return nil }
+        guard host?.member.map({ !$0.hasLeft }) ?? (host?.record == nil && knowsMembers) else { return nil }
         let output =
             switch host?.member {
             case nil: "No member of the cluster has this host name"
             case let member? where member.isPresent: "Agent alive and reachable"
-            case let member? where member.hasLeft: "Agent has left the cluster"
             default: "Agent not live or unreachable"
             }
         return HealthCheck(

@@ -8,6 +8,8 @@ enum Bookkeeping {
     static let versionBits: UInt64 = 44
     static let siteLimit = 1 << 19
     static let lastVersion: UInt64 = (1 << versionBits) - 1
+    /// The key in `__patina_meta` that marks a backup. Such a database gets its own actor when it is opened.
+    static let copyKey = "copy"
     /// The key in `__patina_meta` whose value is not 0 between a restore from a backup and the next opening.
     static let restoredKey = "restored"
     /// The key in `__patina_meta` of `CatchUpRecord.Stored.catchUpAt`.
@@ -318,6 +320,14 @@ enum Bookkeeping {
             members.append(MemberRecord(actor: actor, address: address, generation: statement.unsigned(2)))
         }
         return members
+    }
+
+    /// An actor's generation in the persisted members; 0 if it is not among them.
+    static func readAdvertisedGeneration(_ connection: Connection, of actor: ActorID) throws(StoreError) -> UInt64 {
+        let statement = try connection.statement("SELECT generation FROM __patina_contacts WHERE actor = ?1")
+        defer { statement.reset() }
+        try statement.bind(1, blob: actor.bytes)
+        return try statement.step() ? statement.unsigned(0) : 0
     }
 
     /// Replaces the persisted members.

@@ -169,8 +169,8 @@ import Testing
     @Test("service files: lists of one object, checks without a name and omitted weights are read as Consul reads them")
     func files() throws {
         let text = """
-            {"service":[{"name":"redis","meta":[{"k":"v"}],"tagged_addresses":[{"wan":[{"address":"a","port":1}]}],"weights":[{"warning":0}],
-              "checks":[{"tcp":"a:1","tcp_use_tls":false}]}],"check":{"id":"alias","alias_service":"redis"}}
+            {"service":[{"name":"redis","meta":[{"k":"v"}],"tagged_addresses":[{"wan":[{"address":"a","port":1}]}],
+              "weights":[{"warning":0}],"checks":[{"tcp":"a:1","tcp_use_tls":false}]}],"check":{"id":"alias","alias_service":"redis"}}
             """
         let file = try ServiceFile(Array(text.utf8))
         let service = try ServiceDefinition(file.services[0])

@@ -84,6 +84,23 @@ def test_bridge(workspace: Workspace) -> None:
     wait_until(lambda: mirror.client().query("SELECT id FROM consul_details") == [], 15, "they go with their service")
 
 
+def test_snapshot_without_tables(workspace: Workspace) -> None:
+    """A host with neither DNS nor the Consul API joins by snapshot, although only the sender has the built-in tables."""
+    giver = Agent(workspace, "giver", lines="copy_above_mb = 1").start()
+    (workspace.directory / "web.json").write_text('{"name": "web", "weights": {"passing": 9}}')
+    giver.cli("service", "register", "--file", workspace.directory / "web.json")
+    for first in range(0, 8_000, 1_000):
+        numbers = f"WITH RECURSIVE n(i) AS (SELECT {first} UNION ALL SELECT i + 1 FROM n WHERE i < {first + 999})"
+        giver.client().execute(f"{numbers} INSERT INTO rows SELECT i, 'giver', i, hex(randomblob(300)) FROM n")
+    # The restart discards the pending broadcasts.
+    giver.terminate()
+    giver.start()
+    taker = Agent(workspace, "taker", [giver], lines="copy_above_mb = 1").start()
+    wait_until(lambda: "snapshot installed" in taker.log_text(), 60, "a snapshot is installed")
+    check_equal(taker.client().query("SELECT id FROM consul_services JOIN consul_details USING (node, id)"), [["web"]], "the service")
+    check("unknown table" not in taker.log_text(), taker.log_end())
+
+
 def test_page_with_token(workspace: Workspace) -> None:
     """The services page asks for a token instead of showing an empty list, and shows direction controls as escapes."""
     port = free_ports(1)[0]

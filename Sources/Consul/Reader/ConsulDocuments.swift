@@ -123,12 +123,7 @@ struct ConsulDocuments {
 
     // MARK: Checks
 
-    /// The table stores the reason for maintenance as the check's output, and Consul reports it as notes.
-    private static func fields(of check: HealthCheck) -> DetailFields {
-        if let fields = check.details?.fields { return fields }
-        guard check.health == .maintenance else { return DetailFields() }
-        return DetailFields(.members(("Type", .string("maintenance")), ("Notes", .string(check.output))), of: .check)
-    }
+    private static func fields(of check: HealthCheck) -> DetailFields { check.details?.fields ?? DetailFields() }
 
     func check(_ check: HealthCheck) -> JSONValue {
         .object(members(of: check, Self.fields(of: check), unsetTime: "") + Self.indexes(check.indexes))

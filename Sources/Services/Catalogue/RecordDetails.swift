@@ -37,6 +37,9 @@ package final class RecordDetails: Hashable, Sendable {
         fields = DetailFields(document, of: kind)
     }
 
+    /// Details that no row stores.
+    init(_ fields: DetailFields) { (self.fields, marks) = (fields, []) }
+
     func belongs(to mark: JSONValue) -> Bool { marks.contains(mark) }
 
     /// The marks do not show in any response.
@@ -62,7 +65,8 @@ package struct DetailsUpdate: Sendable {
     }
 
     /// Whether clients would act on the main row wrongly without these details, which must therefore be written first.
-    package var isUrgent: Bool { !fields.isEmpty && key.kind != .check }
+    /// A check whose mark is its name keeps its details when its row changes.
+    package var isUrgent: Bool { !fields.isEmpty && (key.kind != .check || next.integer != nil) }
 
     /// Returns nil if the stored row is up to date.
     package func statement(replacing stored: RecordDetails?) -> Statement? {

@@ -1,0 +1,78 @@
+import PatinaCore
+import PatinaJSON
+
+/// Decodes the stored rows into hosts, instances and checks.
+extension CatalogueState {
+    func instance(_ place: Place) -> ServiceInstance? {
+        guard let row = hosts[place.node]?.services[place.id] else { return nil }
+        var reader = ByteReader(row.cells)
+        func next() -> Value { (try? ValueCodec.read(from: &reader)) ?? .null }
+        let (name, tags, meta, port, address) = (next(), next(), next(), next(), next())
+        return ServiceInstance(
+            node: place.node, id: place.id, name: name.name, tags: Self.tags(tags), meta: MetaEntry.list(json: meta.bytes),
+            port: port.number, address: address.name
+        ).with(row.details, row.indexes)
+    }
+
+    /// Resolves a host name case-insensitively.
+    func hostName(_ name: String) -> String? { hosts[name] != nil ? name : folded[name.lowercased()] }
+
+    func node(_ name: String) -> ServiceNode {
+        let host = hosts[name]
+        let address = host?.record?.address ?? ""
+        var node = ServiceNode(
+            name: name, address: address.isEmpty ? host?.member?.address.host ?? "" : address,
+            meta: ServiceNode.meta(host?.record?.meta ?? [], region: host?.member?.region), member: host?.member
+        ).with(host?.record?.details, host?.indexes)
+        node.isAwaited = awaitsMembers && !knowsMembers && host?.isNode != true
+        return node
+    }
+
+    /// The checks that determine an instance's health: its own and its host's.
+    func checks(of service: ServiceInstance) -> [HealthCheck] {
+        var checks = checks(on: service.node, of: service.id, tags: service.tags)
+        if !service.id.isEmpty { checks += self.checks(on: service.node, of: "", tags: []) }
+        if let presence = presence(of: service.node) { checks.append(presence) }
+        return checks.count < 2 ? checks : checks.sorted { $0.id < $1.id }
+    }
+
+    func checks(on name: String, of serviceID: String) -> [HealthCheck] {
+        checks(on: name, of: serviceID, tags: serviceID.isEmpty ? [] : instance(Place(node: name, id: serviceID))?.tags ?? [])
+    }
+
+    private func checks(on name: String, of serviceID: String, tags: [String]) -> [HealthCheck] {
+        hosts[name]?.checksOfServices[serviceID]?.compactMap { check($0, on: name, tags) } ?? []
+    }
+
+    private func check(_ id: String, on name: String, _ tags: [String]) -> HealthCheck? {
+        guard let check = hosts[name]?.checks[id] else { return nil }
+        var reader = ByteReader(check.cells)
+        func next() -> String { ((try? ValueCodec.read(from: &reader)) ?? .null).name }
+        let (service, title, status, output) = (next(), next(), next(), next())
+        var found = HealthCheck(
+            node: name, id: id, serviceID: check.serviceID, serviceName: service, serviceTags: tags, name: title, status: status,
+            output: output
+        ).with(check.details, check.indexes)
+        // An agent stores the reason for maintenance as the output, which older releases show. Consul reports it as notes.
+        if found.details == nil, found.health == .maintenance, hosts[name]?.member != nil {
+            found.details = RecordDetails(DetailFields(.members(("Type", .string("maintenance")), ("Notes", .string(output))), of: .check))
+        }
+        return found
+    }
+
+    /// The host's SWIM state, presented as Consul's `serfHealth` check. Nil for a host that is not a cluster member.
+    func presence(of name: String) -> HealthCheck? {
+        let host = hosts[name]
+        guard host?.member.map({ !$0.hasLeft }) ?? (host?.record == nil && knowsMembers) else { return nil }
+        let output =
+            switch host?.member {
+            case nil: "No member of the cluster has this host name"
+            case let member? where member.isPresent: "Agent alive and reachable"
+            default: "Agent not live or unreachable"
+            }
+        return HealthCheck(
+            node: name, id: "serfHealth", name: "Serf Health Status", status: host?.member?.isPresent == true ? "passing" : "critical",
+            output: output
+        ).with(nil, host?.presenceIndexes)
+    }
+}

@@ -1,4 +1,4 @@
-"""The catalogue keeps what was registered: weights, tagged addresses, node IDs and notes reach every host, and nothing is dropped silently."""
+"""The catalogue keeps what was registered: weights, tagged addresses, node IDs and notes reach every host."""
 
 import json
 
@@ -70,10 +70,12 @@ def test_bridge(workspace: Workspace) -> None:
                   "Check": {"TTL": "1h", "Notes": "front page"}}
     register(source, definition)
     register(source, {"Name": "plain", "Address": "10.0.0.6"})
-    mirror = Finder(workspace, "mirror", dns=f'[consul]\nsync = true\n[consul.client]\naddress = "127.0.0.1:{source.consul_port}"').start().find()
+    settings = f'[consul]\nsync = true\n[consul.client]\naddress = "127.0.0.1:{source.consul_port}"'
+    mirror = Finder(workspace, "mirror", dns=settings).start().find()
 
     def seen() -> list[tuple[int, int, list[str]]]:
-        return [(entry["Service"]["Port"], entry["Service"]["Weights"]["Passing"], [each["Notes"] for each in entry["Checks"] if each["Type"]])
+        return [(entry["Service"]["Port"], entry["Service"]["Weights"]["Passing"],
+                 [each["Notes"] for each in entry["Checks"] if each["Type"]])
                 for entry in mirror.ask("health/service/api")[0]]
 
     wait_until(lambda: seen() == [(80, 10, ["front page"])], 15, f"the details are synced\n{mirror.log_end()}")
@@ -110,7 +112,7 @@ def test_page_with_token(workspace: Workspace) -> None:
     try:
         wait_until(lambda: "Enter a token" in (page.value("document.getElementById('fault')?.textContent") or ""), 60, "the page asks")
         page.value(f"document.getElementById('token').value = {json.dumps('secret')}; document.getElementById('access').requestSubmit()")
-        wait_until(lambda: page.value("document.querySelector('nav a')?.firstChild.textContent") == "we\\u{202e}b", 30, "it lists the service")
+        wait_until(lambda: page.value("document.querySelector('nav a')?.firstChild.textContent") == "we\\u{202e}b", 30, "the service")
         check(page.value("document.getElementById('access').hidden"), "the question is gone")
     finally:
         page.close()

@@ -74,7 +74,7 @@ struct CatalogueState {
     /// Keyed by lower-case name.
     private(set) var services: [String: Service] = [:]
     /// Maps lower-case host names to their actual spelling.
-    private(set) var folded: [String: String] = [:]
+    private var folded: [String: String] = [:]
     /// Sorted instances that have their own address, keyed by that address.
     private var ownAddresses: [Address: [Place]] = [:]
     /// Hosts by address, computed on demand.
@@ -391,5 +391,30 @@ struct CatalogueState {
         }
         if let name = hostAddresses?[address] { return .node(name) }
         return ownAddresses[address]?.first.flatMap(instance).map { .service($0.name) }
+    }
+
+    func instance(_ place: Place) -> ServiceInstance? {
+        guard let row = hosts[place.node]?.services[place.id] else { return nil }
+        var reader = ByteReader(row.cells)
+        func next() -> Value { (try? ValueCodec.read(from: &reader)) ?? .null }
+        let (name, tags, meta, port, address) = (next(), next(), next(), next(), next())
+        return ServiceInstance(
+            node: place.node, id: place.id, name: name.name, tags: Self.tags(tags), meta: MetaEntry.list(json: meta.bytes),
+            port: port.number, address: address.name
+        ).with(row.details, row.indexes)
+    }
+
+    /// Resolves a host name case-insensitively.
+    func hostName(_ name: String) -> String? { hosts[name] != nil ? name : folded[name.lowercased()] }
+
+    func node(_ name: String) -> ServiceNode {
+        let host = hosts[name]
+        let address = host?.record?.address ?? ""
+        var node = ServiceNode(
+            name: name, address: address.isEmpty ? host?.member?.address.host ?? "" : address,
+            meta: ServiceNode.meta(host?.record?.meta ?? [], region: host?.member?.region), member: host?.member
+        ).with(host?.record?.details, host?.indexes)
+        node.isAwaited = awaitsMembers && !knowsMembers && host?.isNode != true
+        return node
     }
 }

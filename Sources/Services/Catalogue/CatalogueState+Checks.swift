@@ -1,33 +1,8 @@
 import PatinaCore
 import PatinaJSON
 
-/// Decodes the stored rows into hosts, instances and checks.
+/// Decodes the checks of hosts and instances.
 extension CatalogueState {
-    func instance(_ place: Place) -> ServiceInstance? {
-        guard let row = hosts[place.node]?.services[place.id] else { return nil }
-        var reader = ByteReader(row.cells)
-        func next() -> Value { (try? ValueCodec.read(from: &reader)) ?? .null }
-        let (name, tags, meta, port, address) = (next(), next(), next(), next(), next())
-        return ServiceInstance(
-            node: place.node, id: place.id, name: name.name, tags: Self.tags(tags), meta: MetaEntry.list(json: meta.bytes),
-            port: port.number, address: address.name
-        ).with(row.details, row.indexes)
-    }
-
-    /// Resolves a host name case-insensitively.
-    func hostName(_ name: String) -> String? { hosts[name] != nil ? name : folded[name.lowercased()] }
-
-    func node(_ name: String) -> ServiceNode {
-        let host = hosts[name]
-        let address = host?.record?.address ?? ""
-        var node = ServiceNode(
-            name: name, address: address.isEmpty ? host?.member?.address.host ?? "" : address,
-            meta: ServiceNode.meta(host?.record?.meta ?? [], region: host?.member?.region), member: host?.member
-        ).with(host?.record?.details, host?.indexes)
-        node.isAwaited = awaitsMembers && !knowsMembers && host?.isNode != true
-        return node
-    }
-
     /// The checks that determine an instance's health: its own and its host's.
     func checks(of service: ServiceInstance) -> [HealthCheck] {
         var checks = checks(on: service.node, of: service.id, tags: service.tags)
@@ -54,7 +29,7 @@ extension CatalogueState {
             output: output
         ).with(check.details, check.indexes)
         // An agent stores the reason for maintenance as the output, which older releases show. Consul reports it as notes.
-        if found.details == nil, found.health == .maintenance, hosts[name]?.member != nil {
+        if found.details == nil, hosts[name]?.member != nil, found.health == .maintenance {
             found.details = RecordDetails(DetailFields(.members(("Type", .string("maintenance")), ("Notes", .string(output))), of: .check))
         }
         return found

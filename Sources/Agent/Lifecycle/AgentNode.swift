@@ -33,7 +33,7 @@ protocol AgentNode: NodeAccess {
     /// Starts the shutdown period, of which closing the listeners takes the first part.
     func expectShutdown()
 
-    /// Finishes accepted transactions, hands them over to a peer, leaves the cluster and closes everything. A second call waits for the first.
+    /// Finishes accepted transactions, hands them over, leaves the cluster and closes everything. A second call waits for the first.
     func shutdown() async
 }
 

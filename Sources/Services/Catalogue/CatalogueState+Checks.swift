@@ -1,4 +1,5 @@
 import PatinaCore
+import PatinaJSON
 
 /// Decodes the checks of hosts and instances.
 extension CatalogueState {
@@ -23,10 +24,15 @@ extension CatalogueState {
         var reader = ByteReader(check.cells)
         func next() -> String { ((try? ValueCodec.read(from: &reader)) ?? .null).name }
         let (service, title, status, output) = (next(), next(), next(), next())
-        return HealthCheck(
+        var found = HealthCheck(
             node: name, id: id, serviceID: check.serviceID, serviceName: service, serviceTags: tags, name: title, status: status,
             output: output
         ).with(check.details, check.indexes)
+        // An agent stores the reason for maintenance as the output, which older releases show. Consul reports it as notes.
+        if found.details == nil, hosts[name]?.member != nil, found.health == .maintenance {
+            found.details = RecordDetails(DetailFields(.members(("Type", .string("maintenance")), ("Notes", .string(output))), of: .check))
+        }
+        return found
     }
 
     /// The host's SWIM state, presented as Consul's `serfHealth` check. Nil for a host that is not a cluster member.

@@ -33,11 +33,14 @@ public struct AgentConfiguration: Sendable {
     public var requestBytes: Int?
     /// `perf.temporary_mb` in bytes: the limit for the temporary files of all statements.
     public var temporaryBytes = 4 << 30
+    /// `perf.shutdown_timeout`: the time limit for a graceful stop.
+    public var shutdownTimeout = Duration.seconds(5)
     /// Warnings, one sentence each: misspelled keys, Corrosion keys without effect, and listeners that require no token.
     public var warnings: [String] = []
     var metrics = MetricsConfiguration()
     /// `[troubles]`
     var healthSettings = HealthSettings()
+    var availability = AvailabilitySettings()
     var certificateDays = defaultCertificateDays
     static let defaultCertificateDays = 14
     /// The file itself contains a token. Tokens from the environment do not count.
@@ -193,6 +196,8 @@ public struct AgentConfiguration: Sendable {
     public struct Consul: Hashable, Sendable {
         /// The agent syncs the services of the local Consul agent.
         public var isCopied = false
+        /// How long Consul may be unreadable before the host gets a critical check; nil for no limit.
+        var criticalAfter: Duration? = .seconds(30)
         /// Consul's address or host name, and port.
         public var address = "127.0.0.1:8501"
         public var token: String?

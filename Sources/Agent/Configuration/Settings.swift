@@ -21,7 +21,7 @@ public enum Settings {
         Section(name: "db", settings: database), Section(name: "api", settings: api),
         Section(name: "api.tls", isOptional: true, settings: apiTLS),
         Section(name: "api.consul", isOptional: true, settings: ServiceSettings.consul),
-        Section(name: "api.dns", isOptional: true, settings: ServiceSettings.dns), Section(name: "gossip", settings: gossip),
+        Section(name: "api.dns", isOptional: true, settings: ServiceSettings.dns), Section(name: "gossip", settings: gossip + availability),
         Section(name: "gossip.compression", settings: compression),
         Section(name: "gossip.tls", settings: tls), Section(name: "perf", settings: performance + syncPauses),
         Section(name: "reaper", settings: reaper), Section(name: "admin", settings: admin),
@@ -294,6 +294,12 @@ public enum Settings {
             "if `true`, the agent [syncs the services](../guides/service-discovery.md) of the local Consul agent, like `patina consul sync`"
         ) { (reader, key, new) throws(ConfigurationError) in new.consul.isCopied = try reader.boolean(key) ?? false },
         Setting(
+            "consul.critical_after_secs", ours: true, "30",
+            "seconds that the Consul agent may be unreadable before the sync marks this host as critical, up to 86400; 0 for never"
+        ) { (reader, key, new) throws(ConfigurationError) in
+            if let seconds = try reader.integer(key, in: 0...86_400) { new.consul.criticalAfter = seconds == 0 ? nil : .seconds(seconds) }
+        },
+        Setting(
             "consul.datacenter", ours: true, "\"dc1\"",
             "the datacenter name that `[api.consul]` and `[api.dns]` report"
         ) { (reader, key, new) throws(ConfigurationError) in
@@ -378,6 +384,13 @@ public enum Settings {
             if let seconds = try reader.integer(key, nearestIn: 0...86_400, &new.warnings) {
                 new.database.writer.turn = seconds == 0 ? nil : .seconds(seconds)
             }
+        },
+        Setting(
+            "perf.shutdown_timeout", ours: true, "5",
+            "how many seconds a graceful stop may take, 5 to 3600. The agent waits for all but 1.5 of them while its own writes are "
+                + "still reaching a peer"
+        ) { (reader, key, new) throws(ConfigurationError) in
+            if let seconds = try reader.integer(key, in: 5...3_600) { new.shutdownTimeout = .seconds(seconds) }
         },
         Setting(
             "perf.wal_threshold_mb", "64", fallback: "`64` (Corrosion: 5120)",

@@ -15,6 +15,9 @@ protocol AgentNode: NodeAccess {
     /// Advertises `external`, or else one of the machine's addresses. Returns the new address, or nil if it has not changed.
     func advertise(_ external: Address?) async -> Address?
 
+    /// Sets the work that must run each time the node catches up, before it counts as synced and ready.
+    func prepare(with work: @escaping @Sendable () async -> Void)
+
     /// Adds a source of health problems to the node's own.
     func addHealthCheck(_ symptoms: @escaping @Sendable () -> [Symptom])
 
@@ -27,16 +30,21 @@ protocol AgentNode: NodeAccess {
     /// Waits for a fatal storage error. Returns nil if the node is shut down or the task is cancelled first.
     func untilFatal() async -> StoreError?
 
-    /// Finishes accepted transactions, leaves the cluster and closes everything. A second call waits for the first.
+    /// Starts the shutdown period, of which closing the listeners takes the first part.
+    func expectShutdown()
+
+    /// Finishes accepted transactions, hands them over, leaves the cluster and closes everything. A second call waits for the first.
     func shutdown() async
 }
 
 extension AgentNode {
     var quarantine: Quarantine? { nil }
     func ping() async {}
+    func expectShutdown() {}
     func show(services: (any ServiceInstanceSource)?) {}
     func servicesChanged() {}
     func advertise(_ external: Address?) async -> Address? { nil }
+    func prepare(with work: @escaping @Sendable () async -> Void) {}
     func addHealthCheck(_ symptoms: @escaping @Sendable () -> [Symptom]) {}
 }
 

@@ -1,4 +1,5 @@
 import PatinaIO
+import PatinaJSON
 import PatinaServices
 import PatinaWeb
 
@@ -10,6 +11,13 @@ extension ConsulHandler {
         let isPretty: Bool
 
         var emptyDocument: KeyValueDocument { KeyValueDocument(topic, form, isPretty: isPretty) }
+
+        /// The key of a list in the response cache. Base64 keeps prefixes apart that are equal as strings.
+        var signature: String? {
+            guard case .prefix(let prefix) = topic else { return nil }
+            let kind = if case .keys(let separator) = form { "keys " + Base64.text(separator) } else { "entries" }
+            return (isPretty ? "pretty " : "") + kind + " " + Base64.text(prefix)
+        }
     }
 
     /// Responses about at most this many keys are built on the calling thread.
@@ -87,6 +95,10 @@ extension ConsulHandler {
     /// Nil if the response is large, or needs a value that is not in memory.
     private func shortResponse(to read: KeyRead, _ listing: KeyValueListing) -> Response? {
         guard listing.entries.count <= Self.fewKeys else { return nil }
+        let signature = listing.entries.isEmpty ? nil : read.signature
+        if let signature, let body = bodies.body(signature, asOf: listing.index) {
+            return Self.response(200, contentType: "application/json", fields: stateFields(index: listing.index), body)
+        }
         var document = read.emptyDocument
         var bytes = 0
         for entry in listing.entries {
@@ -95,11 +107,13 @@ extension ConsulHandler {
         }
         guard bytes <= Self.pieceBytes else { return nil }
         for entry in listing.entries { document.add(entry, entry.cell) }
-        return response(to: read, &document, index: listing.index)
+        let response = response(to: read, &document, index: listing.index)
+        if let signature { bodies.keep(response.body, signature, asOf: listing.index) }
+        return response
     }
 
     private func response(to read: KeyRead, _ document: inout KeyValueDocument, index: UInt64) -> Response {
-        let fields = Self.stateFields(index: index)
+        let fields = stateFields(index: index)
         // Only the list of all keys may be empty.
         guard !document.isEmpty || !document.needsValues && read.topic == .prefix([]) else { return Self.response(404, fields: fields) }
         guard read.form == .raw else { return Self.response(200, contentType: "application/json", fields: fields, document.finish()) }
@@ -115,7 +129,7 @@ extension ConsulHandler {
         for entry in listing.entries {
             if document.pendingBytes >= Self.pieceBytes {
                 if !hasBegun {
-                    let fields = Self.defaultFields + Self.stateFields(index: listing.index)
+                    let fields = Self.defaultFields + stateFields(index: listing.index)
                     exchange.begin(status: 200, contentType: "application/json", fields: fields)
                     hasBegun = true
                 }

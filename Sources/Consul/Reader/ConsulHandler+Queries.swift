@@ -46,13 +46,13 @@ extension ConsulHandler {
         do throws(Refusal) {
             let wanted = try ConsulRequest(request.head)
             try reader.check(.datacenters, wanted)
-            guard reader.catalogue.isLoaded else { throw Refusal(500, "No cluster leader") }
+            guard reader.catalogue.isLoaded else { return exchange.respond(noLeaderResponse) }
             guard request.head.method == .get else { return change(route, request, exchange, for: caller) }
             let exchange = caller.map { exchange.relayed(revokedBy: $0.watch) } ?? exchange
             switch route {
             case .execute(let name): try execute(name, wanted, exchange, client: client)
             case .explain(let name):
-                let body = JSONValue.object([.init("Query", Self.definition(try resolve(name)))] + Self.queryState(wanted))
+                let body = JSONValue.object([.init("Query", Self.definition(try resolve(name)))] + queryState(wanted))
                 exchange.respond(queryResponse(body, wanted, index: 1))
             case .all, .definition:
                 let respond = { @Sendable in exchange.respond(definitions(route, wanted)) }
@@ -69,6 +69,8 @@ extension ConsulHandler {
     // MARK: Reading
 
     private func definitions(_ route: QueryRoute, _ request: ConsulRequest) -> Response {
+        // The node may have moved to another cluster while the request was blocked.
+        guard reader.catalogue.isServing else { return noLeaderResponse }
         // The index is read first, so that it is never newer than the definitions.
         let index = reader.catalogue.index(of: .queries)
         let queries = reader.catalogue.queries
@@ -76,7 +78,7 @@ extension ConsulHandler {
             return queryResponse(.array(queries.all.map(Self.definition)), request, index: index)
         }
         guard let entry = queries.entry(id: id) else {
-            return Self.text(Self.queryRefusal(PreparedQueryError.notFound), fields: Self.stateFields(index: index))
+            return Self.text(Self.queryRefusal(PreparedQueryError.notFound), fields: stateFields(index: index))
         }
         return queryResponse(.array([Self.definition(entry)]), request, index: index)
     }
@@ -99,6 +101,7 @@ extension ConsulHandler {
             var random = Random(seed: .random(in: 0...UInt64.max))
             let outcome = QueryExecutor(reader.catalogue, host: reader.host, datacenter: reader.datacenter)
                 .execute(query, near: near, client: client, &random)
+            guard let outcome else { return noLeaderResponse }
             let documents = ConsulDocuments(datacenter: reader.datacenter)
             let members: [JSONValue.Member] = [
                 .init("Service", .string(query.service)),
@@ -106,7 +109,7 @@ extension ConsulHandler {
                 .init("DNS", .members(("TTL", .string(query.ttl)))), .init("Datacenter", .string(outcome.datacenter)),
                 .init("Failovers", .integer(Int64(outcome.failovers))),
             ]
-            return queryResponse(.object(members + Self.queryState(request)), request, index: 1)
+            return queryResponse(.object(members + queryState(request)), request, index: 1)
         }
         guard (reader.catalogue.service(query.service)?.instances.count ?? 0) > Self.fewInstances else { return exchange.respond(make()) }
         Task {
@@ -134,9 +137,11 @@ extension ConsulHandler {
     }
 
     /// Consul repeats the state headers in these bodies.
-    private static func queryState(_ request: ConsulRequest) -> [JSONValue.Member] {
-        [
-            .init("Index", .integer(1)), .init("LastContact", .integer(0)), .init("KnownLeader", .boolean(true)),
+    private func queryState(_ request: ConsulRequest) -> [JSONValue.Member] {
+        let silence = self.silence
+        return [
+            .init("Index", .integer(1)), .init("LastContact", .integer(silence?.nanoseconds ?? 0)),
+            .init("KnownLeader", .boolean(silence == nil)),
             .init("ConsistencyLevel", .string(request.consistency)), .init("NotModified", .boolean(false)), .init("Backend", .integer(0)),
             .init("ResultsFilteredByACLs", .boolean(false)),
         ]
@@ -144,7 +149,7 @@ extension ConsulHandler {
 
     private func queryResponse(_ body: JSONValue, _ request: ConsulRequest, index: UInt64) -> Response {
         Response(
-            status: 200, contentType: "application/json", fields: Self.catalogueFields(request, index: index),
+            status: 200, contentType: "application/json", fields: catalogueFields(request, index: index),
             body: Self.json(body, request))
     }
 

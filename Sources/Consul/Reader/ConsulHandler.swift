@@ -114,6 +114,7 @@ struct ConsulHandler: WebHandler {
         do throws(Refusal) { caller = authenticator.hasNamedTokens ? try admit(request.head) : nil } catch {
             return exchange.respond(Self.text(error))
         }
+        if mustAwaitSync(path) { return exchange.respond(noLeaderResponse) }
         if KeyValueRequest.covers(path) { return answerKeyRequest(request, path: path, exchange, for: caller) }
         if let action = ConsulAction(path) { return perform(action, request, exchange, for: caller) }
         if let route = QueryRoute(path) { return answer(route, request, exchange, for: caller) }
@@ -122,7 +123,7 @@ struct ConsulHandler: WebHandler {
         do throws(Refusal) {
             let wanted = try ConsulRequest(request.head)
             try reader.check(route, wanted)
-            guard reader.catalogue.isLoaded else { throw Refusal(500, "No cluster leader") }
+            guard reader.catalogue.isLoaded else { throw .noLeader }
             if try waitForService(route, wanted, exchange) { return }
             if let answer = try agentAnswer(route, wanted) { return exchange.respond(answer) }
             guard let topic = reader.topic(of: route) else { return exchange.respond(try plainAnswer(route, wanted)) }
@@ -140,9 +141,11 @@ struct ConsulHandler: WebHandler {
 
     /// Slow responses are built in a task, so that they do not block the event loop.
     private func respond(_ call: ConsulCall, _ exchange: Exchange, isKnown: Bool) {
+        // The node may have moved to another cluster while the query was blocked.
+        if mustAwaitSync(call.path) { return exchange.respond(noLeaderResponse) }
         // The counts depend on both instances and checks, which no single topic covers.
         let index = call.route == .tallies ? reader.catalogue.version + 1 : reader.catalogue.index(of: call.topic)
-        let fields = Self.catalogueFields(call.request, index: index) + (call.request.isCached ? Self.cacheFields(isKnown) : [])
+        let fields = catalogueFields(call.request, index: index) + (call.request.isCached ? Self.cacheFields(isKnown) : [])
         let signature = call.request.signature(of: call.path)
         let known = bodies.body(signature, asOf: index)
         let make = { @Sendable () throws(Refusal) -> [UInt8] in
@@ -222,6 +225,7 @@ struct ConsulHandler: WebHandler {
 
     /// Consul's catalog routes send state headers with errors too.
     private func refusal(_ refusal: Refusal, _ route: ConsulRoute) -> Response {
+        if refusal == .noLeader { return noLeaderResponse }
         switch route {
         case .services, .nodes, .service, .node, .nodeServices:
             return Self.text(refusal, fields: refusal.status == 500 && !refusal.text.isEmpty ? Self.unknownState : [])
@@ -235,16 +239,8 @@ struct ConsulHandler: WebHandler {
     ]
 
     /// The headers of a catalog response, in the order that Consul's own client library requires.
-    static func catalogueFields(_ request: ConsulRequest, index: UInt64) -> [HeaderField] {
-        defaultFields + stateFields(index: index, [HeaderField("x-consul-effective-consistency", request.consistency)])
-    }
-
-    /// The headers that identify the catalog state of a response.
-    static func stateFields(index: UInt64, _ more: [HeaderField] = []) -> [HeaderField] {
-        [
-            HeaderField("x-consul-index", "\(index)"), HeaderField("x-consul-knownleader", "true"),
-            HeaderField("x-consul-lastcontact", "0"),
-        ] + more + [HeaderField("x-consul-query-backend", "blocking-query")]
+    func catalogueFields(_ request: ConsulRequest, index: UInt64) -> [HeaderField] {
+        Self.defaultFields + stateFields(index: index, [HeaderField("x-consul-effective-consistency", request.consistency)])
     }
 
     private static func cacheFields(_ isKnown: Bool) -> [HeaderField] {

@@ -39,7 +39,7 @@ struct CatalogueState {
         var presenceIndexes: RecordIndexes?
 
         var isEmpty: Bool { services.isEmpty && checks.isEmpty && member == nil && record == nil }
-        var isNode: Bool { member != nil || record != nil }
+        var isNode: Bool { member.map { !$0.hasLeft } ?? (record != nil) }
     }
 
     struct NodeRecord: Hashable {
@@ -92,6 +92,8 @@ struct CatalogueState {
     private var changed: Set<CatalogueTopic> = []
     /// While this is false, a host without a member may simply not have been discovered yet.
     private(set) var knowsMembers = false
+    /// Until then, instances that need such a host's address are not served.
+    var awaitsMembers = false
 
     /// The maximum number of cached views.
     static let viewLimit = 8_192
@@ -199,6 +201,8 @@ struct CatalogueState {
         if isChange {
             if old?.record != new.record || old?.member?.isSameNode(as: new.member) != true && old?.member != new.member {
                 hosts[name]?.indexes = RecordIndexes(changing: old?.indexes, at: index)
+                // The lists of instances include the host's address.
+                for service in Set(new.services.values.map { Self.serviceKey($0.cells) }) { touchInstances(service, on: name) }
             }
             if Self.isChange(old?.member, new.member) {
                 hosts[name]?.presenceIndexes = RecordIndexes(changing: old?.presenceIndexes, at: index)
@@ -338,7 +342,7 @@ struct CatalogueState {
 
     /// Decodes only the instances on changed hosts, and reuses the previous view for the rest.
     private func instances(of service: Service) -> [ServiceView.Instance] {
-        let known = service.view?.instances ?? []
+        let known = service.view?.registered ?? []
         var next = 0
         return service.places.compactMap { place in
             // Both lists are sorted by host and ID.
@@ -406,53 +410,11 @@ struct CatalogueState {
     func node(_ name: String) -> ServiceNode {
         let host = hosts[name]
         let address = host?.record?.address ?? ""
-        return ServiceNode(
+        var node = ServiceNode(
             name: name, address: address.isEmpty ? host?.member?.address.host ?? "" : address,
             meta: ServiceNode.meta(host?.record?.meta ?? [], region: host?.member?.region), member: host?.member
         ).with(host?.record?.details, host?.indexes)
-    }
-
-    /// The checks that determine an instance's health: its own and its host's.
-    private func checks(of service: ServiceInstance) -> [HealthCheck] {
-        var checks = checks(on: service.node, of: service.id, tags: service.tags)
-        if !service.id.isEmpty { checks += self.checks(on: service.node, of: "", tags: []) }
-        if let presence = presence(of: service.node) { checks.append(presence) }
-        return checks.count < 2 ? checks : checks.sorted { $0.id < $1.id }
-    }
-
-    func checks(on name: String, of serviceID: String) -> [HealthCheck] {
-        checks(on: name, of: serviceID, tags: serviceID.isEmpty ? [] : instance(Place(node: name, id: serviceID))?.tags ?? [])
-    }
-
-    private func checks(on name: String, of serviceID: String, tags: [String]) -> [HealthCheck] {
-        hosts[name]?.checksOfServices[serviceID]?.compactMap { check($0, on: name, tags) } ?? []
-    }
-
-    private func check(_ id: String, on name: String, _ tags: [String]) -> HealthCheck? {
-        guard let check = hosts[name]?.checks[id] else { return nil }
-        var reader = ByteReader(check.cells)
-        func next() -> String { ((try? ValueCodec.read(from: &reader)) ?? .null).name }
-        let (service, title, status, output) = (next(), next(), next(), next())
-        return HealthCheck(
-            node: name, id: id, serviceID: check.serviceID, serviceName: service, serviceTags: tags, name: title, status: status,
-            output: output
-        ).with(check.details, check.indexes)
-    }
-
-    /// The host's SWIM state, presented as Consul's `serfHealth` check. Nil for a host that is not a cluster member.
-    func presence(of name: String) -> HealthCheck? {
-        let host = hosts[name]
-        guard host?.member != nil || (host?.record == nil && knowsMembers) else { return nil }
-        let output =
-            switch host?.member {
-            case nil: "No member of the cluster has this host name"
-            case let member? where member.isPresent: "Agent alive and reachable"
-            case let member? where member.hasLeft: "Agent has left the cluster"
-            default: "Agent not live or unreachable"
-            }
-        return HealthCheck(
-            node: name, id: "serfHealth", name: "Serf Health Status", status: host?.member?.isPresent == true ? "passing" : "critical",
-            output: output
-        ).with(nil, host?.presenceIndexes)
+        node.isAwaited = awaitsMembers && !knowsMembers && host?.isNode != true
+        return node
     }
 }

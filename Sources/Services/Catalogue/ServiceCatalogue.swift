@@ -1,3 +1,4 @@
+import PatinaAccess
 import PatinaCore
 import Synchronization
 
@@ -38,6 +39,8 @@ public final class ServiceCatalogue: Sendable {
         var nextWaiter: UInt64 = 0
     }
 
+    /// The state of the node whose database the catalog mirrors.
+    package let availability: AvailabilityBoard
     private let contents: Mutex<Contents>
     private let changes = Atomic<UInt64>(0)
     private let changed: @Sendable () -> Void
@@ -52,10 +55,18 @@ public final class ServiceCatalogue: Sendable {
     /// - Parameters:
     ///   - now: milliseconds since 1970. Indexes start there, so that they keep increasing across restarts.
     ///   - changed: called after every update. It must be fast.
-    public init(now: Int64, changed: @escaping @Sendable () -> Void = {}) {
+    public convenience init(now: Int64, changed: @escaping @Sendable () -> Void = {}) {
+        self.init(now: now, availability: AvailabilityBoard(), changed: changed)
+    }
+
+    package init(now: Int64, availability: AvailabilityBoard, changed: @escaping @Sendable () -> Void) {
+        self.availability = availability
         self.changed = changed
         contents = Mutex(Contents(state: CatalogueState(index: UInt64(max(1, now)))))
     }
+
+    /// Whether the catalog can answer for the whole cluster: it is loaded, and the node has synced.
+    package var isServing: Bool { isLoaded && availability.hasSynced }
 
     /// Whether the tables have been loaded. No query can be answered before that.
     public var isLoaded: Bool { contents.withLock { $0.isLoaded } }
@@ -104,7 +115,7 @@ public final class ServiceCatalogue: Sendable {
     /// All hosts, by name.
     public func nodes() -> [ServiceNode] {
         let state = snapshot
-        return state.hosts.filter { $0.value.isNode && $0.value.member?.hasLeft != true }.keys.sorted().map { state.node($0) }
+        return state.hosts.filter { $0.value.isNode }.keys.sorted().map { state.node($0) }
     }
 
     /// Looks up a host case-insensitively.

@@ -108,10 +108,12 @@ public struct ServiceNode: Hashable, Sendable {
     public var address: String
     public var meta: [MetaEntry]
     public var member: MemberFacts?
+    /// The host may be a member that the node has not learned of yet.
+    var isAwaited = false
     package var details: RecordDetails?
     package var indexes = RecordIndexes()
 
-    /// A UUID: the registered ID, or else the member's actor ID, or else a hash of the name. Clients such as Traefik tell hosts apart by it.
+    /// A UUID: the registered ID, the member's actor ID, or else a hash of the name. Clients such as Traefik tell hosts apart by it.
     package var id: String {
         if let id = details?.fields["ID"]?.string ?? member?.actor.description { return id }
         var hasher = Fingerprint.Hasher(seed: 0x6E6F_6465)
@@ -132,6 +134,8 @@ public struct ServiceNode: Hashable, Sendable {
         public var hasLeft: Bool
         /// The class of its round-trip time, lower being nearer; nil if unknown.
         public var distance: Int64?
+        /// Set for a member that is down, while the node may be isolated.
+        package var doubt: HostDoubt?
 
         public init(actor: ActorID, address: Address, region: String?, isPresent: Bool, hasLeft: Bool, distance: Int64?) {
             self.actor = actor

@@ -87,6 +87,18 @@ import Testing
         #expect(try check(#""AliasService":"s""#).interval == .seconds(1))
     }
 
+    @Test(
+        "gRPC: with TLS, the server name is the authority",
+        arguments: [
+            (#""GRPCUseTLS":true,"TLSServerName":"api.test""#, "api.test"), (#""GRPCUseTLS":true"#, "10.0.0.1:7005"),
+            (#""TLSServerName":"api.test""#, "10.0.0.1:7005"),
+        ])
+    func grpcAuthority(fields: String, authority: String) throws {
+        let definition = try CheckDefinition(try JSONValue(json: Array(#"{"Name":"c","GRPC":"10.0.0.1:7005",\#(fields)}"#.utf8)))
+        let request = CheckHealthProtocol.request("", of: definition, at: try CheckTarget("10.0.0.1:7005"))
+        #expect(request.host == authority)
+    }
+
     @Test("gRPC: the call, and what its answers mean")
     func grpc() {
         let request = CheckHealthProtocol.request("ab", host: "a:1", timeout: .seconds(2))

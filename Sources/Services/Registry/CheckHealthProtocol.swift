@@ -21,6 +21,12 @@ enum CheckHealthProtocol {
         return request
     }
 
+    /// Like Consul's gRPC client, this uses the TLS server name as the authority too.
+    static func request(_ service: String, of check: CheckDefinition, at place: CheckTarget) -> ClientRequest {
+        let name = check.tls?.serverName ?? ""
+        return request(service, host: name.isEmpty ? place.authority : name, timeout: check.timeout)
+    }
+
     /// Interprets the server's response.
     static func result(_ answer: HTTP2Response) -> CheckResult {
         guard answer.status == 200 else { return CheckResult(.critical, "unexpected HTTP status \(answer.status) for a gRPC call") }

@@ -64,9 +64,7 @@ struct CheckProbe: Sendable {
             let title = "gRPC \(text)\(service.isEmpty ? "" : "/\(service)")"
             return await inTime(check, title) { () throws(HTTPClientError) in
                 let place = try CheckTarget(text)
-                // Like Consul's gRPC client, this uses the TLS server name as the authority too.
-                let name = check.tls?.serverName ?? ""
-                let request = CheckHealthProtocol.request(service, host: name.isEmpty ? place.authority : name, timeout: check.timeout)
+                let request = CheckHealthProtocol.request(service, of: check, at: place)
                 let answer = try await client.ask(request, of: try await place.endpoints(check.tls), timeout: check.timeout)
                 let result = CheckHealthProtocol.result(answer)
                 return CheckResult(result.status, "\(title): \(result.output)")

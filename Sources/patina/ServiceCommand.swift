@@ -89,6 +89,7 @@ struct ServiceRegister: ParsableCommand {
             if !file.others.isEmpty {
                 Output.error("warning: \(path): ignored these Consul agent settings: \(file.others.joined(separator: ", "))")
             }
+            for warning in file.warnings { Output.error("warning: \(path): \(warning)") }
             return (file.services, file.checks)
         } catch {
             throw Failure("\(path): \(error)")

@@ -47,6 +47,25 @@ import Testing
         #expect(service.checks.map(\.probe) == [5, 6, 7].map { .heartbeat(within: .seconds($0)) })
     }
 
+    @Test("service files: what an earlier release accepted without obeying it still loads, with a warning")
+    func formerFields() throws {
+        let text = """
+            {"service":{"name":"a","namespace":"team","partition":"default","proxy":{"destination_service_name":"b"},"meta":[],
+              "connect":{"native":true,"sidecar_service":{}},"weights":{"passing":70000},"check":{"ttl":"5s","tcp":"a:1"}},
+             "check":{"name":"c","namespace":"team","ttl":"5s"}}
+            """
+        let file = try ServiceFile(Array(text.utf8))
+        let service = try ServiceDefinition(file.services[0])
+        for check in service.checks + [try CheckDefinition(file.checks[0])] { try check.validate(for: .owner) }
+        #expect(service.checks.map(\.probe) == [.tcp("a:1")])
+        #expect(service.details.weights.passing == 65_535 && service.details["Connect"] != nil)
+        let subjects = file.warnings.map { String($0.split(separator: " ")[1]) }
+        #expect(subjects == ["Namespace:", "Proxy:", "Connect.sidecar_service:", "Weights", "TTL"])
+        // No release has accepted a proxy as a service of its own.
+        let proxy = try ServiceFile(Array(#"{"name":"a","kind":"connect-proxy"}"#.utf8))
+        #expect(throws: RegistryError.self) { try ServiceDefinition(proxy.services[0]) }
+    }
+
     @Test("service files: no bytes end the process")
     func mutations() throws {
         let samples = [

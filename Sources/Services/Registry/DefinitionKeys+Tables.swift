@@ -2,7 +2,7 @@ import PatinaJSON
 
 /// The keys of Consul's registration formats. They include those of its responses, which clients send back.
 extension DefinitionKeys {
-    private static let noMesh = "it requires a service mesh, which Patina does not provide"
+    static let noMesh = "it requires a service mesh, which Patina does not provide"
 
     /// The keys that all formats have. A token is taken from the request only.
     private static let common: [Key] = [

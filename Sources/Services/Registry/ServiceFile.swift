@@ -10,6 +10,8 @@ public struct ServiceFile: Hashable, Sendable {
     public private(set) var checks: [JSONValue] = []
     /// Other top-level keys: settings of Consul's agent, which Patina ignores.
     public private(set) var others: [String] = []
+    /// What was left out of the definitions (`FormerFields`).
+    package private(set) var warnings: [String] = []
 
     /// - Throws: a description of the error, with its position if it is a syntax error.
     public init(_ bytes: [UInt8]) throws(RegistryError) {
@@ -23,6 +25,7 @@ public struct ServiceFile: Hashable, Sendable {
         let isDefinition = ["ID", "Name", "Service"].contains { document.member(like: $0)?.string != nil }
         guard !isDefinition, members.contains(where: { Self.wrappers.contains($0.key.lowercased()) }) else {
             services = [Self.service(document)]
+            removeFormerFields()
             return
         }
         for member in members {
@@ -35,19 +38,29 @@ public struct ServiceFile: Hashable, Sendable {
         }
         giveToServices()
         checks = checks.map(Self.namedByID)
+        removeFormerFields()
     }
 
-    /// In Consul's files, a list of one object stands for that object at every depth. Lists of services and checks stay lists.
+    private mutating func removeFormerFields() {
+        var former = FormerFields()
+        services = services.map { former.service($0) }
+        checks = checks.map { former.check($0) }
+        warnings = former.warnings
+    }
+
+    /// In Consul's files, a list of one object stands for that object at every depth, and an empty list for nothing. Lists of services and
+    /// checks stay lists.
     private static func unwrapped(_ value: JSONValue) -> JSONValue {
         switch value {
         case .array(let elements): return .array(elements.map(unwrapped))
         case .object(let members):
             return .object(
-                members.map { member in
-                    guard case .array(let list) = member.value, list.count == 1, case .object = list[0],
-                        !wrappers.contains(member.key.lowercased())
-                    else { return .init(member.key, unwrapped(member.value)) }
-                    return .init(member.key, unwrapped(list[0]))
+                members.map { member -> JSONValue.Member in
+                    if case .array(let list) = member.value, !wrappers.contains(member.key.lowercased()) {
+                        if list.isEmpty { return .init(member.key, .null) }
+                        if list.count == 1, case .object = list[0] { return .init(member.key, unwrapped(list[0])) }
+                    }
+                    return .init(member.key, unwrapped(member.value))
                 })
         case .null, .boolean, .integer, .unsigned, .real, .string: return value
         }

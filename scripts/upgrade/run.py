@@ -2,7 +2,7 @@
 """Proves that clusters move from an earlier build to this one: scripts/upgrade/run.py --previous COMMIT --patina PATH
 
 Builds the executable of the earlier commit, runs clusters of both builds in every mixture while nodes are written to, and fails when an
-acknowledged row is missing or wrong, when nodes differ, or when writes take longer to some node than they did.
+acknowledged row or a service is missing or wrong, when nodes differ, or when writes take longer to some node than they did.
 The last line is `N passed, N failed`; the exit code is 1 when one failed.
 """
 
@@ -20,6 +20,7 @@ import time
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(ROOT / "scripts/e2e"))
 
+import discovery  # noqa: E402
 import regions  # noqa: E402
 from harness import Agent, Failure, Workspace, check, check_equal, run, wait_until  # noqa: E402
 
@@ -333,7 +334,8 @@ def main():
     parser.add_argument("--previous", required=True, help="the earlier commit, or the path of an executable")
     parser.add_argument("--patina", default=".build/release/patina", help="the executable of this build")
     parser.add_argument("--keep", action="store_true", help="keep the directories of the clusters")
-    stories = [rolling_upgrade, mixed_clusters, old_joins_new, not_slower]
+    stories = [rolling_upgrade, mixed_clusters, old_joins_new, discovery.services_in_rolling_upgrade, discovery.services_by_snapshot,
+               not_slower]
     parser.add_argument("--only", choices=[story.__name__ for story in stories], help="run this one alone")
     arguments = parser.parse_args()
     named = pathlib.Path(arguments.previous)

@@ -30,7 +30,7 @@ struct KeyValueGet: ParsableCommand {
 
     func run() throws {
         var isFound = false
-        try global.client(authentication).forEachKey(of: KeyValueTable.query(key: Array(key.utf8))) { key, cell in
+        try global.syncedClient(authentication).forEachKey(of: KeyValueTable.query(key: Array(key.utf8))) { key, cell in
             guard let cell else { return }
             isFound = true
             if var printer = RowPrinter(keysAs: format) { return printer.add(cell.row(key: key, format)) }
@@ -58,7 +58,7 @@ struct KeyValueList: ParsableCommand {
     func run() throws {
         let query = KeyValueTable.query(prefix: Array((prefix ?? "").utf8), withValues: format.isChosen)
         var printer = RowPrinter(keysAs: format)
-        try global.client(authentication).forEachKey(of: query) { key, cell in
+        try global.syncedClient(authentication).forEachKey(of: query) { key, cell in
             if let cell { printer?.add(cell.row(key: key, format)) } else { Output.record(String(decoding: key, as: UTF8.self)) }
         }
         Output.flush()
@@ -105,7 +105,7 @@ struct KeyValuePut: ParsableCommand {
         guard cell.value.count <= KeyValueTable.valueBytes else {
             throw Failure("the value is over the limit of \(KeyValueTable.valueBytes) bytes")
         }
-        try global.client(authentication).commit(KeyValueTable.write(cell, to: Array(key.utf8), now: unixMilliseconds()))
+        try global.syncedClient(authentication).commit(KeyValueTable.write(cell, to: Array(key.utf8), now: unixMilliseconds()))
     }
 
     private static func read(_ path: String) throws -> [UInt8] {
@@ -133,8 +133,21 @@ struct KeyValueDelete: ParsableCommand {
 
     func run() throws {
         let (key, now) = (Array(key.utf8), unixMilliseconds())
-        try global.client(authentication)
+        try global.syncedClient(authentication)
             .commit(recurse ? [KeyValueTable.deletion(ofPrefix: key, now: now)] : KeyValueTable.write(nil, to: key, now: now))
+    }
+}
+
+extension GlobalOptions {
+    /// Fails like the Consul API at an agent that has never synced. It would report existing keys as missing, and a put could lose to an
+    /// older write.
+    fileprivate func syncedClient(_ authentication: BearerTokenOptions) throws -> AgentClient {
+        let agent = try client(authentication)
+        // Any other failure shows in the request that follows.
+        guard (try? agent.wait(for: .availability))?.hasSynced != false else {
+            throw Failure("the agent has not synced with its cluster yet: retry later, or run `patina status` to see why")
+        }
+        return agent
     }
 }
 

@@ -2,6 +2,7 @@
 
 import base64
 import concurrent.futures
+import contextlib
 import http.client
 import json
 import subprocess
@@ -119,6 +120,29 @@ def test_blocking_queries(workspace: Workspace) -> None:
     there.start().find()
     wait_until(lambda: raw(there, "app/b") is None, 20, "a deletion reaches a host that was down")
     check(index(there, "app/b") > before, "indexes increase across a restart")
+
+
+def test_before_first_sync(workspace: Workspace) -> None:
+    """A host that has never synced refuses to read or write keys, and its first answer has them all."""
+    first = Finder(workspace, "first").start().find()
+    write(first, "a", b"1")
+    first.terminate()
+    second = Finder(workspace, "second", [first]).start()
+
+    def refuses() -> bool:
+        with contextlib.suppress(ConnectionRefusedError):
+            return call(second, "GET", "a").status == 500
+        return False
+
+    wait_until(refuses, 20, "the Consul API listens")
+    for method, path in (("GET", "a?raw"), ("GET", "?keys"), ("GET", "?recurse&stale&index=1"), ("PUT", "a"), ("DELETE", "?recurse")):
+        answer = call(second, method, path)
+        check_equal((answer.status, answer.text), (500, "No cluster leader"), f"{method} {path}")
+    for words in (["get", "a"], ["list"], ["put", "a", "2"], ["delete", "a"]):
+        check("has not synced" in second.cli("kv", *words, expect=1).stderr, f"patina kv {words[0]}")
+    first.start()
+    wait_until(lambda: not refuses(), 60, "the first sync", pause=0.01)
+    check_equal((raw(second, "a"), second.cli("kv", "get", "a").stdout), (b"1", "1"), "the first answers")
 
 
 def test_latest_write_wins(workspace: Workspace) -> None:

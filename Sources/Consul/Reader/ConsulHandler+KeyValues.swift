@@ -72,6 +72,8 @@ extension ConsulHandler {
     // MARK: Reading
 
     private func respond(to read: KeyRead, _ exchange: Exchange) {
+        // The node may have moved to another cluster while the query was blocked.
+        guard reader.catalogue.availability.hasSynced else { return exchange.respond(noLeaderResponse) }
         if let listing = keys.promptListing(of: read.topic), let response = shortResponse(to: read, listing) {
             return exchange.respond(response)
         }

@@ -25,6 +25,7 @@ public final class ConsulServer: Sendable {
         authenticator: Authenticator,
         names: ServerNames?, answerBytes: Int, loop: EventLoop, logger: Logger
     ) {
+        catalogue.availability.observe { [weak keys] in keys?.catchUpBeforeNextRead() }
         let reader = ConsulReader(catalogue: catalogue, host: host, datacenter: datacenter, given: registry.given, dns: dns)
         server = WebServer(
             handler: ConsulHandler(

@@ -23,8 +23,8 @@ package final class KeyValueStore: Sendable {
     package let mirror: KeyValueMirror
     private let node: any SQLProvider
     private let wallClock: @Sendable () -> Int64
-    /// The first read waits for the mirror, because the node may have received its first rows only a moment ago.
-    private let wasRead = Atomic(false)
+    /// False while reads must first wait for the mirror, because it may lack commits that clients expect to see.
+    private let isPrompt = Atomic(false)
 
     /// - Parameters:
     ///   - valueBytes: the memory for values. Others are read from the table.
@@ -39,15 +39,18 @@ package final class KeyValueStore: Sendable {
 
     /// Nil if the caller has to wait for `listing(of:)`.
     package func promptListing(of topic: KeyValueTopic) -> KeyValueListing? {
-        wasRead.load(ordering: .relaxed) ? mirror.listing(of: topic) : nil
+        isPrompt.load(ordering: .relaxed) ? mirror.listing(of: topic) : nil
     }
+
+    /// Makes the next read wait for all earlier commits. Call this when the node has synced, because the mirror may still lack those rows.
+    package func catchUpBeforeNextRead() { isPrompt.store(false, ordering: .relaxed) }
 
     package func listing(of topic: KeyValueTopic) async throws(KeyValueError) -> KeyValueListing {
         if let listing = promptListing(of: topic) { return listing }
         guard await waitForMirror(), let listing = mirror.listing(of: topic) else {
             throw KeyValueError(mirror.failure ?? "the keys are still being loaded: retry later")
         }
-        wasRead.store(true, ordering: .relaxed)
+        isPrompt.store(true, ordering: .relaxed)
         return listing
     }
 
@@ -82,7 +85,7 @@ package final class KeyValueStore: Sendable {
         let sql = node.sql(for: ServiceCaller.writer.map { .unrestricted(name: $0) } ?? .anonymous)
         do throws(StoreError) { _ = try await sql.transact(statements, timeout: Self.timeout) } catch { throw KeyValueError("\(error)") }
         // After a timeout the next read has to wait instead.
-        if await !waitForMirror() { wasRead.store(false, ordering: .relaxed) }
+        if await !waitForMirror() { catchUpBeforeNextRead() }
     }
 
     // MARK: Following the table

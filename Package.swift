@@ -244,7 +244,7 @@ if Context.environment["PATINA_FUZZ"] != nil {
             name: "fuzz",
             dependencies: [
                 "PatinaProtocol", "PatinaTOML", "PatinaJSON", "PatinaStore", "PatinaSim", "PatinaWeb", "PatinaServices", "PatinaDNS",
-                "PatinaRuntime", "PatinaAgent",
+                "PatinaConsul", "PatinaRuntime", "PatinaAgent",
             ],
             path: "Tests", exclude: ["Fuzz/Corpus", "Fuzz/Dictionaries"],
             sources: [

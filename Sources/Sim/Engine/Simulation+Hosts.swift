@@ -82,11 +82,10 @@ extension Simulation {
         if store != nil, host.settings.machine.copies, host.nextWire != .earlier {
             configuration.attributes = configuration.attributes.with(features: .snapshots)
         }
-        if host.nextWire != .earlier { configuration.attributes = configuration.attributes.with(features: .chunkParts) }
+        if host.nextWire != .earlier { configuration.attributes = configuration.attributes.with(features: [.chunkParts, .offers]) }
         if host.settings.machine.reportsHealth, host.nextWire != .earlier {
             configuration.attributes = configuration.attributes.with(features: .healthReports)
         }
-        if host.nextWire != .earlier { configuration.attributes = configuration.attributes.with(features: .offers) }
         configuration.chaos = scenario.chaos.configuration
         store?.chaos = Chaos(configuration.chaos, random: host.nodeRandom.fork("store", UInt64(host.processID)))
         host.wire = host.nextWire

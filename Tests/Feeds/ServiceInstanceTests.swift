@@ -15,7 +15,9 @@ import Testing
 
         func rows(of service: String?, tag: String?, mayWait: Bool) throws(StoreError) -> [[Value]] {
             guard let nodes = nodes.withLock({ $0 }) else { throw .rowsUnavailable("unknown") }
-            return nodes.map { [Value.text($0), .text("1"), .text("web")] + [Value](repeating: .null, count: 9) }
+            return ["db", "web"].filter { service == nil || $0 == service?.lowercased() }.flatMap { name in
+                nodes.map { [Value.text($0), .text(name), .text(name)] + [Value](repeating: .null, count: 9) }
+            }
         }
     }
 
@@ -43,6 +45,36 @@ import Testing
         #expect(client.end == nil && client.events.count == 1)
         change(to: ["b"])
         #expect(client.events.map(\.kind) == [.insert, .delete])
+    }
+
+    private func ids(_ rest: String) throws -> [Value] {
+        let reader = try node.store.readers().make()
+        defer { withExtendedLifetime(reader) {} }
+        let cursor = try reader.prepare(Statement("SELECT s.id FROM \(rest) ORDER BY 1"))
+        var ids: [Value] = []
+        while let row = try cursor.next() { ids.append(row[0]) }
+        return ids
+    }
+
+    @Test("service instances: statements that combine several searches get each row once")
+    func searches() throws {
+        let both: [Value] = [.text("db"), .text("web")]
+        #expect(try ids("__patina_services s WHERE (name = 'web' AND node > '') OR (name = 'db' AND port IS NULL)") == both)
+        #expect(try ids("(SELECT 'web' AS wanted) RIGHT JOIN __patina_services s ON s.name = wanted") == both)
+    }
+
+    @Test("service instances: a condition on the tag is obeyed or refused")
+    func tags() throws {
+        #expect(try ids("__patina_services s WHERE name = 'web' AND tag = 'x' AND length(tag) = 1") == [.text("web")])
+        #expect(try ids("__patina_services s WHERE tag = 'x' AND tag = 'y'") == [])
+        for condition in ["tag != 'x'", "tag LIKE 'x%'", "tag = 'x' OR port = 1"] {
+            let error = try #require(throws: StoreError.self) { try ids("__patina_services s WHERE \(condition)") }
+            #expect(error.description.contains("json_each"))
+        }
+        let client = node.follow("SELECT node FROM __patina_services WHERE name = 'web' AND tag IN ('x', 'y')")
+        change(to: ["a", "b"])
+        change(to: ["b"])
+        #expect(client.result.rows.count == 2 && client.result.faults == [])
     }
 
     @Test("service instances: a token needs its right on all service tables", arguments: [2, 3])

@@ -59,7 +59,9 @@ final class QueryPlan {
         wholeSQL = query.text
         let text = QueryText(query.text)
         tables = text.mentioned(of: schema.tables, views: schema.views)
-        guard let shape = SelectShape(text, tables: schema.tables, aggregates: schema.aggregates) else {
+        // With `tag IN (…)`, an instance appears once for each tag, so its key does not identify a row.
+        let repeatsKeys = tables.contains(ServiceInstanceSchema.name) && text.words.contains(ServiceInstanceSchema.tagName)
+        guard !repeatsKeys, let shape = SelectShape(text, tables: schema.tables, aggregates: schema.aggregates) else {
             opaqueTables = tables
             return
         }

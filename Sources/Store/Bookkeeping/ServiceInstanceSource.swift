@@ -23,9 +23,10 @@ package enum ServiceInstanceSchema {
     static let serviceColumn = 2
     /// The hidden column `tag`, which follows the others and takes a parameter.
     static let tagColumn = columns.count
+    package static let tagName = "tag"
     /// A token needs its right on all of these, as for the Consul API.
     static let sources = ["consul_services", "consul_checks", "consul_nodes"]
 
     /// The columns as in CREATE TABLE.
-    static var definitions: String { columns.map { "\($0.name) \($0.type)" }.joined(separator: ", ") + ", tag HIDDEN" }
+    static var definitions: String { columns.map { "\($0.name) \($0.type)" }.joined(separator: ", ") + ", \(tagName) HIDDEN" }
 }

@@ -8,6 +8,8 @@ final class ServiceInstanceTable: VirtualTable {
         SearchableColumn(index: ServiceInstanceSchema.serviceColumn),
         SearchableColumn(index: ServiceInstanceSchema.tagColumn, isParameter: true),
     ]
+    /// As NULL, the column would make conditions such as `tag != 'old'` find no instance.
+    let unsetParameterError: String? = "the column tag needs a condition such as tag = 'blue': for other tests, use json_each(tags)"
     private let notes: LedgerNotes
     private let mayWait: Bool
 
@@ -35,12 +37,18 @@ private final class ServiceInstanceCursor: VirtualTableCursor {
     func search(_ terms: [SearchTerm]) throws(StoreError) {
         guard let source else { throw .rowsUnavailable("\(ServiceInstanceSchema.name) is available only in a running agent") }
         let (service, tag) = (terms.value(of: ServiceInstanceSchema.serviceColumn), terms.value(of: ServiceInstanceSchema.tagColumn))
+        // SQLite leaves every condition on a parameter to the cursor.
+        guard terms.allSatisfy({ $0.column != ServiceInstanceSchema.tagColumn || $0.value == tag }), service != .null, tag != .null else {
+            rows = []
+            return
+        }
         if let last, last.terms == [service, tag] {
             rows = last.rows[...]
             return
         }
         guard tag == nil || Self.text(tag) != nil else { throw .sqlite(code: 1, message: "the tag of a service must be text", sql: nil) }
-        let found = try source.rows(of: Self.text(service), tag: Self.text(tag), mayWait: mayWait)
+        var found = try source.rows(of: Self.text(service), tag: Self.text(tag), mayWait: mayWait)
+        if let tag { found = found.map { $0 + [tag] } }
         (rows, last) = (found[...], ([service, tag], found))
     }
 

@@ -8,8 +8,14 @@ protocol VirtualTable: AnyObject {
     var columns: String { get }
     /// The columns that can narrow a search. SQLite checks the conditions again itself.
     var searchable: [SearchableColumn] { get }
+    /// The error for a statement that reads a parameter which the row does not include. Without one, the parameter is NULL.
+    var unsetParameterError: String? { get }
 
     func makeRows() -> any VirtualTableCursor
+}
+
+extension VirtualTable {
+    var unsetParameterError: String? { nil }
 }
 
 /// A column of a virtual table whose conditions can narrow a scan.

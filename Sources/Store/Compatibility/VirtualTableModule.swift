@@ -65,6 +65,18 @@ enum VirtualTableModule {
         return Unmanaged<RowsBox>.fromOpaque(rows).takeUnretainedValue()
     }
 
+    /// SQLite combines several searches for OR and RIGHT JOIN by rowid, so a row needs the same one in every search that finds it. Only a
+    /// table that is always read in full can number its rows.
+    private static func rowID(_ cursor: Cursor?) -> Int64 {
+        let current = rows(cursor)
+        guard let row = current.row, table(cursor?.pointee.pVtab).searchable.contains(where: { !$0.isParameter }) else {
+            return current.number
+        }
+        var bytes: [UInt8] = []
+        for value in row { ValueCodec.append(value, to: &bytes) }
+        return Int64(bytes.withUnsafeBytes { keyHash($0) } >> 1)
+    }
+
     // MARK: Callbacks
 
     /// It is created once, because SQLite keeps a pointer to it.
@@ -90,12 +102,15 @@ enum VirtualTableModule {
         module.pointee.xNext = { cursor in report(cursor) { (rows) throws(StoreError) in try rows.advance() } }
         module.pointee.xEof = { cursor in rows(cursor).row == nil ? 1 : 0 }
         module.pointee.xColumn = { cursor, call, column in
-            // Parameters of functions have no value.
-            if let row = rows(cursor).row, row.indices.contains(Int(column)) { row[Int(column)].giveResult(to: call) }
+            if let row = rows(cursor).row, row.indices.contains(Int(column)) {
+                row[Int(column)].giveResult(to: call)
+            } else if let message = table(cursor?.pointee.pVtab).unsetParameterError {
+                sqlite3_result_error(call, message, -1)
+            }
             return SQLITE_OK
         }
         module.pointee.xRowid = { cursor, number in
-            number?.pointee = rows(cursor).number
+            number?.pointee = rowID(cursor)
             return SQLITE_OK
         }
         return module

@@ -90,6 +90,17 @@ import Testing
         #expect(try run(#""Failover": {"NearestN": 1, "Datacenters": ["zrh", "mia"]}"#) == ("m1", "mia 2"))
     }
 
+    @Test("prepared queries: unknown distances and regions do not cause an empty result")
+    func unmeasured() throws {
+        let nearest = #""Failover": {"NearestN": 1}"#
+        catalogue.roundTrips.replace(with: [:])
+        catalogue.update { $0.awaitsMembers = true }
+        add("web", on: "stranger")
+        #expect(try run(nearest).nodes == "unknown")
+        add("web", on: "z1")
+        #expect(try run(nearest) == ("z1", "zrh 2"))
+    }
+
     @Test("prepared queries and rows: an isolated node serves the last known instances of each selection, and then fails")
     func isolation() throws {
         add("web", on: "a1")
@@ -162,6 +173,7 @@ import Testing
     func groups() throws {
         let cases = [
             ("(a+)(a*)", "baaa", ["aaa", "aaa", ""]), ("(a+?)(a*)", "aaa", ["aaa", "a", "aa"]), ("(x)|(?:y)(z)", "yz", ["yz", "", "z"]),
+            ("(?P<name>[[:alpha:]_]+)([^[:digit:]])", "1a_B-2", ["a_B-", "a_B", "-"]),
             ("(?i)^(w.b)$", "WEB", ["WEB", "WEB"]), ("(a*)*b", String(repeating: "a", count: 255), []),
         ]
         for (pattern, text, groups) in cases { #expect(try TextPattern(pattern).groups(in: text) == groups, "\(pattern)") }

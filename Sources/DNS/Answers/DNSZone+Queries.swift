@@ -3,7 +3,7 @@ import PatinaServices
 
 /// The names of prepared queries, `NAME.query.consul`. Their answers are ordered and depend on the client, so they are not cached.
 extension DNSZone {
-    /// The maximum number of instances in an answer, which bounds the work for each query.
+    /// The maximum number of instances in an answer.
     private static let queryInstances = 256
 
     /// - Parameter labels: those before `query`.
@@ -26,15 +26,16 @@ extension DNSZone {
         let executor = QueryExecutor(catalogue, host: host, datacenter: settings.datacenter)
         guard let found = executor.execute(query, client: client, &random)?.instances else { return failure }
         guard !found.isEmpty else { return empty() }
-        let instances = Array(found.prefix(Self.queryInstances))
         let ttl = query.ttlSeconds ?? settings.ttl(of: query.service.lowercased())
         var answer = DNSAnswer()
         switch type {
-        case .srv: addServices(instances, ttl, in: zone, to: &answer)
+        case .srv: addServices(Array(found.prefix(Self.queryInstances)), ttl, in: zone, to: &answer)
         case .a, .aaaa, .any, .txt:
-            let aliases = addAddresses(instances, type, ttl, in: zone, to: &answer)
+            // The limit applies afterwards, because the first instances may all have addresses of the other family.
+            let aliases = addAddresses(found, type, ttl, in: zone, to: &answer)
             if answer.answers.isEmpty, let first = aliases.first { answer.answers = [DNSRecord(ttl: ttl, content: .alias(first))] }
-            if settings.addressLimit > 0 { answer.answers = Array(answer.answers.prefix(settings.addressLimit)) }
+            let limit = settings.addressLimit > 0 ? min(settings.addressLimit, Self.queryInstances) : Self.queryInstances
+            answer.answers = Array(answer.answers.prefix(limit))
         default: break
         }
         if answer.answers.isEmpty { answer.authority = noRecords(in: zone).authority }

@@ -4,10 +4,17 @@ import Synchronization
 /// The round-trip times that this node has measured to the other members. They change constantly, so they are kept apart from the
 /// catalog's indexes and wake no blocking query.
 final class RoundTrips: Sendable {
+    struct Region {
+        /// Nil for the hosts without a region.
+        var name: String?
+        /// It has live members, but none has been probed yet, as after a restart.
+        var isUnmeasured: Bool
+    }
+
     private struct State {
         var times: [ActorID: Duration] = [:]
         /// The regions by distance, as of these times and this index of the hosts.
-        var regions: (index: UInt64, names: [String?])?
+        var regions: (index: UInt64, sorted: [Region])?
     }
 
     private let state = Mutex(State())
@@ -16,21 +23,25 @@ final class RoundTrips: Sendable {
 
     func replace(with times: [ActorID: Duration]) { state.withLock { $0 = State(times: times) } }
 
-    /// The regions of the hosts, nearest first, by the median time to their live members. Nil stands for the hosts without a region.
+    /// The regions of the hosts, nearest first, by the median time to their live members.
     ///
     /// - Parameter index: changes whenever the hosts do.
-    func regions(asOf index: UInt64, of nodes: () -> [ServiceNode]) -> [String?] {
+    func regions(asOf index: UInt64, of nodes: () -> [ServiceNode]) -> [Region] {
         let (times, known) = state.withLock { ($0.times, $0.regions) }
-        if let known, known.index == index { return known.names }
+        if let known, known.index == index { return known.sorted }
         var samples: [String?: [Duration]] = [:]
+        var live: Set<String?> = []
         for node in nodes() {
-            let time = node.member.flatMap { $0.isPresent || $0.doubt != nil ? times[$0.actor] : nil }
+            let member = node.member.flatMap { $0.isPresent || $0.doubt != nil ? $0 : nil }
+            if member != nil { live.insert(node.region) }
+            let time = member.flatMap { times[$0.actor] }
             samples[node.region, default: []] += time.map { [$0] } ?? []
         }
         let medians = samples.mapValues { $0.isEmpty ? Int64.max : $0.sorted()[$0.count / 2].nanoseconds }
-        let names = medians.sorted { ($0.value, $0.key ?? "") < ($1.value, $1.key ?? "") }.map(\.key)
-        state.withLock { $0.regions = (index, names) }
-        return names
+        let sorted = medians.sorted { ($0.value, $0.key ?? "") < ($1.value, $1.key ?? "") }
+            .map { Region(name: $0.key, isUnmeasured: $0.value == .max && live.contains($0.key)) }
+        state.withLock { $0.regions = (index, sorted) }
+        return sorted
     }
 }
 

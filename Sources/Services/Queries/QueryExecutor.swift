@@ -39,6 +39,8 @@ package struct QueryExecutor: Sendable {
             found = select(query) { isInRegion in doubtful.instances(upTo: worst, where: isInRegion)?.filter { $0.health <= worst } }
         }
         guard var outcome = found else { return nil }
+        // The region of a host is unknown until the node has learned its members.
+        if outcome.instances.isEmpty, matching.contains(where: { $0.node.isAwaited && $0.health <= worst }) { return nil }
         random.shuffle(&outcome.instances)
         if let order = order(near ?? query.near, client) { outcome.instances = order.sorted(outcome.instances) { $0.node } }
         return outcome
@@ -53,7 +55,7 @@ package struct QueryExecutor: Sendable {
         return isLocal ? DistanceOrder(near: host, host: host, catalogue) : nil
     }
 
-    /// Tries this host's region, then the nearest ones, then the listed ones.
+    /// Tries this host's region, then the nearest ones, then the listed ones, and last those that may be among the nearest.
     ///
     /// - Parameter find: returns the healthy instances among those that a predicate accepts, or nil if they are unknown.
     private func select(_ query: PreparedQuery, _ find: ((ServiceView.Instance) -> Bool) -> [ServiceView.Instance]?) -> Outcome? {
@@ -62,10 +64,13 @@ package struct QueryExecutor: Sendable {
             return find { _ in true }.map { Outcome(instances: $0, datacenter: datacenter) }
         }
         let own = catalogue.node(host)?.region ?? datacenter
-        let known = catalogue.roundTrips.regions(asOf: catalogue.index(of: .nodes), of: catalogue.nodes).map { $0 ?? datacenter }
+        let regions = catalogue.roundTrips.regions(asOf: catalogue.index(of: .nodes), of: catalogue.nodes)
+        let known = regions.map { $0.name ?? datacenter }
         let nearest = Array(known.filter { $0 != own }.prefix(query.nearestRegions))
+        let listed = query.regions.filter { known.contains($0) }
+        let unmeasured = query.nearestRegions > 0 ? regions.filter(\.isUnmeasured).map { $0.name ?? datacenter } : []
         var (outcome, tried, isUnknown) = (nil as Outcome?, Set<String>(), false)
-        for region in [own] + nearest + query.regions.filter({ known.contains($0) }) where tried.insert(region).inserted {
+        for region in [own] + nearest + listed + unmeasured where tried.insert(region).inserted {
             let instances = find { ($0.node.region ?? datacenter) == region }
             if instances == nil { isUnknown = true }
             outcome = Outcome(instances: instances ?? [], datacenter: region, failovers: tried.count - 1)

@@ -293,7 +293,13 @@ private struct PatternParser {
         case "(":
             let isCapturing = !take("?:")
             if isCapturing {
-                if take("?") { throw ParseError(reason: "the only supported groups that start with (? are (?: and a leading (?i)") }
+                if take("?P<") {
+                    // Groups are used only by number.
+                    rest = rest.drop { Self.word.contains($0.value) }
+                    guard take(">") else { throw ParseError(reason: "invalid group name") }
+                } else if take("?") {
+                    throw ParseError(reason: "the only supported groups that start with (? are (?:, (?P<name> and a leading (?i)")
+                }
                 groupCount += 1
             }
             let number = groupCount
@@ -348,12 +354,34 @@ private struct PatternParser {
         }
     }
 
+    /// The first and last character of each range.
+    private static let posixClasses = [
+        "alnum": "09AZaz", "alpha": "AZaz", "digit": "09", "lower": "az", "upper": "AZ", "word": "09AZ__az", "xdigit": "09AFaf",
+        "blank": "\t\t  ", "space": "\t\r  ", "punct": "!/:@[`{~",
+    ]
+
+    /// Parses the rest of a class such as `[:alpha:]`. Returns nil for anything else, whose bracket is then a literal.
+    private mutating func posixClass() throws(ParseError) -> [ClosedRange<UInt32>]? {
+        let letters = rest.dropFirst().prefix { $0 != ":" && $0 != "]" }
+        let name = String(String.UnicodeScalarView(letters))
+        guard take(":\(name):]") else { return nil }
+        // The input is lowercased.
+        guard let bounds = Self.posixClasses[ignoresCase && name == "upper" ? "lower" : name]?.unicodeScalars.map(\.value) else {
+            throw ParseError(reason: "unsupported character class: [:\(name):]")
+        }
+        return stride(from: 0, to: bounds.count, by: 2).map { bounds[$0]...bounds[$0 + 1] }
+    }
+
     private mutating func set() throws(ParseError) -> CharacterSet {
         var result = CharacterSet(ranges: [], isNegated: take("^"))
         var isFirst = true
         while let next = rest.popFirst() {
             if next == "]", !isFirst { return result }
             isFirst = false
+            if next == "[", rest.first == ":", let ranges = try posixClass() {
+                result.ranges += ranges
+                continue
+            }
             var first = next
             if next == "\\" {
                 guard let letter = rest.popFirst() else { break }

@@ -22,7 +22,9 @@ struct DiscoveryFunctions {
 
     /// Returns nil if the arguments do not match.
     func call(_ name: String, _ arguments: [ScriptValue]) throws(ScriptHostError) -> ScriptValue? {
-        guard let first = arguments.first.flatMap(Self.text) else { return nil }
+        guard var first = arguments.first.flatMap(Self.text) else { return nil }
+        // No key starts with a slash, and consul-template ignores one.
+        if name != "service", first.hasPrefix("/") { first.removeFirst() }
         switch (name, arguments.count) {
         case ("service", 1): return try service(first, tag: nil)
         case ("service", 2):
@@ -49,11 +51,11 @@ struct DiscoveryFunctions {
         }
     }
 
-    /// The text of a string or a cell.
+    /// The text of a string, or of a cell that is not NULL.
     private static func text(_ value: ScriptValue) -> String? {
         switch value {
         case .string(let text, _): text
-        case .object(let object, _): (object as? SQLiteValue)?.text
+        case .object(let object, _): object.isMissing ? nil : (object as? SQLiteValue)?.text
         default: nil
         }
     }

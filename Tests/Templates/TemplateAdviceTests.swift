@@ -40,6 +40,7 @@ import Testing
             ("row.n < row.s", true, true), ("row.t == row.u", false, false), ("row.n in [2, 1]", true, true),
             ("\"a\" in [row.t]", true, false), ("[row.n] == [1]", true, true), ("switch row.n { 1 => true, _ => false }", true, true),
             ("switch row.t { \"a\" => true, _ => false }", true, false), ("switch row.s { 1 => false, 50..99 => true }", true, true),
+            ("row.s in 50..99", true, true), ("row.n !in 0..=1", false, false), ("row.s in #{ \"80\": 1 }", true, true),
             ("{ let n = 0; for cell in row { if cell == 80 { n += 1; } } n == 1 }", true, true),
         ])
     func comparisons(expression: String, first: Bool, second: Bool) throws {

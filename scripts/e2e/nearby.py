@@ -220,6 +220,9 @@ def test_keys_and_rights(workspace):
         check_equal(ask("all", "PUT", f"kv/{path}", value), 200, path)
     wanted = 'database = "postgres://\\"db\\""\nworkers = 4\nflag_beta = "on"\n\n'
     wait_until(lambda: (folder / "keys").read_text() == wanted, 10, "the file has the keys")
+    (folder / "slash.rhai").write_text('<%= key("/shop/flags0", "default") %> <%= keys("/shop/flags/").len() %>')
+    agent.cli("template", "--once", f"{folder}/slash.rhai:{folder}/slash", "--token", host.tokens["keys"])
+    check_equal((folder / "slash").read_text(), "outside 1", "names with a leading slash")
     check_equal(ask("all", "DELETE", "kv/shop/db_url"), 200, "a deletion")
     time.sleep(0.5)
     check_equal((folder / "keys").read_text(), wanted, "the file after the deletion of its key")

@@ -129,7 +129,16 @@ final class ContainsNode: ScriptNode {
 
     func value(_ frame: Frame) throws(Unwind) -> ScriptValue {
         let container = try container.value(frame)
-        let found = try frame.callFunction("contains", [container, try item.value(frame)], position)
+        var item = try self.item.value(frame)
+        // An array compares its elements with the object itself, but ranges, maps and strings need a plain value.
+        if let plain = item.comparand {
+            switch container.flat {
+            case .range: if case .values(let number, _)? = ObjectComparison(item, .int(0)) { item = number }
+            case .map, .string: item = plain
+            default: break
+            }
+        }
+        let found = try frame.callFunction("contains", [container, item], position)
         guard isNegated else { return found }
         guard case .bool(let isFound) = found else { throw frame.run.functionNotFound("! (\(found.signatureName))", position) }
         return .bool(!isFound)

@@ -33,7 +33,9 @@ import Testing
     func reserve() async throws {
         let a = try await TestPeer.start { ($0.limits.messageBytes, $0.allQueuedBytes) = (1 << 20, 8 << 20) }
         try await withPeers([a]) {
-            let (slow, healthy) = (try await vacantAddress(), a.address)
+            let gone = try await TestPeer.start()
+            try await gone.stop()
+            let (slow, healthy) = (gone.address, a.address)
             let queued = try await a.on { endpoint in
                 let message = [UInt8](repeating: 7, count: 1_000_000)
                 for _ in 0..<10 { endpoint.sendMessage(to: slow, message) }

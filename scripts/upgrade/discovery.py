@@ -52,7 +52,7 @@ def services_in_rolling_upgrade(workspace: Workspace, old: pathlib.Path, new: pa
     # An earlier build that refuses these fields already cannot have stored them.
     mesh = {"Name": "mesh", **FORMERLY_ACCEPTED, "Check": {"TCP": f"127.0.0.1:{agents[0].api_port}", "TTL": "1h", "Interval": "1s"}}
     has_mesh = put(agents[0], "agent/service/register", mesh)[0] == 200
-    external = {"Node": "rds", "Address": "10.0.0.9", "Service": {"Service": "db", "Port": 5432}}
+    external: dict[str, object] = {"Node": "rds", "Address": "10.0.0.9", "Service": {"Service": "db", "Port": 5432}}
     check_equal(put(agents[1], "catalog/register", external)[0], 200, "an external service")
 
     def wait_for_all(upgraded: list[Finder]) -> None:
@@ -94,7 +94,8 @@ def services_by_snapshot(workspace: Workspace, old: pathlib.Path, new: pathlib.P
     def start(name: str, build: pathlib.Path, known: list[Agent]) -> Agent:
         agent = Agent(workspace, name, known, lines="copy_above_mb = 1")
         agent.patina = build
-        return agent.start()
+        agent.start()
+        return agent
 
     giver = start("giver", old, [])
     giver.cli("service", "register", "web")

@@ -25,7 +25,12 @@ struct RefusedVersions: Sendable {
 
     /// Records that a version was refused, possibly not for the first time.
     mutating func add(_ actor: ActorID, _ version: UInt64, now: Instant) {
-        guard refusals[actor] != nil || refusals.count < Self.actorLimit else { return }
+        if refusals[actor] == nil, refusals.count >= Self.actorLimit {
+            // Writers whose pause has ended make room, or those that are long gone would fill the table.
+            // unordered: the result has no order either.
+            refusals = refusals.filter { now < $0.value.end }
+            guard refusals.count < Self.actorLimit else { return }
+        }
         var refusal = refusals[actor] ?? Refusal(pause: Self.firstPause, since: now)
         if now >= refusal.end {
             if !refusal.hasGrown { refusal.pause = Self.firstPause }

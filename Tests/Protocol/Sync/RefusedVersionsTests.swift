@@ -38,6 +38,16 @@ struct RefusedVersionsTests {
         #expect(refused.resting(at: .zero + .seconds(51)) == [:])
     }
 
+    @Test("refused versions: a new writer gets its pause, however many writers were refused before")
+    func churn() {
+        var refused = RefusedVersions()
+        for number in 0..<1_100 { refused.add(Sample.actor(number), 1, now: .zero) }
+        #expect(refused.resting(at: .zero).count == 1_024)
+        let later = Instant.zero + .seconds(10)
+        refused.add(Sample.actor(2_000), 7, now: later)
+        #expect(refused.resting(at: later) == [Sample.actor(2_000): IntervalSet(7...7)])
+    }
+
     @Test("refused versions: what does not fit the schema rests until that changes, however many others come between")
     func unfitting() {
         var refused = RefusedVersions()

@@ -186,9 +186,13 @@ extension Broadcast {
     mutating func reassignOverdue(now: Instant, context: NodeContext, into outputs: inout [Output]) {
         for late in relays.overdue(now: now) {
             refreshMap(context)
-            // A large chunk may be late just because its link is slow.
-            if !late.isBulky { missedAcknowledgement(from: late.member, now: now, context: context, into: &outputs) }
             let route = ChunkRoute(tree: late.route.tree, assignment: late.route.assignment, isRepair: true)
+            if !late.isBulky {
+                missedAcknowledgement(from: late.member, now: now, context: context, into: &outputs)
+            } else if case .region(let name) = route.assignment, late.tried.isEmpty, late.mayDetour, !detours.isUnreachable(name) {
+                // A large chunk may be late just because its link is slow, so an empty assignment tests for a cut.
+                check(route, now: now, context: context, into: &outputs)
+            }
             if late.chunks.isEmpty { hand(Parcel(), route, after: late, now: now, context: context, into: &outputs) }
             let payloads = late.chunks.compactMap { cache.payload($0) }
             for parcel in parcels(of: payloads) { hand(parcel, route, after: late, now: now, context: context, into: &outputs) }

@@ -49,6 +49,14 @@ import Testing
         }
     }
 
+    @Test("detours: a node that writes only large transactions finds one too")
+    func bulky() {
+        let net = RegionalNet(30, regions: 3)
+        cut(net, from: [0])
+        for _ in 0..<2 { #expect(slowest(net.write(at: 0, pieces: 5)) <= .seconds(1)) }
+        #expect(slowest(net.write(at: 0, pieces: 5)) <= .milliseconds(105))
+    }
+
     @Test("detours: one dead gateway starts no search, and its substitutes are contacted")
     func deadGateway() throws {
         let net = RegionalNet(45, regions: 3) { $0.trees = 1 }

@@ -1,4 +1,4 @@
-"""The catalogue keeps what was registered: weights, tagged addresses, node IDs and notes reach every host, and nothing is dropped silently."""
+"""The catalogue keeps what was registered: weights, tagged addresses, node IDs and notes reach every host."""
 
 import json
 
@@ -70,10 +70,12 @@ def test_bridge(workspace: Workspace) -> None:
                   "Check": {"TTL": "1h", "Notes": "front page"}}
     register(source, definition)
     register(source, {"Name": "plain", "Address": "10.0.0.6"})
-    mirror = Finder(workspace, "mirror", dns=f'[consul]\nsync = true\n[consul.client]\naddress = "127.0.0.1:{source.consul_port}"').start().find()
+    settings = f'[consul]\nsync = true\n[consul.client]\naddress = "127.0.0.1:{source.consul_port}"'
+    mirror = Finder(workspace, "mirror", dns=settings).start().find()
 
     def seen() -> list[tuple[int, int, list[str]]]:
-        return [(entry["Service"]["Port"], entry["Service"]["Weights"]["Passing"], [each["Notes"] for each in entry["Checks"] if each["Type"]])
+        return [(entry["Service"]["Port"], entry["Service"]["Weights"]["Passing"],
+                 [each["Notes"] for each in entry["Checks"] if each["Type"]])
                 for entry in mirror.ask("health/service/api")[0]]
 
     wait_until(lambda: seen() == [(80, 10, ["front page"])], 15, f"the details are synced\n{mirror.log_end()}")
@@ -82,6 +84,23 @@ def test_bridge(workspace: Workspace) -> None:
     wait_until(lambda: seen() == [(81, 10, ["front page"])], 15, "they stay with a changed service")
     put(source, "agent/service/deregister/api")
     wait_until(lambda: mirror.client().query("SELECT id FROM consul_details") == [], 15, "they go with their service")
+
+
+def test_snapshot_without_tables(workspace: Workspace) -> None:
+    """A host with neither DNS nor the Consul API joins by snapshot, although only the sender has the built-in tables."""
+    giver = Agent(workspace, "giver", lines="copy_above_mb = 1").start()
+    (workspace.directory / "web.json").write_text('{"name": "web", "weights": {"passing": 9}}')
+    giver.cli("service", "register", "--file", workspace.directory / "web.json")
+    for first in range(0, 8_000, 1_000):
+        numbers = f"WITH RECURSIVE n(i) AS (SELECT {first} UNION ALL SELECT i + 1 FROM n WHERE i < {first + 999})"
+        giver.client().execute(f"{numbers} INSERT INTO rows SELECT i, 'giver', i, hex(randomblob(300)) FROM n")
+    # The restart discards the pending broadcasts.
+    giver.terminate()
+    giver.start()
+    taker = Agent(workspace, "taker", [giver], lines="copy_above_mb = 1").start()
+    wait_until(lambda: "snapshot installed" in taker.log_text(), 60, "a snapshot is installed")
+    check_equal(taker.client().query("SELECT id FROM consul_services JOIN consul_details USING (node, id)"), [["web"]], "the service")
+    check("unknown table" not in taker.log_text(), taker.log_end())
 
 
 def test_page_with_token(workspace: Workspace) -> None:
@@ -93,7 +112,7 @@ def test_page_with_token(workspace: Workspace) -> None:
     try:
         wait_until(lambda: "Enter a token" in (page.value("document.getElementById('fault')?.textContent") or ""), 60, "the page asks")
         page.value(f"document.getElementById('token').value = {json.dumps('secret')}; document.getElementById('access').requestSubmit()")
-        wait_until(lambda: page.value("document.querySelector('nav a')?.firstChild.textContent") == "we\\u{202e}b", 30, "it lists the service")
+        wait_until(lambda: page.value("document.querySelector('nav a')?.firstChild.textContent") == "we\\u{202e}b", 30, "the service")
         check(page.value("document.getElementById('access').hidden"), "the question is gone")
     finally:
         page.close()

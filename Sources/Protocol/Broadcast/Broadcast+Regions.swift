@@ -104,8 +104,10 @@ extension Broadcast {
         guard indices.count > 2 * configuration.fanout else {
             // All leaves share one array of bytes.
             let bytes = message(parcel, route.with(.none))
+            let offer = parcel.isBulky ? offer(parcel.chunks, as: .routed(route.with(.none))) : nil
             for index in indices where index != map.ownIndex && !chaos.point(.pushSkipped) {
-                send(bytes, to: members[map.local[index]].record.address, into: &outputs)
+                let pulls = offer != nil && context.traits(at: map.local[index]).features.contains(.offers)
+                send(pulls ? offer ?? bytes : bytes, to: members[map.local[index]].record.address, into: &outputs)
             }
             return
         }
@@ -163,7 +165,10 @@ extension Broadcast {
             outputs.append(.measure(.dropped(.missingChunks)))
         }
         if chaos.point(.pushSkipped) { return }
-        send(message(parcel, route, ticket: Ticket(address: address, number: relay.ticket)), to: member.address, into: &outputs)
+        let ticket = Ticket(address: address, number: relay.ticket)
+        let pulls = parcel.isBulky && context.traits(at: place).features.contains(.offers)
+        let offer = pulls ? offer(parcel.chunks, as: .routed(route), ticket: ticket) : nil
+        send(offer ?? message(parcel, route, ticket: ticket), to: member.address, into: &outputs)
     }
 
     /// Sends an empty assignment, which only asks for an acknowledgement.
@@ -181,9 +186,13 @@ extension Broadcast {
     mutating func reassignOverdue(now: Instant, context: NodeContext, into outputs: inout [Output]) {
         for late in relays.overdue(now: now) {
             refreshMap(context)
-            // A large chunk may be late just because its link is slow.
-            if !late.isBulky { missedAcknowledgement(from: late.member, now: now, context: context, into: &outputs) }
             let route = ChunkRoute(tree: late.route.tree, assignment: late.route.assignment, isRepair: true)
+            if !late.isBulky {
+                missedAcknowledgement(from: late.member, now: now, context: context, into: &outputs)
+            } else if case .region(let name) = route.assignment, late.tried.isEmpty, late.mayDetour, !detours.isUnreachable(name) {
+                // A large chunk may be late just because its link is slow, so an empty assignment tests for a cut.
+                check(route, now: now, context: context, into: &outputs)
+            }
             if late.chunks.isEmpty { hand(Parcel(), route, after: late, now: now, context: context, into: &outputs) }
             let payloads = late.chunks.compactMap { cache.payload($0) }
             for parcel in parcels(of: payloads) { hand(parcel, route, after: late, now: now, context: context, into: &outputs) }

@@ -21,6 +21,9 @@ struct CatchUp: Sendable {
     static let groupLimit = 64
     /// How long broadcast chunks and readiness wait for a suspended group.
     static let dormantAfter = Duration.seconds(30)
+    /// After a short absence from a cluster with many writers, a node lacks a few versions of each. It holds back no broadcasts for those
+    /// unless it needs longer than this, because every restart would otherwise delay all writes by several round trips.
+    static let briefTime = Duration.seconds(1)
     /// How long a suspended group is kept.
     static let expiry = Duration.seconds(600)
     /// A session fetches up to this many bytes a second time rather than wait for a long transfer from another server.
@@ -84,7 +87,7 @@ struct CatchUp: Sendable {
     ///   of the chunk's own actor count, so that a slow server does not delay the writes of others.
     func awaitsHistory(of actor: ActorID, before version: UInt64, isStarting: Bool, _ ledger: VersionLedger) -> Bool {
         groups.contains { group in
-            guard group.isFar, !group.isDormant else { return false }
+            guard group.holdsBroadcasts, !group.isDormant else { return false }
             return isStarting || group.required[actor].flatMap { ledger.lacking($0, of: actor).min }.map { $0 < version } ?? false
         }
     }
@@ -98,7 +101,7 @@ struct CatchUp: Sendable {
         _ session: SessionID, with server: ActorID, offer: PeerState, needs: [ActorNeeds], ledger: VersionLedger, now: Instant
     ) {
         guard !needs.isEmpty || !isIdle else { return }
-        groups.append(HeldGroup(session: session, server: server, offer: offer, required: VersionSets(), progressAt: now))
+        groups.append(HeldGroup(session: session, server: server, offer: offer, required: VersionSets(), openedAt: now, progressAt: now))
         require(needs, at: groups.count - 1)
         adopt(into: session, ledger)
     }
@@ -116,10 +119,16 @@ struct CatchUp: Sendable {
     }
 
     /// Records whether the session lacks more than `few` versions, and returns that.
-    mutating func judgeDistance(of session: SessionID, few: UInt64, _ ledger: VersionLedger) -> Bool {
+    ///
+    /// - Parameter history: broadcasts are held back at once if one actor lacks more versions than this, and otherwise after `briefTime`.
+    mutating func judgeDistance(of session: SessionID, few: UInt64, history: UInt64, _ ledger: VersionLedger) -> Bool {
         guard let index = index(of: session) else { return false }
-        if groups[index].missingVersions(ledger) > few { groups[index].isFar = true }
-        return groups[index].isFar
+        guard groups[index].missingVersions(ledger) > few else { return groups[index].isFar }
+        groups[index].isFar = true
+        if groups[index].required.contains(where: { ledger.lacking($0.value, of: $0.key).count > history }) {
+            groups[index].holdsBroadcasts = true
+        }
+        return true
     }
 
     /// - Parameter session: the session that delivered the chunk; nil if broadcast did.
@@ -198,6 +207,7 @@ struct CatchUp: Sendable {
             groups[index].content.append(content)
             groups[index].confirm()
             groups[index].isFar = groups[index].isFar || old.isFar
+            groups[index].holdsBroadcasts = groups[index].holdsBroadcasts || old.isFar
             groups[index].isLong = groups[index].isLong || old.isLong
             // Reconnecting to a server that delivers nothing is not progress.
             if isSameServer { groups[index].progressAt = old.progressAt }
@@ -229,6 +239,9 @@ struct CatchUp: Sendable {
     /// Called in every sync round to age the suspended groups.
     mutating func tick(now: Instant, few: UInt64, members: MemberTable, _ ledger: VersionLedger) {
         needsReview = true
+        for index in groups.indices where groups[index].isFar && now - groups[index].openedAt >= Self.briefTime {
+            groups[index].holdsBroadcasts = true
+        }
         for index in groups.indices where groups[index].phase == .suspended {
             let idle = now - groups[index].progressAt
             groups[index].isServerDown = members.member(groups[index].server) == nil

@@ -54,6 +54,7 @@ struct HeldGroup: Sendable {
     var offer: PeerState
     /// The versions that the server has merged and this node lacked.
     var required: VersionSets
+    let openedAt: Instant
     /// When a session last made progress with the group.
     var progressAt: Instant
     var phase = Phase.open
@@ -63,6 +64,8 @@ struct HeldGroup: Sendable {
     var confirmed = (chunks: 0, empties: 0)
     /// The server has more than a few versions that are missing here.
     var isFar = false
+    /// Broadcasts wait for the group, if they may change its rows.
+    var holdsBroadcasts = false
     /// The missing versions did not fit in one response.
     var isLong = false
     /// The session also fetches the versions that other groups hold, so that it does not depend on them.
@@ -97,7 +100,7 @@ struct HeldGroup: Sendable {
 
     /// Takes into account what other servers have delivered since the group stalled.
     mutating func forgetStoredVersions(few: UInt64, _ ledger: VersionLedger) {
-        if missingVersions(ledger) <= few { isFar = false }
+        if missingVersions(ledger) <= few { (isFar, holdsBroadcasts) = (false, false) }
         guard content.versions.all.allSatisfy({ ledger.lacking($0.value, of: $0.key).isEmpty }) else { return }
         content = HeldChunks()
         confirm()

@@ -160,7 +160,7 @@ extension Sync {
         if !needs.isEmpty {
             // In a busy cluster, many versions are always in flight. A node that has caught up before judges after the grace period.
             let limit = max(configuration.rangeVersions, hasCaughtUp ? Self.versionsInFlight : 0)
-            own[index].isFarBehind = catchUp.judgeDistance(of: own[index].id, few: limit, context.ledger)
+            judgeDistance(at: index, few: limit, ledger: context.ledger)
             let isFar = needs.versions > configuration.rangeVersions
             caughtUp.isBehind(own[index].server.actor, lacking: needs.versions, isFar: isFar, context.ledger, now: now)
         }

@@ -3,6 +3,12 @@ extension Sync {
     /// True while rows that a live peer has are held back, are in a long transfer, or are not yet recorded as being in the apply queue.
     @inline(__always) var keepsBack: Bool { !arrived.isEmpty || !catchUp.isIdle && catchUp.isUnderway }
 
+    /// Marks a session as far behind if it lacks more than `few` versions.
+    mutating func judgeDistance(at index: Int, few: UInt64, ledger: VersionLedger) {
+        let history = isNewcomer ? 0 : configuration.rangeVersions
+        own[index].isFarBehind = catchUp.judgeDistance(of: own[index].id, few: few, history: history, ledger)
+    }
+
     /// Holds back a chunk from broadcast if it would expose rows whose other cells are still missing. Returns false if it is not held.
     mutating func keep(_ chunk: Chunk, ledger: VersionLedger, now: Instant) -> Bool {
         guard !catchUp.isIdle || isNewcomer, !catchUp.isOverflown else { return false }

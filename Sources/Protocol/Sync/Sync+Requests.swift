@@ -47,7 +47,7 @@ extension Sync {
         else { return }
         own[index].isWaiting = false
         if !own[index].hasAsked, !own[index].isFarBehind, !needs.isEmpty {
-            own[index].isFarBehind = catchUp.judgeDistance(of: id, few: configuration.rangeVersions, context.ledger)
+            judgeDistance(at: index, few: configuration.rangeVersions, ledger: context.ledger)
         }
         if usesSnapshots, switchToSnapshot(at: index, needs: needs, now: now, context: context, into: &outputs) { return }
         if !needs.isEmpty, own[index].isRelieved || now - own[index].openedAt >= configuration.sessionLimit {

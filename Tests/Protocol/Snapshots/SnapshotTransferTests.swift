@@ -157,6 +157,32 @@ import Testing
         #expect(pair.notices == [])
     }
 
+    @Test("snapshot: on a thin link it is requested only if far more is left than was fetched (versions)", arguments: [5, 50] as [UInt64])
+    func thinLink(versions: UInt64) throws {
+        let harness = SnapshotPair().receiver
+        let digest = Fingerprint(high: 1, low: 1)
+        let id = try #require(harness.openSession(with: 1, digest: digest))
+        let state = PeerState(actors: [ActorState(actor: Sample.actor(1), head: versions)])
+        harness.receive(id, .state(.init(fingerprint: digest, isLast: true, state: state)), isFirst: true)
+        harness.sendRequests()
+        harness.receive(id, .chunk(Sample.chunk(1, versions, body: Array(repeating: 1, count: 5_000))))
+        harness.advance(.seconds(30))
+        harness.receive(id, .end(remaining: [.versions(Sample.actor(1), 1...(versions - 1))]))
+        harness.sendRequests()
+        #expect(harness.sync.snapshotReceiver.isIdle == (versions == 5))
+    }
+
+    @Test("snapshot: a sender keeps it while a slow receiver acknowledges the pieces that are in flight")
+    func slowTail() throws {
+        let pair = SnapshotPair(copyBytes: 10_000)
+        _ = try pair.askAsAnother(0)
+        for _ in 0..<5 {
+            pair.pass(SnapshotLimits.keeping / 2, atReceiver: false)
+            pair.sender.receive(SessionID(.peer, 1_000), .snapshot(.more))
+        }
+        #expect(pair.sender.resets == [] && pair.sender.sync.snapshotSender.snapshot != nil)
+    }
+
     @Test("snapshot: a nearer member is asked in place of the server")
     func nearer() throws {
         let pair = SnapshotPair(members: 4)

@@ -197,6 +197,21 @@ private func end(left versions: ClosedRange<UInt64>? = nil) -> SyncFrame { .end(
         #expect(kept == [true, !hasCaughtUp])
     }
 
+    @Test("sync: a node that lacks a few versions of many writers holds back broadcasts only if fetching them takes a while")
+    func briefAbsence() throws {
+        let harness = SyncHarness()
+        harness.sync.isNewcomer = false
+        let digest = Fingerprint(high: 1, low: 1)
+        let id = try #require(harness.openSession(with: 1, digest: digest))
+        let state = PeerState(actors: (5...9).map { ActorState(actor: Sample.actor($0), head: 20) })
+        harness.receive(id, .state(.init(fingerprint: digest, isLast: true, state: state)), isFirst: true)
+        let isHeldAtFirst = harness.sync.keep(Sample.chunk(9, 21), ledger: harness.context.ledger, now: harness.now)
+        harness.advance(.seconds(2))
+        harness.handle(.deadlinePassed(.period))
+        let isHeldLater = harness.sync.keep(Sample.chunk(9, 22), ledger: harness.context.ledger, now: harness.now)
+        #expect(!isHeldAtFirst && isHeldLater)
+    }
+
     @Test("sync: a healthy server's group does not wait for a slow server's")
     func separateGroups() throws {
         let harness = SyncHarness()

@@ -26,7 +26,8 @@ struct CatchUp: Sendable {
     static let briefTime = Duration.seconds(1)
     /// How long a suspended group is kept.
     static let expiry = Duration.seconds(600)
-    /// A session fetches up to this many bytes a second time rather than wait for a long transfer from another server.
+    /// A session fetches up to this many bytes a second time rather than wait for a long transfer from another server. If that server is
+    /// much slower, it repeats any amount.
     static let duplicateBytes = 128 * 1_024
 
     private let chunkLimit: Int
@@ -155,16 +156,17 @@ struct CatchUp: Sendable {
 
     /// Called when a session has nothing left to request. Returns true if it must go through its server's versions again, because it has
     /// skipped some that it can no longer rely on.
-    mutating func needsAnotherPass(_ session: SessionID, _ ledger: VersionLedger) -> Bool {
+    mutating func needsAnotherPass(_ session: SessionID, rates: DeliveryRates, _ ledger: VersionLedger) -> Bool {
         adopt(into: session, ledger)
         guard let index = index(of: session) else { return false }
         let group = groups[index]
         let blockers = groups.filter { $0.session != session && $0.isUnfinished && group.depends(on: $0.content) }
-        func isSlight(_ other: HeldGroup) -> Bool {
-            other.isLong
-                && other.content.chunks.reduce(0) { $0 + (group.required.contains($1.id) ? $1.body.count : 0) } <= Self.duplicateBytes
+        func isCheaperToRepeat(_ other: HeldGroup) -> Bool {
+            guard other.isLong else { return false }
+            if rates.isMuchFaster(group.server, than: other.server), other.awaitsMore(than: group.required, ledger) { return true }
+            return other.content.chunks.reduce(0) { $0 + (group.required.contains($1.id) ? $1.body.count : 0) } <= Self.duplicateBytes
         }
-        let goesAlone = !blockers.isEmpty && (blockers.contains(where: \.isStalled) || blockers.allSatisfy(isSlight))
+        let goesAlone = !blockers.isEmpty && (blockers.contains(where: \.isStalled) || blockers.allSatisfy(isCheaperToRepeat))
         if goesAlone { groups[index].isSelfContained = true }
         groups[index].needsRecheck = false
         return goesAlone || group.needsRecheck

@@ -56,6 +56,12 @@ struct DeliveryRates: Sendable {
     /// In bytes per second; nil if the peer has not been measured recently.
     func rate(of peer: ActorID) -> Int? { entries.first { $0.peer == peer }?.rate }
 
+    /// False unless both peers have been measured.
+    func isMuchFaster(_ peer: ActorID, than other: ActorID) -> Bool {
+        guard let fast = rate(of: peer), let slow = rate(of: other) else { return false }
+        return fast > Self.muchFaster * slow
+    }
+
     func requestBytes(for peer: ActorID) -> Int { entries.first { $0.peer == peer }?.requestBytes ?? Self.firstRequestBytes }
 
     /// Records a response, or the part of it that has arrived. A short response is ignored, because it measures only latency.

@@ -98,6 +98,13 @@ struct HeldGroup: Sendable {
         required.reduce(0) { $0 + min(ledger.lacking($1.value, of: $1.key).count, .max - $0) }
     }
 
+    /// Whether the group still waits for versions other than these.
+    func awaitsMore(than versions: VersionSets, _ ledger: VersionLedger) -> Bool {
+        required.contains { actor, wanted in
+            !content.versions.lacking(ledger.lacking(wanted, of: actor), of: actor).subtracting(versions[actor] ?? IntervalSet()).isEmpty
+        }
+    }
+
     /// Takes into account what other servers have delivered since the group stalled.
     mutating func forgetStoredVersions(few: UInt64, _ ledger: VersionLedger) {
         if missingVersions(ledger) <= few { (isFar, holdsBroadcasts) = (false, false) }

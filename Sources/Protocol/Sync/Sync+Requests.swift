@@ -66,7 +66,7 @@ extension Sync {
         if refused.contains(where: { !$0.isEmpty }) { own[index].hasAsked = true }
         if own[index].hasLostChunks { return finish(at: index, restFor: .zero, now: now, into: &outputs) }
         if requestUpdates(at: index, now: now, context: context, into: &outputs) { return }
-        if catchUp.needsAnotherPass(id, context.ledger) {
+        if catchUp.needsAnotherPass(id, rates: rates, context.ledger) {
             own[index].state = .holding(
                 SyncNeeds(context.ledger.needs(comparedTo: own[index].offer), blockVersions: configuration.rangeVersions))
             return advance(id, now: now, context: context, into: &outputs)

@@ -223,6 +223,23 @@ private func end(left versions: ClosedRange<UInt64>? = nil) -> SyncFrame { .end(
         #expect(harness.released == [[1]])
     }
 
+    @Test("sync: a much faster session repeats what a slow one holds, unless the slow one needs nothing else", arguments: [true, false])
+    func repeated(hasBacklog: Bool) throws {
+        let harness = SyncHarness()
+        let (head, large): (UInt64, Int) = (hasBacklog ? 60 : 3, CatchUp.duplicateBytes + 1)
+        let slow = try harness.fetch(from: 1, head: head)
+        let fast = try harness.fetch(from: 2, head: 3)
+        harness.respond(slow, chunk(3, .shared, bytes: large), .end(remaining: [.versions(writer, 1...2), .versions(writer, 4...60)]))
+        #expect(harness.asked(fast) == [.versions(writer, 1...2)])
+        harness.advance(.milliseconds(1))
+        harness.respond(fast, chunk(2, .shared, bytes: large), chunk(1, .shared), end())
+        if hasBacklog {
+            #expect(harness.released == [] && harness.asked(fast) == [.versions(writer, 3...3)])
+            harness.respond(fast, chunk(3, .shared, bytes: large), end())
+        }
+        #expect(harness.released == [[1, 2, 3]])
+    }
+
     @Test("sync server: a slow client that can resume makes room for another", arguments: [true, false])
     func slowClient(canResume: Bool) throws {
         let (server, slow, next) = (LargeValueTests.server { $0.limits.servedSessions = 1 }, SessionID(.peer, 0), SessionID(.peer, 1))

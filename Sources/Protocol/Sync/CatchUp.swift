@@ -21,9 +21,13 @@ struct CatchUp: Sendable {
     static let groupLimit = 64
     /// How long broadcast chunks and readiness wait for a suspended group.
     static let dormantAfter = Duration.seconds(30)
+    /// After a short absence from a cluster with many writers, a node lacks a few versions of each. It holds back no broadcasts for those
+    /// unless it needs longer than this, because every restart would otherwise delay all writes by several round trips.
+    static let briefTime = Duration.seconds(1)
     /// How long a suspended group is kept.
     static let expiry = Duration.seconds(600)
-    /// A session fetches up to this many bytes a second time rather than wait for a long transfer from another server.
+    /// A session fetches up to this many bytes a second time rather than wait for a long transfer from another server. If that server is
+    /// much slower, it repeats any amount.
     static let duplicateBytes = 128 * 1_024
 
     private let chunkLimit: Int
@@ -84,7 +88,7 @@ struct CatchUp: Sendable {
     ///   of the chunk's own actor count, so that a slow server does not delay the writes of others.
     func awaitsHistory(of actor: ActorID, before version: UInt64, isStarting: Bool, _ ledger: VersionLedger) -> Bool {
         groups.contains { group in
-            guard group.isFar, !group.isDormant else { return false }
+            guard group.holdsBroadcasts, !group.isDormant else { return false }
             return isStarting || group.required[actor].flatMap { ledger.lacking($0, of: actor).min }.map { $0 < version } ?? false
         }
     }
@@ -98,7 +102,7 @@ struct CatchUp: Sendable {
         _ session: SessionID, with server: ActorID, offer: PeerState, needs: [ActorNeeds], ledger: VersionLedger, now: Instant
     ) {
         guard !needs.isEmpty || !isIdle else { return }
-        groups.append(HeldGroup(session: session, server: server, offer: offer, required: VersionSets(), progressAt: now))
+        groups.append(HeldGroup(session: session, server: server, offer: offer, required: VersionSets(), openedAt: now, progressAt: now))
         require(needs, at: groups.count - 1)
         adopt(into: session, ledger)
     }
@@ -116,10 +120,16 @@ struct CatchUp: Sendable {
     }
 
     /// Records whether the session lacks more than `few` versions, and returns that.
-    mutating func judgeDistance(of session: SessionID, few: UInt64, _ ledger: VersionLedger) -> Bool {
+    ///
+    /// - Parameter history: broadcasts are held back at once if one actor lacks more versions than this, and otherwise after `briefTime`.
+    mutating func judgeDistance(of session: SessionID, few: UInt64, history: UInt64, _ ledger: VersionLedger) -> Bool {
         guard let index = index(of: session) else { return false }
-        if groups[index].missingVersions(ledger) > few { groups[index].isFar = true }
-        return groups[index].isFar
+        guard groups[index].missingVersions(ledger) > few else { return groups[index].isFar }
+        groups[index].isFar = true
+        if groups[index].required.contains(where: { ledger.lacking($0.value, of: $0.key).count > history }) {
+            groups[index].holdsBroadcasts = true
+        }
+        return true
     }
 
     /// - Parameter session: the session that delivered the chunk; nil if broadcast did.
@@ -146,16 +156,17 @@ struct CatchUp: Sendable {
 
     /// Called when a session has nothing left to request. Returns true if it must go through its server's versions again, because it has
     /// skipped some that it can no longer rely on.
-    mutating func needsAnotherPass(_ session: SessionID, _ ledger: VersionLedger) -> Bool {
+    mutating func needsAnotherPass(_ session: SessionID, rates: DeliveryRates, _ ledger: VersionLedger) -> Bool {
         adopt(into: session, ledger)
         guard let index = index(of: session) else { return false }
         let group = groups[index]
         let blockers = groups.filter { $0.session != session && $0.isUnfinished && group.depends(on: $0.content) }
-        func isSlight(_ other: HeldGroup) -> Bool {
-            other.isLong
-                && other.content.chunks.reduce(0) { $0 + (group.required.contains($1.id) ? $1.body.count : 0) } <= Self.duplicateBytes
+        func isCheaperToRepeat(_ other: HeldGroup) -> Bool {
+            guard other.isLong else { return false }
+            if rates.isMuchFaster(group.server, than: other.server), other.awaitsMore(than: group.required, ledger) { return true }
+            return other.content.chunks.reduce(0) { $0 + (group.required.contains($1.id) ? $1.body.count : 0) } <= Self.duplicateBytes
         }
-        let goesAlone = !blockers.isEmpty && (blockers.contains(where: \.isStalled) || blockers.allSatisfy(isSlight))
+        let goesAlone = !blockers.isEmpty && (blockers.contains(where: \.isStalled) || blockers.allSatisfy(isCheaperToRepeat))
         if goesAlone { groups[index].isSelfContained = true }
         groups[index].needsRecheck = false
         return goesAlone || group.needsRecheck
@@ -198,6 +209,7 @@ struct CatchUp: Sendable {
             groups[index].content.append(content)
             groups[index].confirm()
             groups[index].isFar = groups[index].isFar || old.isFar
+            groups[index].holdsBroadcasts = groups[index].holdsBroadcasts || old.isFar
             groups[index].isLong = groups[index].isLong || old.isLong
             // Reconnecting to a server that delivers nothing is not progress.
             if isSameServer { groups[index].progressAt = old.progressAt }
@@ -229,6 +241,9 @@ struct CatchUp: Sendable {
     /// Called in every sync round to age the suspended groups.
     mutating func tick(now: Instant, few: UInt64, members: MemberTable, _ ledger: VersionLedger) {
         needsReview = true
+        for index in groups.indices where groups[index].isFar && now - groups[index].openedAt >= Self.briefTime {
+            groups[index].holdsBroadcasts = true
+        }
         for index in groups.indices where groups[index].phase == .suspended {
             let idle = now - groups[index].progressAt
             groups[index].isServerDown = members.member(groups[index].server) == nil

@@ -47,7 +47,7 @@ extension Sync {
         else { return }
         own[index].isWaiting = false
         if !own[index].hasAsked, !own[index].isFarBehind, !needs.isEmpty {
-            own[index].isFarBehind = catchUp.judgeDistance(of: id, few: configuration.rangeVersions, context.ledger)
+            judgeDistance(at: index, few: configuration.rangeVersions, ledger: context.ledger)
         }
         if usesSnapshots, switchToSnapshot(at: index, needs: needs, now: now, context: context, into: &outputs) { return }
         if !needs.isEmpty, own[index].isRelieved || now - own[index].openedAt >= configuration.sessionLimit {
@@ -66,7 +66,7 @@ extension Sync {
         if refused.contains(where: { !$0.isEmpty }) { own[index].hasAsked = true }
         if own[index].hasLostChunks { return finish(at: index, restFor: .zero, now: now, into: &outputs) }
         if requestUpdates(at: index, now: now, context: context, into: &outputs) { return }
-        if catchUp.needsAnotherPass(id, context.ledger) {
+        if catchUp.needsAnotherPass(id, rates: rates, context.ledger) {
             own[index].state = .holding(
                 SyncNeeds(context.ledger.needs(comparedTo: own[index].offer), blockVersions: configuration.rangeVersions))
             return advance(id, now: now, context: context, into: &outputs)

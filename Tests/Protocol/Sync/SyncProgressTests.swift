@@ -197,6 +197,21 @@ private func end(left versions: ClosedRange<UInt64>? = nil) -> SyncFrame { .end(
         #expect(kept == [true, !hasCaughtUp])
     }
 
+    @Test("sync: a node that lacks a few versions of many writers holds back broadcasts only if fetching them takes a while")
+    func briefAbsence() throws {
+        let harness = SyncHarness()
+        harness.sync.isNewcomer = false
+        let digest = Fingerprint(high: 1, low: 1)
+        let id = try #require(harness.openSession(with: 1, digest: digest))
+        let state = PeerState(actors: (5...9).map { ActorState(actor: Sample.actor($0), head: 20) })
+        harness.receive(id, .state(.init(fingerprint: digest, isLast: true, state: state)), isFirst: true)
+        let isHeldAtFirst = harness.sync.keep(Sample.chunk(9, 21), ledger: harness.context.ledger, now: harness.now)
+        harness.advance(.seconds(2))
+        harness.handle(.deadlinePassed(.period))
+        let isHeldLater = harness.sync.keep(Sample.chunk(9, 22), ledger: harness.context.ledger, now: harness.now)
+        #expect(!isHeldAtFirst && isHeldLater)
+    }
+
     @Test("sync: a healthy server's group does not wait for a slow server's")
     func separateGroups() throws {
         let harness = SyncHarness()
@@ -206,6 +221,23 @@ private func end(left versions: ClosedRange<UInt64>? = nil) -> SyncFrame { .end(
         #expect(harness.asked(healthy) == [.versions(writer, 1...1)])
         harness.respond(healthy, chunk(1, .shared), end())
         #expect(harness.released == [[1]])
+    }
+
+    @Test("sync: a much faster session repeats what a slow one holds, unless the slow one needs nothing else", arguments: [true, false])
+    func repeated(hasBacklog: Bool) throws {
+        let harness = SyncHarness()
+        let (head, large): (UInt64, Int) = (hasBacklog ? 60 : 3, CatchUp.duplicateBytes + 1)
+        let slow = try harness.fetch(from: 1, head: head)
+        let fast = try harness.fetch(from: 2, head: 3)
+        harness.respond(slow, chunk(3, .shared, bytes: large), .end(remaining: [.versions(writer, 1...2), .versions(writer, 4...60)]))
+        #expect(harness.asked(fast) == [.versions(writer, 1...2)])
+        harness.advance(.milliseconds(1))
+        harness.respond(fast, chunk(2, .shared, bytes: large), chunk(1, .shared), end())
+        if hasBacklog {
+            #expect(harness.released == [] && harness.asked(fast) == [.versions(writer, 3...3)])
+            harness.respond(fast, chunk(3, .shared, bytes: large), end())
+        }
+        #expect(harness.released == [[1, 2, 3]])
     }
 
     @Test("sync server: a slow client that can resume makes room for another", arguments: [true, false])

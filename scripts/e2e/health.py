@@ -164,7 +164,7 @@ def test_problems_are_named(workspace):
     first.start()
     problems = status(first)["problems"]
     check(len(problems) == 1 and "no other member responds" in problems[0], f"problems of a node that is alone: {problems}")
-    # Without strict readiness, it serves what it has after a while, but nobody has told it that this is all.
+    # Without strict readiness, it is ready after a while, but no peer has confirmed that it has everything.
     wait_until(lambda: first.client().request("GET", "/v1/ready").status == 200, 20, "it goes on alone")
     check_equal(status(first)["caught_up"], False, "a node that has met nobody has caught up")
     check("caught up with the cluster" not in first.log_text(), f"the log says that it has\n{first.log_end()}")

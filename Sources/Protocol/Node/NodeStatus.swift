@@ -34,7 +34,9 @@ extension Node {
     var isCaughtUpNow: Bool {
         !sync.keepsBack && !applyQueue.hasGroups && !sync.snapshotReceiver.excludesVersions
             && sync.landing.allSatisfy { $0.taken <= applyQueue.answeredFor }
-            && sync.caughtUp.suffice(among: membership.members, ledger, hasDifferences: !sync.peerDigests.differences.isEmpty)
+            && sync.caughtUp.suffice(
+                among: membership.members, ledger, hasDifferences: !sync.peerDigests.differences.isEmpty,
+                bootstrap: membership.discovery.bootstrap.count)
     }
 
     /// Distinguishes missing versions from version numbers that were skipped.

@@ -19,6 +19,9 @@ struct CaughtUpTracker: Sendable {
     /// How long to wait for more than `wanted` peers, and for a peer that is ahead but is not being synced with: it may be unreachable, or
     /// one of thousands.
     static let timeout = Duration.seconds(30)
+    /// How long a new node waits for as many peers as it has bootstrap addresses, after the first peer. Hosts that are set up together
+    /// usually meet each other before the established ones respond.
+    static let bootstrapTimeout = Duration.seconds(5)
 
     /// The most recent peers that had nothing new, or nothing beyond what is waiting to be stored.
     private var peers: [ActorID] = []
@@ -29,10 +32,20 @@ struct CaughtUpTracker: Sendable {
     /// The node started empty, has met no peer that is far ahead, and the timeout has not passed.
     private var isNew: Bool
     private var firstRound: Instant?
+    /// The node is new, and `bootstrapTimeout` has not passed.
+    private(set) var awaitsBootstrap: Bool
+    private var firstDigest: Instant?
     /// When a busy peer last refused a session, if that was recent.
     var refusedAt: Instant?
 
-    init(isNew: Bool) { self.isNew = isNew }
+    init(isNew: Bool) { (self.isNew, awaitsBootstrap) = (isNew, isNew) }
+
+    /// Called for the digest in each probe while `awaitsBootstrap` is true. Sync rounds are too rare for this timeout.
+    mutating func heardDigest(at now: Instant) {
+        let first = firstDigest ?? now
+        firstDigest = first
+        awaitsBootstrap = now - first < Self.bootstrapTimeout
+    }
 
     /// Records that the peer has nothing that this node lacks.
     mutating func add(_ peer: ActorID) {
@@ -71,9 +84,12 @@ struct CaughtUpTracker: Sendable {
 
     /// True if enough peers have confirmed that this node has caught up.
     ///
-    /// - Parameter hasDifferences: some peer has reported a digest that this node never had.
-    func suffice(among members: MemberTable, _ ledger: VersionLedger, hasDifferences: Bool) -> Bool {
-        let needed = min(members.count - 1, isNew ? Self.wantedWhenNew : Self.wanted)
+    /// - Parameters:
+    ///   - hasDifferences: some peer has reported a digest that this node never had.
+    ///   - bootstrap: the number of bootstrap addresses.
+    func suffice(among members: MemberTable, _ ledger: VersionLedger, hasDifferences: Bool, bootstrap: Int = 0) -> Bool {
+        let expected = isNew && awaitsBootstrap ? max(members.count - 1, bootstrap) : members.count - 1
+        let needed = min(expected, isNew ? Self.wantedWhenNew : Self.wanted)
         guard needed > 0, peers.count >= needed, peers.count(where: { members.member($0) != nil }) >= needed else { return false }
         // Some peer has new versions, but none has reported how many yet.
         if behindSessions == 0, hasDifferences, refusedAt != nil || ledger.fingerprint == .zero { return false }

@@ -254,6 +254,7 @@ public struct Sync {
 
     mutating func heard(_ digest: Fingerprint, from peer: ActorID, now: Instant, into outputs: inout [Output]) {
         if round.newcomer == peer { round.newcomer = nil }
+        if caughtUp.awaitsBootstrap { caughtUp.heardDigest(at: now) }
         if peerDigests.covers(digest) { hasNothingNew(peer, now: now) }
         guard let difference = peerDigests.heard(digest, from: peer, now: now) else { return }
         let due = max(difference.since + configuration.settleTime, earliestRound, now)

@@ -8,8 +8,9 @@ import PatinaStore
 struct Readiness {
     /// Without `isStrict`, a node that finds no peer is ready after this time.
     static let aloneTimeout = Duration.seconds(10)
-    /// How long a restored first node waits for its former peers, which call their bootstrap addresses every 5 to 10 seconds.
-    static let restoredTimeout = Duration.seconds(15)
+    /// How long a first node waits for former peers that may be gone for good, because it was restored or they have left. They call their
+    /// bootstrap addresses every 5 to 10 seconds.
+    static let formerPeersTimeout = Duration.seconds(15)
     /// How long a preparation waits for the members' host names. Very old releases never send one.
     static let namesTimeout = Duration.seconds(2)
 
@@ -27,10 +28,12 @@ struct Readiness {
     private let isStrict: Bool
     /// The previous run knew other members.
     private let hasContacts: Bool
+    /// Some of them had not left gracefully.
+    private let expectsContacts: Bool
     private var cluster: UInt16
     private var startedAt: Instant
     /// The bootstrap list names no other node.
-    private var isFirst = false
+    private(set) var isFirst = false
     private var hasMetPeers = false
     private var dueSince: Instant?
     private var preparation: Preparation?
@@ -48,15 +51,17 @@ struct Readiness {
     /// - Parameters:
     ///   - mark: the stored mark.
     ///   - isFirst: the bootstrap list is empty or has only this node's address.
-    init(mark: SyncMark?, cluster: UInt16, isFirst: Bool, hasContacts: Bool, isStrict: Bool, now: Instant) {
+    ///   - contacts: the last known states of the other members that the previous run persisted; nil where unknown.
+    init(mark: SyncMark?, cluster: UInt16, isFirst: Bool, contacts: [Member.State?], isStrict: Bool, now: Instant) {
         self.isStrict = isStrict
-        self.hasContacts = hasContacts
+        hasContacts = !contacts.isEmpty
+        expectsContacts = contacts.contains { $0 != .left }
         self.cluster = cluster
         self.isFirst = isFirst
         startedAt = now
         switch mark {
         // A database without a mark is assumed to have synced, unless it is known to have had no peer to sync with.
-        case nil: self.mark = isFirst && !hasContacts ? .never : .cluster(cluster)
+        case nil: self.mark = isFirst && contacts.isEmpty ? .never : .cluster(cluster)
         case .cluster(let other)? where other != cluster: self.mark = .never
         case let mark?: self.mark = mark
         }
@@ -64,7 +69,7 @@ struct Readiness {
 
     // MARK: Results
 
-    var hasSynced: Bool { isFirst || isPrepared || mark == .cluster(cluster) }
+    var hasSynced: Bool { isFirst || mark == .cluster(cluster) }
 
     /// The node has no peers to wait for.
     var isStandalone: Bool { isFirst && !hasContacts && mark != .restored }
@@ -82,7 +87,7 @@ struct Readiness {
     private var peerTimeout: Duration? {
         if isStandalone { return .zero }
         if !isStrict { return Self.aloneTimeout }
-        return isFirst && !hasContacts ? Self.restoredTimeout : nil
+        return isFirst && !expectsContacts ? Self.formerPeersTimeout : nil
     }
 
     // MARK: Inputs

@@ -40,8 +40,10 @@ final class AvailabilityTracker: @unchecked Sendable {
         (self.driver, self.own, storedMark) = (driver, own, start.memory?.mark)
         // The bounds keep a damaged time from overflowing.
         let rows = (start.memory?.members ?? []).map { (row: $0.row, since: now - .milliseconds(wall - min(max($0.since, 0), wall))) }
+        let states = Dictionary(rows.map { ($0.row.record.actor, $0.row.state) }) { first, _ in first }
+        let contacts: [Member.State?] = start.members.filter { $0.actor != own }.map { states[$0.actor] }
         readiness = Readiness(
-            mark: storedMark, cluster: start.node.cluster, isFirst: isFirst, hasContacts: start.members.contains { $0.actor != own },
+            mark: storedMark, cluster: start.node.cluster, isFirst: isFirst, contacts: contacts,
             isStrict: configuration.availability.isStrict, now: now)
         roster = MemberRoster(own: own, rows: rows, membership: configuration.membership, now: now)
         isolation = IsolationDetector(configuration.availability, probePeriod: configuration.membership.probePeriod)
@@ -128,9 +130,11 @@ final class AvailabilityTracker: @unchecked Sendable {
         if storedMark != readiness.mark { store(readiness.mark, writer) }
         publish(isWritten: members.isIdle, now: now)
         let isAwaitingWrite = !members.isIdle && !members.hasFailed && !readiness.isPrepared && readiness.isCurrent
+        // The message that restores contact need not change any member, so nothing else would notice it.
+        let isOutOfContact = driver.link.board.lastContact != nil
         if isAwaitingWrite {
             wake(at: now + Self.ticks.write)
-        } else if readiness.needsClock || isolation.needsClock || roster.needsClock || !members.isIdle {
+        } else if readiness.needsClock || isolation.needsClock || roster.needsClock || !members.isIdle || isOutOfContact {
             wake(at: now + Self.ticks.busy)
         } else if roster.hasRemembered {
             wake(at: now + Self.ticks.idle)
@@ -191,7 +195,7 @@ final class AvailabilityTracker: @unchecked Sendable {
         (new.isIsolated, new.isInMinority) = (isolation.isolatedSince != nil, isolation.isInMinority)
         let hasHeard = driver.monitor?.catchUpFilter.heardAt != nil
         let isSilent = !hasHeard || now - heardAt >= driver.configuration.membership.probePeriod * IsolationDetector.silentPeriods
-        let isMissingPeers = roster.expected > 0 || (!hasHeard && driver.expectsOthers)
+        let isMissingPeers = roster.expected > 0 || (!hasHeard && driver.expectsOthers && !(readiness.isFirst && readiness.isCurrent))
         new.lastContact = isSilent && isMissingPeers ? heardAt : isolation.isolatedSince.map { min($0, heardAt) }
         driver.link.board.publish(new)
         if new.isReady { driver.link.ready.complete(()) }
@@ -234,8 +238,9 @@ final class AvailabilityTracker: @unchecked Sendable {
 
     /// What a node that finds no peer does not do meanwhile; nil if it does everything.
     var restriction: String? {
-        guard !readiness.isReady else { return nil }
-        let effect = readiness.hasSynced ? "" : ", DNS and the Consul API return errors, and templates wait"
+        let unsynced = "DNS and the Consul API return errors, and templates wait"
+        guard !readiness.isReady else { return readiness.hasSynced ? nil : "until a member responds, \(unsynced)" }
+        let effect = readiness.hasSynced ? "" : ", \(unsynced)"
         return "until a member responds, /v1/ready returns 503\(effect) (see gossip.strict_readiness)"
     }
 }

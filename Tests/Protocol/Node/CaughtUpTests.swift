@@ -64,6 +64,14 @@ import Testing
         #expect(cluster.run(atMost: .seconds(60)) { $0.isJoined && $0.members.allSatisfy { $0.node.isLevel } } != nil)
     }
 
+    @Test("caught up: new nodes that have met only each other wait a few seconds for their other bootstrap addresses")
+    func silentBootstrap() {
+        let cluster = TestCluster(2) { $0.bootstrap.append(Sample.address(9)) }
+        #expect(cluster.run(atMost: CaughtUpTracker.bootstrapTimeout - .seconds(1)) { $0.members.contains { $0.node.isLevel } } == nil)
+        #expect(cluster.isJoined)
+        #expect(cluster.run(atMost: .seconds(5)) { $0.members.allSatisfy { $0.node.isLevel } } != nil)
+    }
+
     @Test("caught up: versions that a peer has reported hold a node back while that peer is asked, and no longer")
     func lapsedLead() {
         let cluster = TestCluster(5)

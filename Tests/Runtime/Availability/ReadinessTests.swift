@@ -8,8 +8,8 @@ import Testing
 @testable import PatinaRuntime
 
 @Suite struct ReadinessTests {
-    private func node(_ mark: SyncMark?, isFirst: Bool = false, hasContacts: Bool = false, isStrict: Bool = true) -> Readiness {
-        Readiness(mark: mark, cluster: 7, isFirst: isFirst, hasContacts: hasContacts, isStrict: isStrict, now: .zero)
+    private func node(_ mark: SyncMark?, isFirst: Bool = false, contacts: [Member.State?] = [], isStrict: Bool = true) -> Readiness {
+        Readiness(mark: mark, cluster: 7, isFirst: isFirst, contacts: contacts, isStrict: isStrict, now: .zero)
     }
 
     /// Advances, and finishes a preparation at once.
@@ -58,7 +58,7 @@ import Testing
 
     @Test("readiness: a first node waits for the peers of its previous run, and for a while after a restore")
     func formerPeers() {
-        var (restarted, restored) = (node(.cluster(7), isFirst: true, hasContacts: true), node(.restored, isFirst: true))
+        var (restarted, restored) = (node(.cluster(7), isFirst: true, contacts: [.left, nil]), node(.restored, isFirst: true))
         run(&restored, at: 14)
         #expect(restored.hasSynced && !restored.isReady)
         run(&restored, at: 15)
@@ -66,14 +66,24 @@ import Testing
         #expect(restored.isReady && restored.mark == .never && !restarted.isReady)
     }
 
-    @Test("readiness: without strictness, a node is ready after 10 seconds alone, but does not store that it has synced")
+    @Test("readiness: a first node whose peers have all left waits for them only briefly, and another node for ever")
+    func departedPeers() {
+        var (first, other) = (node(.cluster(7), isFirst: true, contacts: [.left]), node(.cluster(7), contacts: [.left]))
+        run(&first, at: 14)
+        #expect(!first.isReady)
+        run(&first, at: 15)
+        run(&other, at: 3_600)
+        #expect(first.isReady && first.mark == .cluster(7) && !other.isReady)
+    }
+
+    @Test("readiness: without strictness, a node is ready after 10 seconds alone, but has not synced")
     func lenient() {
         var node = node(.never, isStrict: false)
         run(&node, at: 9)
         run(&node, at: 10, isAlone: false)
-        #expect(!node.hasSynced)
+        #expect(!node.isReady)
         run(&node, at: 10, deferred: 1)
-        #expect(node.hasSynced && node.isReady && !node.hasCaughtUp && node.mark == .never)
+        #expect(!node.hasSynced && node.isReady && !node.hasCaughtUp && node.mark == .never)
     }
 
     @Test("readiness: a bootstrap list names only this node if every entry is known to")

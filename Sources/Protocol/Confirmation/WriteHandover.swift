@@ -31,8 +31,10 @@ struct WriteHandover: Sendable {
     /// This many of the newest versions are asked about one by one.
     static let exactVersions: UInt64 = 512
     /// The node cannot see bytes leave that it has given to the transport. They count as progress for as long as they take at 256 kbit/s.
-    private static let timePerByte = Duration.microseconds(32)
+    private static let nanosecondsPerByte: Int64 = 32_000
     private static let longestTransfer = Duration.seconds(3_600)
+    /// The same for small writes, in nanoseconds. The transport drops those that have queued for long, and sync then fetches them.
+    private static let longestBacklog: Int64 = 60_000_000_000
 
     private struct Wait: Sendable {
         /// The unconfirmed versions. Each group is represented by its lowest version, which sync delivers last.
@@ -50,6 +52,8 @@ struct WriteHandover: Sendable {
     private var agreed = (digest: Fingerprint.zero, version: UInt64(0))
     /// Until this time, large local writes may still be on their way to a peer that does not pull them.
     private var pushingUntil = Instant.zero
+    /// The same for the other writes, which are pushed to every peer. The questions queue behind them.
+    private var backlogUntil = Instant.zero
     private var wait: Wait?
 
     init(configuration: NodeConfiguration) {
@@ -63,18 +67,25 @@ struct WriteHandover: Sendable {
 
     @inline(__always)
     mutating func heard(_ digest: Fingerprint, _ ledger: borrowing VersionLedger) {
-        if digest == ledger.fingerprint, digest != agreed.digest { agreed = (digest, ledger.head(of: actor)) }
+        guard digest == ledger.fingerprint, digest != agreed.digest else { return }
+        (agreed, pushingUntil, backlogUntil) = ((digest, ledger.head(of: actor)), .zero, .zero)
     }
 
-    /// Records a local transaction that is too large to arrive at once.
-    mutating func wrote(bytes: Int, now: Instant) {
-        pushingUntil = min(max(pushingUntil, now) + Self.timePerByte * bytes, now + Self.longestTransfer)
+    /// Records a local transaction, of which `copies` share the node's uplink.
+    mutating func wrote(bytes: Int, copies: Int, now: Instant) {
+        let time = Self.nanosecondsPerByte * Int64(bytes * copies)
+        if bytes > OfferedChunks.threshold {
+            pushingUntil = min(max(pushingUntil, now) + .nanoseconds(time), now + Self.longestTransfer)
+        } else {
+            // Integers are cheaper than durations, and this runs for every write.
+            backlogUntil = Instant(nanoseconds: min(max(backlogUntil, now).nanoseconds + time, now.nanoseconds + Self.longestBacklog))
+        }
     }
 
     /// Records that a peer has fetched some of this node's writes, of which `bytes` have yet to cross the link.
     mutating func served(bytes: Int = 0, at instant: Instant) {
         guard let until = wait?.activeUntil else { return }
-        wait?.activeUntil = max(until, instant + Self.timePerByte * bytes)
+        wait?.activeUntil = max(until, instant + .nanoseconds(Self.nanosecondsPerByte * Int64(bytes)))
     }
 
     mutating func confirmed(_ list: VersionList, now: Instant) {
@@ -90,7 +101,7 @@ struct WriteHandover: Sendable {
     mutating func begin(timeout: Duration, ledger: VersionLedger, isPushing: Bool, now: Instant) {
         wait = Wait(
             groups: Self.groups(of: unconfirmed(in: ledger)), deadline: now + min(timeout, Self.longestTransfer),
-            activeUntil: isPushing ? max(now, pushingUntil) : now, nextQuestion: now)
+            activeUntil: max(now, backlogUntil, isPushing ? pushingUntil : now), nextQuestion: now)
     }
 
     private func unconfirmed(in ledger: VersionLedger) -> IntervalSet {

@@ -254,9 +254,8 @@ public struct Node {
             chunks.allSatisfy { $0.id.actor == configuration.actor && $0.id.version == first.version },
             "a local transaction must be one version of this node's own actor")
         note([.completed(first.actor, versions: first.version...first.version)], now: now)
-        if chunks.count > 1 || chunks[0].body.count > configuration.limits.chunkBytes {
-            handover.wrote(bytes: chunks.reduce(0) { $0 + $1.body.count }, now: now)
-        }
+        let copies = min(membership.members.count - 1, 2 * broadcast.configuration.fanout)
+        handover.wrote(bytes: chunks.reduce(0) { $0 + $1.body.count }, copies: copies, now: now)
         toBroadcast(.committed(chunks), now)
     }
 

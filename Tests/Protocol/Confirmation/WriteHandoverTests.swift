@@ -13,12 +13,12 @@ import Testing
         var effects = Effects()
 
         /// A peer has shown that it has versions 1 to 3, and the node has written 4 and 5 since.
-        init(timeout: Int64 = 60, pushedBytes: Int = 0) {
+        init(timeout: Int64 = 60, pushedBytes: Int = 0, copies: Int = 1, isPushing: Bool = true) {
             ledger.apply(.completed(Sample.actor(0), versions: 1...3))
             machine.heard(ledger.fingerprint, ledger)
             ledger.apply(.completed(Sample.actor(0), versions: 4...5))
-            machine.wrote(bytes: pushedBytes, now: .zero)
-            machine.begin(timeout: .seconds(timeout), ledger: ledger, isPushing: true, now: .zero)
+            machine.wrote(bytes: pushedBytes, copies: copies, now: .zero)
+            machine.begin(timeout: .seconds(timeout), ledger: ledger, isPushing: isPushing, now: .zero)
         }
 
         mutating func at(_ seconds: Int64, peers: Int = 5) -> HandoverOutcome? {
@@ -64,6 +64,13 @@ import Testing
 
         outcomes = [pushing.at(13), pushing.at(14)]
         #expect(outcomes.map { $0?.reason } == [nil, .stalled])
+    }
+
+    @Test("handover: small writes count as progress while their copies may be leaving, and offered ones only when they are pulled")
+    func backlog() {
+        var (small, offered) = (Bench(pushedBytes: 80_000, copies: 4, isPushing: false), Bench(pushedBytes: 320_000, isPushing: false))
+        let outcomes = [small.at(13), small.at(14), offered.at(3)]
+        #expect(outcomes.map { $0?.reason } == [nil, .stalled, .stalled])
     }
 
     @Test("handover: any history fits one question, and the newest versions are asked about singly")

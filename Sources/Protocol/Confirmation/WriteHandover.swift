@@ -52,7 +52,7 @@ struct WriteHandover: Sendable {
     private var agreed = (digest: Fingerprint.zero, version: UInt64(0))
     /// Until this time, large local writes may still be on their way to a peer that does not pull them.
     private var pushingUntil = Instant.zero
-    /// The same for the other writes, which are pushed to every peer. The questions queue behind them.
+    /// The same for sync responses, and for the other writes, which are pushed to every peer. The questions queue behind those.
     private var backlogUntil = Instant.zero
     private var wait: Wait?
 
@@ -78,14 +78,15 @@ struct WriteHandover: Sendable {
             pushingUntil = min(max(pushingUntil, now) + .nanoseconds(time), now + Self.longestTransfer)
         } else {
             // Integers are cheaper than durations, and this runs for every write.
-            backlogUntil = Instant(nanoseconds: min(max(backlogUntil, now).nanoseconds + time, now.nanoseconds + Self.longestBacklog))
+            let end = min(max(backlogUntil, now).nanoseconds &+ time, now.nanoseconds &+ Self.longestBacklog)
+            backlogUntil = max(backlogUntil, Instant(nanoseconds: end))
         }
     }
 
     /// Records that a peer has fetched some of this node's writes, of which `bytes` have yet to cross the link.
     mutating func served(bytes: Int = 0, at instant: Instant) {
-        guard let until = wait?.activeUntil else { return }
-        wait?.activeUntil = max(until, instant + .nanoseconds(Self.nanosecondsPerByte * Int64(bytes)))
+        let end = instant + .nanoseconds(Self.nanosecondsPerByte * Int64(bytes))
+        if let until = wait?.activeUntil { wait?.activeUntil = max(until, end) } else { backlogUntil = max(backlogUntil, end) }
     }
 
     mutating func confirmed(_ list: VersionList, now: Instant) {

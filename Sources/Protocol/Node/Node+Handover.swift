@@ -15,7 +15,8 @@ extension Node {
         if let outcome { effects.append(notification: .handedOver(outcome)) }
     }
 
-    /// Counts what the store has read for a peer's sync session as progress of the handover.
+    /// Counts what the store has read for a peer's sync session as progress of the handover, which may begin during the response.
+    @inline(__always)
     mutating func noteServed(_ reply: StoreReply, now: Instant) {
         if case .snapshot = reply { handover.served(at: now) }
         guard case .read(let chunks, _, _) = reply, chunks.contains(where: { $0.id.actor == configuration.actor }) else { return }

@@ -15,7 +15,7 @@ extension Node {
 
     mutating func storeReplied(_ token: StoreToken, _ reply: StoreReply, now: Instant, into effects: inout Effects) {
         if case .failed(let reason) = reply { effects.append(.notify(.storeFailed(reason: reason))) }
-        if handover.isWaiting { noteServed(reply, now: now) }
+        noteServed(reply, now: now)
         switch (operations.take(token), reply) {
         case (.apply, .applied(let changes, let refused)):
             let batch = answered(token)

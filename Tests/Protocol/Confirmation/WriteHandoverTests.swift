@@ -71,6 +71,12 @@ import Testing
         var (small, offered) = (Bench(pushedBytes: 80_000, copies: 4, isPushing: false), Bench(pushedBytes: 320_000, isPushing: false))
         let outcomes = [small.at(13), small.at(14), offered.at(3)]
         #expect(outcomes.map { $0?.reason } == [nil, .stalled, .stalled])
+
+        // A sync response that began before the stop.
+        offered.machine.served(bytes: 320_000, at: .zero)
+        offered.machine.begin(timeout: .seconds(60), ledger: offered.ledger, isPushing: false, now: .zero + .seconds(4))
+        let later = [offered.at(13), offered.at(14)]
+        #expect(later.map { $0?.reason } == [nil, .stalled])
     }
 
     @Test("handover: any history fits one question, and the newest versions are asked about singly")

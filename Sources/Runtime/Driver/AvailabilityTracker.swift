@@ -122,13 +122,16 @@ final class AvailabilityTracker: @unchecked Sendable {
                 })
         }
         isolation.advance(to: now, silence: now - heardAt)
+        var mustPrepare = false
         if readiness.needsClock {
             let facts = Readiness.Facts(
                 isAlone: driver.isAlone, areMembersListed: members.isIdle && roster.isComplete, deferredVersions: writer.waitingVersions)
-            if readiness.advance(to: now, facts) { prepare(writer) }
+            mustPrepare = readiness.advance(to: now, facts)
         }
         if storedMark != readiness.mark { store(readiness.mark, writer) }
         publish(isWritten: members.isIdle, now: now)
+        // The preparation reads what was just published.
+        if mustPrepare { prepare(writer) }
         let isAwaitingWrite = !members.isIdle && !members.hasFailed && !readiness.isPrepared && readiness.isCurrent
         // The message that restores contact need not change any member, so nothing else would notice it.
         let isOutOfContact = driver.link.board.lastContact != nil

@@ -173,8 +173,8 @@ class Realistic:
             *paragraph(
                 f"The same {self.NODES} nodes now have 2% packet loss, 1,000 writes a second, cold connections, 20 µs of CPU time per "
                 "event and disk writes of 2 to 8 ms. Every second, one node crashes and restarts two seconds later. A write counts for the "
-                "last node only if every node that was up at the time receives it before crashing. The slowest receivers set the "
-                "last node's p99: the p99 of all deliveries stays close to the best case."),
+                "last node only if every node that was up at the time receives it before crashing. Crashes and restarts set the "
+                "last node's p99: they delay writes at a few nodes, while the p99 of all deliveries stays close to the best case."),
             "```sh", str(self.seeds[0]), "```", "",
             *table(["Conditions", "Last node, p50 / p99 ms", "Any node, p50 / p99 ms", "Payloads per node"], rows),
             *(f"- `{run.settings[0]}`: {self.simulator.why_missing(run)}." for run in self.seeds if not self.simulator.result(run)), "",

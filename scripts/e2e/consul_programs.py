@@ -252,7 +252,8 @@ def test_no_request_fails(workspace):
         for host in edges:
             wait_until(lambda host=host: has_all(host), 20, f"the upstream at {host.name} has both backends")
             cluster.traefik(host, CATALOGUE)
-            wait_until(lambda host=host: len(cluster.backends_reached(host, 8000, 4)) == 2, 30, f"Traefik at {host.name} uses both", 0.3)
+            wait_until(lambda host=host: set(cluster.backends_reached(host, 8000, 4)) == {backend.name for backend in backends}, 30,
+                       f"Traefik at {host.name} uses both", 0.3)
             proxies += [cluster.probe(host, "traefik", "proxy", "8000"), start_nginx(host)]
         # The new host comes from an image with an upstream file that still works.
         joiner.write("/etc/upstream.conf", upstream(edges[0]))

@@ -113,9 +113,9 @@ extension Broadcast {
 
     /// Requests as many ranges as the windows allow.
     ///
-    /// - Parameter isSyncing: whether sync has requested or is holding a chunk.
-    mutating func pull(now: Instant, context: NodeContext, isSyncing: (ChunkID) -> Bool, into outputs: inout [Output]) {
-        let messages = pulls.request(now: now) { context.isKnown($0) || isSyncing($0) }
+    /// - Parameter isSyncing: whether a chunk is left to sync.
+    mutating func pull(now: Instant, context: NodeContext, isSyncing: (ChunkOffer.Item) -> Bool, into outputs: inout [Output]) {
+        let messages = pulls.request(now: now) { context.isKnown($0.id) || isSyncing($0) }
         for (source, ranges) in messages { request(ranges, from: source, into: &outputs) }
         if !messages.isEmpty { wake(at: now + ChunkPulls.timeout, into: &outputs) }
     }

@@ -97,7 +97,7 @@ struct ChunkPulls: Sendable {
     /// Fills the windows, and returns the ranges for each request message.
     ///
     /// - Parameter isCovered: whether a chunk has arrived in another way, or is about to.
-    mutating func request(now: Instant, isCovered: (ChunkID) -> Bool) -> [(source: Address, ranges: [ChunkRange])] {
+    mutating func request(now: Instant, isCovered: (ChunkOffer.Item) -> Bool) -> [(source: Address, ranges: [ChunkRange])] {
         var messages: [(source: Address, ranges: [ChunkRange])] = []
         for index in sources.indices where !sources[index].isIdle {
             // Several messages per window keep the path busy while a response is being handled.
@@ -118,11 +118,11 @@ struct ChunkPulls: Sendable {
         return messages
     }
 
-    private mutating func nextRange(of index: Int, atMost limit: Int, isCovered: (ChunkID) -> Bool) -> ChunkRange? {
+    private mutating func nextRange(of index: Int, atMost limit: Int, isCovered: (ChunkOffer.Item) -> Bool) -> ChunkRange? {
         let address = sources[index].address
         while sources[index].rest == nil, let id = sources[index].offered.popFirst() {
             guard let chunk = wanted[id], chunk.source == nil, chunk.candidates.contains(address) else { continue }
-            if isCovered(id) {
+            if isCovered(chunk.item) {
                 abandon(id)
             } else {
                 wanted[id]?.source = address

@@ -175,12 +175,15 @@ public struct Node {
         appendNotifications(into: &effects)
     }
 
-    /// Lets broadcast request further ranges. Broadcast and sync never fetch the same version at the same time.
+    /// Lets broadcast request further ranges. Broadcast and sync never fetch the same large chunk at the same time.
     @inline(never)
     private mutating func pullOfferedChunks(now: Instant, into effects: inout Effects) {
         let (asked, held) = (sync.own.flatMap(\.asked), sync.catchUp)
-        func isSyncing(_ id: ChunkID) -> Bool {
-            held.contains(id) || asked.contains { $0.actor == id.actor && $0.versions.contains(id.version) }
+        // A sync request names far more than its response brings. Leaving small chunks to it would cut off this node's subtree, while
+        // pulling them duplicates one response at most.
+        func isSyncing(_ item: ChunkOffer.Item) -> Bool {
+            if held.contains(item.id) { return true }
+            return item.size > OfferedChunks.threshold && asked.contains { $0.actor == item.id.actor && $0.versions.contains(item.id.version) }
         }
         broadcast.pull(now: now, context: context, isSyncing: isSyncing, into: &broadcastOutputs)
         routeBroadcast(now: now, into: &effects)

@@ -21,14 +21,18 @@ struct MessageQueue {
 
     mutating func popFirst(_ size: Size) -> [UInt8]? { (size == .small ? small.popFirst() : large.popFirst())?.bytes }
 
-    /// Removes the messages that were queued before `instant`. Returns their number, and their size with the length prefixes.
-    mutating func remove(before instant: Instant) -> (count: Int, bytes: Int) {
+    /// Removes the messages that `isDropped` selects. Returns their number, and their size with the length prefixes.
+    mutating func remove(where isDropped: (_ bytes: [UInt8], _ queuedAt: Instant) -> Bool) -> (count: Int, bytes: Int) {
         var removed = (count: 0, bytes: 0)
-        for size in Size.allCases {
-            while let at = (size == .small ? small.first : large.first)?.at, at < instant, let bytes = popFirst(size) {
+        var kept = MessageQueue()
+        for (bytes, at) in [small, large].joined() {
+            if isDropped(bytes, at) {
                 removed = (removed.count + 1, removed.bytes + bytes.count + MessageLane.headerBytes)
+            } else {
+                kept.append(bytes, now: at)
             }
         }
+        self = kept
         return removed
     }
 }

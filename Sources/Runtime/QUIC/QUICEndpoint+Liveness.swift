@@ -70,7 +70,13 @@ extension QUICEndpoint {
             for connection in peer.connections where connection.phase == .established {
                 connection.liveness.update(isUnanswered: connection.isUnanswered)
             }
-            if peer.active != nil, !peer.messages.isEmpty { peer.dropMessages(before: checkedAt - configuration.messageLifetime) }
+            if peer.active != nil, !peer.messages.isEmpty {
+                // Sync cannot replace a member list, and a long one takes a while on a slow link.
+                peer.dropMessages { bytes, queuedAt in
+                    checkedAt - queuedAt > configuration.messageLifetime
+                        && bytes.dropFirst(Envelope.overhead - 1).first != MessageKind.membership.rawValue
+                }
+            }
             if let active = peer.active, active.liveness.isFailing { replace(active, of: peer) }
         }
     }

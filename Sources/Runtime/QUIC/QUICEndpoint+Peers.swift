@@ -184,7 +184,7 @@ extension QUICEndpoint {
         let doubled = configuration.backoffMinimum.nanoseconds << min(Int64(peer.failures - 1), 20)
         let delay = min(doubled, configuration.backoffMaximum.nanoseconds)
         peer.notBefore = now + .nanoseconds(Int64.random(in: delay / 2...delay))
-        peer.dropMessages(before: Instant(nanoseconds: .max))
+        peer.dropMessages { _, _ in true }
         counters.datagramsDropped += UInt64(peer.datagrams.count)
         peer.datagrams.removeAll()
         let waiting = peer.waitingSessions

@@ -46,9 +46,9 @@ final class QUICPeer {
         return bytes + count <= endpoint.configuration.queuedBytes && endpoint.queuedBytes + count <= shared
     }
 
-    /// Drops and counts the messages that were queued before `instant`.
-    func dropMessages(before instant: Instant) {
-        let dropped = messages.remove(before: instant)
+    /// Drops and counts the messages that `isDropped` selects.
+    func dropMessages(where isDropped: (_ bytes: [UInt8], _ queuedAt: Instant) -> Bool) {
+        let dropped = messages.remove(where: isDropped)
         endpoint.counters.messagesDropped += UInt64(dropped.count)
         bytes -= dropped.bytes
     }

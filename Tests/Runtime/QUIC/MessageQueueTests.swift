@@ -11,7 +11,7 @@ import Testing
     func expiry() {
         var queue = MessageQueue()
         for (size, second) in [(10, 0), (10_000, 1), (20, 2)] { queue.append(pattern(size), now: .zero + .seconds(second)) }
-        let removed = queue.remove(before: .zero + .seconds(2))
+        let removed = queue.remove { _, queuedAt in queuedAt < .zero + .seconds(2) }
         #expect(removed == (2, 10_018) && queue.count == 1 && !queue.has(.large))
     }
 

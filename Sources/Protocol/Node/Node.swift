@@ -183,7 +183,8 @@ public struct Node {
         // pulling them duplicates one response at most.
         func isSyncing(_ item: ChunkOffer.Item) -> Bool {
             if held.contains(item.id) { return true }
-            return item.size > OfferedChunks.threshold && asked.contains { $0.actor == item.id.actor && $0.versions.contains(item.id.version) }
+            return item.size > OfferedChunks.threshold
+                && asked.contains { $0.actor == item.id.actor && $0.versions.contains(item.id.version) }
         }
         broadcast.pull(now: now, context: context, isSyncing: isSyncing, into: &broadcastOutputs)
         routeBroadcast(now: now, into: &effects)

@@ -65,6 +65,13 @@ OFFERED = {
     "kv.put": lambda: c.kv.put("colour", "blue", flags=3),
     "kv.get": lambda: c.kv.get("colour")[1]["Value"] == b"blue",
     "kv.delete": lambda: c.kv.delete("colour") and c.kv.get("colour")[1] is None,
+    "query.create": lambda: c.query.create("web", name="nearest")["ID"],
+    "query.list": lambda: [query["Name"] for query in c.query.list()] == ["nearest"],
+    "query.update": lambda: c.query.update(c.query.list()[0]["ID"], service="web", name="nearest", tags=["blue"]),
+    "query.get": lambda: c.query.get(c.query.list()[0]["ID"])[0]["Service"]["Tags"] == ["blue"],
+    "query.explain": lambda: c.query.explain("nearest")["Query"]["Service"]["Service"] == "web",
+    "query.execute": lambda: c.query.execute("nearest")["Nodes"][0]["Service"]["ID"] == "web-1",
+    "query.delete": lambda: c.query.delete(c.query.list()[0]["ID"]) and c.query.list() == [],
     # What is never there.
     "event.list": lambda: c.event.list()[1] == [],
     "session.list": lambda: c.session.list()[1] == [],

@@ -48,7 +48,7 @@ struct ExitCode: Error {
 }
 
 /// Thrown by a command that failed. The message tells the user what failed and what to do.
-struct Failure: Error {
+struct Failure: Error, CustomStringConvertible {
     let message: String
     /// 1 if the operation failed, 2 if the arguments were invalid.
     let code: Int32
@@ -57,4 +57,6 @@ struct Failure: Error {
         self.message = message
         self.code = code
     }
+
+    var description: String { message }
 }

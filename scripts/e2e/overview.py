@@ -153,6 +153,7 @@ def test_status_of_an_agent_that_cannot_answer(workspace: Workspace) -> None:
     wait_until(refused.with_suffix(".waiting").exists, PATIENCE, "the start waits for the disk")
     said = agent.cli("status", expect=1).stderr
     check(f"Process {agent.process.pid} has its database open: the agent is starting" in said, said)
+    check("Failure(" not in said, f"the message contains a Swift value: {said}")
     refused.write_text("")
     wait_until(agent.answers, PATIENCE, "the agent has started")
 

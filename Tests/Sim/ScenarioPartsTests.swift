@@ -67,6 +67,7 @@ import Testing
         #expect(simulation.hosts[1].wall.nanoseconds != VirtualClock.epochNanoseconds)
         #expect(message("[[node.where]]\nswim.period = \"1s\"\n").contains("needs select"))
         #expect(message("[[node.where]]\nselect = \"node:0\"\nswim.perod = \"1s\"\n").contains("did you mean \"swim.period\""))
+        #expect(message("[[node.where]]\nselect = \"node:0\"\nuplink = \"1Mbit/s\"\n").contains("did you mean \"network.uplink\""))
         #expect(message("[[node.where]]\nselect = \"node:9\"\nswim.period = \"1s\"\n").contains("numbered from 0 to 2"))
     }
 

@@ -350,7 +350,8 @@ struct NodeKey: Sendable {
             } else {
                 // At the top level, suggest group names as well as keys.
                 let groups = ["swim", "broadcast", "sync", "limits", "db", "disk", "clock", "cpu", "transport", "network", "where"]
-                let near = Spelling.nearest(to: name, among: all.map(\.name) + (prefix.isEmpty ? groups : []))
+                let qualified = all.first { $0.name.hasSuffix("." + entry.key) }?.name
+                let near = Spelling.nearest(to: name, among: all.map(\.name) + (prefix.isEmpty ? groups : [])) ?? qualified
                 throw source.error(at: inner, "unknown key \"\(name)\" in [node]", suggestion: near)
             }
         }

@@ -6,6 +6,7 @@ extension Node {
     }
 
     mutating func advanceHandover(now: Instant, into effects: inout Effects) {
+        noteServedParts()
         var handover = handover
         handover.served(at: broadcast.offered.ownServedAt)
         let outcome = handover.advance(
@@ -21,6 +22,14 @@ extension Node {
         if case .snapshot = reply { handover.served(at: now) }
         guard case .read(let chunks, _, _) = reply, chunks.contains(where: { $0.id.actor == configuration.actor }) else { return }
         handover.served(bytes: chunks.reduce(0) { $0 + $1.body.count }, at: now)
+    }
+
+    /// Counts the parts of a large value as progress too, because the store reads the value only once. All sessions share the uplink.
+    mutating func noteServedParts() {
+        let sessions = sync.served
+        for session in sessions where session.large?.chunk.id.actor == configuration.actor {
+            handover.served(bytes: session.byteLimit * sessions.count, at: session.liveness.heardAt)
+        }
     }
 
     /// The other present members, nearest first.

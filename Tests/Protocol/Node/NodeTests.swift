@@ -52,6 +52,29 @@ import Testing
         #expect(effects.notifications == [])
     }
 
+    @Test("node: a handover continues while a peer fetches one of this node's large values in parts")
+    func handoverOfParts() {
+        func outcome(writer: Int) -> HandoverOutcome.Reason? {
+            var ledger = VersionLedger()
+            ledger.apply(.completed(Sample.actor(0), versions: 1...1))
+            var node = Node(configuration: Sample.configuration(0), ledger: ledger, members: [])
+            var effects = Effects()
+            let now = Instant.zero + .seconds(30)
+            var session = ServedSession(
+                id: SessionID(.peer, 1), client: Sample.address(1), liveness: SessionLiveness(heardAt: now),
+                decoder: FrameDecoder(cluster: 7, limit: 1_024))
+            session.large = (Sample.chunk(writer, 1), Fingerprint.zero)
+            node.sync.served.append(session)
+            node.beginHandover(timeout: .seconds(60), now: .zero)
+            node.noteServedParts()
+            let ended = node.handover.advance(
+                address: Sample.address(0), ledger: ledger, hasPeers: true, peers: { [Sample.address(1)] }, now: now, into: &effects)
+            return ended?.reason
+        }
+        #expect(outcome(writer: 0) == nil)
+        #expect(outcome(writer: 1) == .stalled)
+    }
+
     // MARK: The store
 
     @Test("node: chunks go to the store one batch at a time, and what comes meanwhile makes the next")

@@ -143,6 +143,7 @@ def test_stop_hands_over(workspace: Workspace) -> None:
         code, took = writers[1].terminate(25)
         check_equal(code, 0, f"exit code\n{writers[1].log_end()}")
         check(took < 15, f"the agent waited {took:.0f} s without progress")
+        check("writes to reach a peer" in writers[1].log_text(), f"the agent waited silently\n{writers[1].log_end()}")
         check("no peer has confirmed" in writers[1].log_text(), f"no warning\n{writers[1].log_end()}")
 
 

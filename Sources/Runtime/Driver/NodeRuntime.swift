@@ -18,6 +18,8 @@ public final class NodeRuntime: Sendable {
         static let commits = Duration.milliseconds(1_500)
         /// The shortest handover, in which peers only confirm what they have.
         static let question = Duration.milliseconds(300)
+        /// A handover that takes longer is logged.
+        static let quietHandover = Duration.seconds(1)
         static let gracefulLeave = Duration.milliseconds(700)
         static let transport = Duration.milliseconds(1_000)
         static let readers = Duration.milliseconds(500)
@@ -339,6 +341,17 @@ public final class NodeRuntime: Sendable {
         _ = await ended.wait()
     }
 
+    private func handOver(timeout: Duration) async {
+        let driver = driver
+        _ = try? await driver.loop.submit { driver.handOver(timeout: timeout) }
+        let quiet = min(timeout, ShutdownTimeout.quietHandover)
+        if await driver.handedOver.wait(atMost: quiet) == nil, quiet < timeout {
+            let seconds = (timeout - quiet).components.seconds
+            logger.notice("shutdown: waiting up to \(seconds) s for this node's writes to reach a peer")
+        }
+        _ = await driver.handedOver.wait(atMost: timeout - quiet + ShutdownTimeout.question)
+    }
+
     private func end() async {
         let began = stoppingSince.withLock { $0 } ?? .now
         async let censusEnded = census.close(atMost: ShutdownTimeout.readers)
@@ -350,9 +363,7 @@ public final class NodeRuntime: Sendable {
         let driver = driver
         // A failed database cannot serve its writes, so the handover only reports them.
         let remaining = configuration.shutdownTimeout - ShutdownTimeout.afterHandover - (Instant.now - began)
-        let timeout = fatal.current == nil ? max(remaining, ShutdownTimeout.question) : ShutdownTimeout.question
-        _ = try? await driver.loop.submit { driver.handOver(timeout: timeout) }
-        _ = await driver.handedOver.wait(atMost: timeout + ShutdownTimeout.question)
+        await handOver(timeout: fatal.current == nil ? max(remaining, ShutdownTimeout.question) : ShutdownTimeout.question)
         // The readers have served peers' sync sessions until now.
         async let queriesEnded = readers.close(atMost: ShutdownTimeout.readers)
         _ = try? await driver.loop.submit { driver.deliver(.commanded(.leave)) }

@@ -138,19 +138,6 @@ struct KeyValueDelete: ParsableCommand {
     }
 }
 
-extension GlobalOptions {
-    /// Fails like the Consul API at an agent that has never synced. It would report existing keys as missing, and a put could lose to an
-    /// older write.
-    fileprivate func syncedClient(_ authentication: BearerTokenOptions) throws -> AgentClient {
-        let agent = try client(authentication)
-        // Any other failure shows in the request that follows.
-        guard (try? agent.wait(for: .availability))?.hasSynced != false else {
-            throw Failure("the agent has not synced with its cluster yet: retry later, or run `patina status` to see why")
-        }
-        return agent
-    }
-}
-
 extension AgentClient {
     fileprivate func commit(_ statements: [Statement]) throws {
         do throws(AgentClientError) { _ = try wait(for: .execute(statements, ExecuteOptions())) } catch { throw Failure(error) }

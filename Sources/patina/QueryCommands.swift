@@ -167,6 +167,17 @@ extension GlobalOptions {
             throw Failure("\(error)")
         }
     }
+
+    /// Like `client`, but fails as the Consul API does at an agent that has never synced. That agent would report existing keys and
+    /// services as missing, and a put could lose to an older write.
+    func syncedClient(_ authentication: BearerTokenOptions) throws -> AgentClient {
+        let agent = try client(authentication)
+        // Any other failure shows in the request that follows.
+        guard (try? agent.wait(for: .availability))?.hasSynced != false else {
+            throw Failure("the agent has not synced with its cluster yet: retry later, or run `patina status` to see why")
+        }
+        return agent
+    }
 }
 
 extension Failure {

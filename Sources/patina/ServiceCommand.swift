@@ -211,7 +211,8 @@ struct ServiceList: ParsableCommand {
     func run() throws {
         do {
             let wanted = JSONValue.array(names.map { .string($0) }).json()
-            let rows = try global.client(authentication).rows(of: Statement(Self.query, .positional([.text(wanted)])), timeout: nil)
+            let agent = try global.syncedClient(authentication)
+            let rows = try agent.rows(of: Statement(Self.query, .positional([.text(wanted)])), timeout: nil)
             var printer = format.form.map { RowPrinter($0, columns: Self.columns) }
             defer { printer?.finish() }
             while let row = try rows.next() {

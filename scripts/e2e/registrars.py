@@ -200,6 +200,7 @@ def test_tables(workspace: Workspace) -> None:
     three = Agent(workspace, "three", [one], lines='host_name = "three"').start()
     four = Agent(workspace, "four", [one]).start()
     workspace.wait_for_members([one, two, three, four])
+    wait_until(lambda: four.client().request("GET", "/v1/ready").status == 200, 20, "the fourth has synced")
     check_equal(four.cli("service", "list").stdout, "", "the list on a host without the tables")
     for agent in (one, two, three):
         # The third has no door for services: its first service makes the tables.

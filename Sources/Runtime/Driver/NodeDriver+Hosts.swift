@@ -107,7 +107,8 @@ extension NodeDriver {
         hosts[actor]?.isSelf = true
         hosts[actor]?.condition = condition(now: now)
         hosts[actor]?.reportedAt = time(of: ownHealth.sampledAt ?? now)
-        hosts[actor]?.obstacles = monitor?.obstacles(observation).map(\.text) ?? []
+        let obstacles: [Symptom] = (monitor?.obstacles(observation) ?? []) + (availability?.symptoms ?? [])
+        hosts[actor]?.obstacles = obstacles.map(\.text)
         hosts[actor]?.lags = monitor?.origins.lags(now: now) ?? []
         hosts[actor]?.lagTotals = monitor?.origins.totals ?? [:]
         return hosts.values.sorted { $0.member.member.record.actor < $1.member.member.record.actor }

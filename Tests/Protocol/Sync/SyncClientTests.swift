@@ -360,8 +360,8 @@ import Testing
                 isAllowed = [2, 3].contains(index)
             default:
                 id = try requesting(harness)
-                // The sample's chunk, empties and remainder are of other actors, and the last end has no answer to it.
-                isAllowed = [2, 6, 8].contains(index)
+                // The samples are of other actors. Such a chunk is malformed, but empties and remaining ranges are ignored.
+                isAllowed = [2, 6, 7, 8, 9].contains(index)
             }
             harness.receive(id, frame, isFirst: name == "greeting")
             #expect(harness.resets == (isAllowed ? [] : [id]), "\(name): \(frame)")

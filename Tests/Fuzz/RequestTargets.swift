@@ -58,7 +58,8 @@ private func requestKeys(_ bytes: [UInt8]) {
     let query = QueryPairs(parts.count > 1 ? parts[1] : nil)
     _ = try? KeyValueRequest(.put, path: path, query)
     _ = try? KeyValueRequest(.delete, path: path, query)
-    guard case .read(let topic, let form)? = try? KeyValueRequest(.get, path: path, query) else { return }
+    guard let request = try? KeyValueRequest(.get, path: path, query) else { return }
+    guard case .read(let topic, let form) = request else { preconditionFailure("a GET only reads") }
     let key = Array(path.utf8.dropFirst("/v1/kv/".utf8.count))
     var index = KeyValueIndex(KeyValueIndex.Limits(valueBytes: 1 << 20), now: 1)
     for name in [key, key + bytes] { _ = index.set(name, to: cell) }

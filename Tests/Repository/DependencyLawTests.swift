@@ -20,6 +20,8 @@ enum DependencyLaw {
             let libraries: Set<String> = withoutSystem.contains(module.folder) ? [] : system
             imports[module.folder] = libraries.union(module.dependencies)
         }
+        // Front ends read a node's availability from their own threads, which takes a lock but not the C library.
+        imports["Access"]?.insert("Synchronization")
         return imports
     }()
 

@@ -30,9 +30,14 @@ package struct Availability: Hashable, Sendable {
 
 /// Publishes a node's `Availability` to other threads.
 package final class AvailabilityBoard: Sendable {
-    private let state: Mutex<(value: Availability, observers: [@Sendable () -> Void])>
+    private struct State {
+        var value: Availability
+        var observers: [@Sendable () -> Void] = []
+    }
 
-    package init(_ availability: Availability = Availability()) { state = Mutex((availability, [])) }
+    private let state: Mutex<State>
+
+    package init(_ availability: Availability = Availability()) { state = Mutex(State(value: availability)) }
 
     package var current: Availability { state.withLock { $0.value } }
 

@@ -1,6 +1,6 @@
 /// The settings of readiness and of isolation, from an agent's `[gossip]` section.
 package struct AvailabilitySettings: Hashable, Sendable {
-    /// If false, a node is also ready after `Readiness.aloneTimeout` without a peer, and does not wait for schema files.
+    /// If false, a node is also ready after `ReadinessTracker.aloneTimeout` without a peer, and does not wait for schema files.
     package var isStrict = true
     /// Members that are lost within this time count as lost at once.
     package var isolationWindow = Duration.seconds(30)

@@ -12,7 +12,7 @@ struct AvailabilityLink: Sendable {
     let ready = OneShot<Void>()
 }
 
-/// Runs `Readiness`, `IsolationDetector` and `MemberRoster` for a driver: it gives them the time, carries out their decisions, and
+/// Runs `ReadinessTracker`, `IsolationDetector` and `MemberRoster` for a driver: it gives them the time, carries out their decisions, and
 /// publishes the result as an `Availability`.
 ///
 /// It is confined to the driver's event loop, which is why `Sendable` is unchecked.
@@ -20,7 +20,7 @@ final class AvailabilityTracker: @unchecked Sendable {
     /// The timer's interval while a write is awaited, while a decision is pending, and while only departed members can expire.
     private static let ticks = (write: Duration.milliseconds(5), busy: Duration.milliseconds(250), idle: Duration.seconds(60))
 
-    private(set) var readiness: Readiness
+    private(set) var readiness: ReadinessTracker
     private var isolation: IsolationDetector
     private var roster: MemberRoster
     private unowned let driver: NodeDriver
@@ -42,7 +42,7 @@ final class AvailabilityTracker: @unchecked Sendable {
         let rows = (start.memory?.members ?? []).map { (row: $0.row, since: now - .milliseconds(wall - min(max($0.since, 0), wall))) }
         let states = Dictionary(rows.map { ($0.row.record.actor, $0.row.state) }) { first, _ in first }
         let contacts: [Member.State?] = start.members.filter { $0.actor != own }.map { states[$0.actor] }
-        readiness = Readiness(
+        readiness = ReadinessTracker(
             mark: storedMark, cluster: start.node.cluster, isFirst: isFirst, contacts: contacts,
             isStrict: configuration.availability.isStrict, now: now)
         roster = MemberRoster(own: own, rows: rows, membership: configuration.membership, now: now)
@@ -124,7 +124,7 @@ final class AvailabilityTracker: @unchecked Sendable {
         isolation.advance(to: now, silence: now - heardAt)
         var mustPrepare = false
         if readiness.needsClock {
-            let facts = Readiness.Facts(
+            let facts = ReadinessTracker.Facts(
                 isAlone: driver.isAlone, areMembersListed: members.isIdle && roster.isComplete, deferredVersions: writer.waitingVersions)
             mustPrepare = readiness.advance(to: now, facts)
         }

@@ -128,7 +128,7 @@ final class NodeDriver: @unchecked Sendable {
             now: .now)
         bootstrap = BootstrapLoop(start.resolver, driver: self, configuration: configuration, logger: logger)
         availability = AvailabilityTracker(start, isFirst: isFirst, driver: self)
-        loop.schedule(after: Readiness.aloneTimeout) { [weak self] in self?.warnIfAlone() }
+        loop.schedule(after: ReadinessTracker.aloneTimeout) { [weak self] in self?.warnIfAlone() }
         checkCertificates()
         deliver(.started)
         availability?.update()

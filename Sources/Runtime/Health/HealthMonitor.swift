@@ -71,7 +71,7 @@ struct HealthMonitor {
         remembered += others.compactMap(\.self)
         let all = sample.symptoms + remembered + growing + slow
         // A node that has just started or resumed has not had time to reach its peers.
-        tracker.enter(all, ignoring: awake < Readiness.aloneTimeout ? .cutOff : nil, now: now, wall: sample.wall, logger)
+        tracker.enter(all, ignoring: awake < ReadinessTracker.aloneTimeout ? .cutOff : nil, now: now, wall: sample.wall, logger)
         return all.map(\.text)
     }
 

@@ -44,6 +44,8 @@ package struct TextPattern: Sendable {
     private var steps: [Step] = []
     /// The number of nodes expanded so far. Empty groups add no instructions, so `steps` alone would not bound the work.
     private var written = 0
+    /// The number of `save` instructions. They do not count towards `stepLimit`, so that capturing makes no pattern too long.
+    private var saves = 0
     private let ignoresCase: Bool
     private let groupCount: Int
 
@@ -149,7 +151,7 @@ package struct TextPattern: Sendable {
 
     private mutating func add(_ node: Node) throws(ParseError) {
         written += 1
-        guard steps.count < Self.stepLimit, written < 10 * Self.stepLimit else {
+        guard steps.count - saves < Self.stepLimit, written < 10 * Self.stepLimit else {
             throw ParseError(reason: "the pattern expands to too many steps: the limit is \(Self.stepLimit)")
         }
         switch node {
@@ -173,8 +175,10 @@ package struct TextPattern: Sendable {
             for end in ends { steps[end] = .jump(steps.count) }
         case .group(let node, let number):
             steps.append(.save(2 * number))
+            saves += 1
             try add(node)
             steps.append(.save(2 * number + 1))
+            saves += 1
         case .times(let node, let least, let most, let isLazy):
             func choice(_ again: Int, _ onwards: Int) -> Step { isLazy ? .split(onwards, again) : .split(again, onwards) }
             for _ in 0..<least { try add(node) }

@@ -8,13 +8,13 @@ import Testing
 @testable import PatinaRuntime
 
 @Suite struct ReadinessTests {
-    private func node(_ mark: SyncMark?, isFirst: Bool = false, contacts: [Member.State?] = [], isStrict: Bool = true) -> Readiness {
-        Readiness(mark: mark, cluster: 7, isFirst: isFirst, contacts: contacts, isStrict: isStrict, now: .zero)
+    private func node(_ mark: SyncMark?, isFirst: Bool = false, contacts: [Member.State?] = [], isStrict: Bool = true) -> ReadinessTracker {
+        ReadinessTracker(mark: mark, cluster: 7, isFirst: isFirst, contacts: contacts, isStrict: isStrict, now: .zero)
     }
 
     /// Advances, and finishes a preparation at once.
-    private func run(_ node: inout Readiness, at second: Int, isAlone: Bool = true, deferred: Int = 0) {
-        let facts = Readiness.Facts(isAlone: isAlone, areMembersListed: true, deferredVersions: deferred)
+    private func run(_ node: inout ReadinessTracker, at second: Int, isAlone: Bool = true, deferred: Int = 0) {
+        let facts = ReadinessTracker.Facts(isAlone: isAlone, areMembersListed: true, deferredVersions: deferred)
         guard node.advance(to: .zero + .seconds(second), facts) else { return }
         node.prepared()
         _ = node.advance(to: .zero + .seconds(second), facts)
@@ -33,7 +33,7 @@ import Testing
     func joining() {
         var node = node(.never)
         node.caughtUp(now: .zero)
-        let unlisted = Readiness.Facts(isAlone: false, areMembersListed: false, deferredVersions: 1)
+        let unlisted = ReadinessTracker.Facts(isAlone: false, areMembersListed: false, deferredVersions: 1)
         let starts = [1, 2, 3].map { node.advance(to: .zero + .seconds($0), unlisted) }
         #expect(starts == [false, true, false] && !node.hasSynced && node.mark == .never)
         node.prepared()

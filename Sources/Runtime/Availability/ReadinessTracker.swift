@@ -5,7 +5,7 @@ import PatinaStore
 ///
 /// The protocol only reports that the versions have arrived. Before either state is reached, the members must be in their table, and a
 /// *preparation* must have run, in which the agent loads the new rows into its service catalog.
-struct Readiness {
+struct ReadinessTracker {
     /// Without `isStrict`, a node that finds no peer is ready after this time.
     static let aloneTimeout = Duration.seconds(10)
     /// How long a first node waits for former peers that may be gone for good, because it was restored or they have left. They call their

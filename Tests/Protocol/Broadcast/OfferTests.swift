@@ -111,6 +111,8 @@ import Testing
     @Test("window: it fills a link without a long queue, also after the path got longer", arguments: [32_000, 10_000_000])
     func window(bytesPerSecond: Int) {
         var window = DelayWindow()
+        // The first packet of a transfer finds the queue empty.
+        window.delivered(1_200, of: window.bytes, after: .milliseconds(20 + 1_200_000 / bytesPerSecond))
         for path in [Duration.milliseconds(20), .milliseconds(300)] {
             let capacity = bytesPerSecond * Int(path.milliseconds) / 1_000
             var queued = Duration.zero

@@ -216,7 +216,7 @@ def test_isolation(workspace):
         wait_until(lambda: details()["isolated"], 24, f"it is isolated\n{observer.log_end()}")
         check_equal(contact(), ("false", True), "KnownLeader and LastContact")
         check("may be isolated" in str(observer.client().request("GET", "/v1/status").json["problems"]), "the status omits the isolation")
-        check("may be isolated" in " ".join(observer.cli("status").stdout.split()), "`patina status` omits the isolation")
+        wait_until(lambda: "may be isolated" in observer.cli("status").stdout, 5, "`patina status` shows the isolation")
         send(others, signal.SIGCONT)
         wait_until(lambda: not details()["members_in_doubt"], 30, f"it has recovered\n{observer.log_end()}")
         check_equal(contact(), ("true", False), "KnownLeader and LastContact after the recovery")

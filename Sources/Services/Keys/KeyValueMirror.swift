@@ -172,7 +172,10 @@ package final class KeyValueMirror: Sendable {
             }
             return woken
         }
-        guard woken.count > Self.directWaiters else { return woken.forEach { $0.wake() } }
+        guard woken.count > Self.directWaiters else {
+            for waiter in woken { waiter.wake() }
+            return
+        }
         Task { [wakes = woken.map(\.wake)] in for wake in wakes { wake() } }
     }
 }

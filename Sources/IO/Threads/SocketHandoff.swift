@@ -49,11 +49,7 @@ package final class SocketHandoff {
     /// The size of the read buffer.
     private static let readBytes = 16 * 1_024
 
-    private static let ofThread: pthread_key_t = {
-        var key = pthread_key_t()
-        pthread_key_create(&key, nil)
-        return key
-    }()
+    private static let ofThread: pthread_key_t = makeThreadKey { pthread_key_create($0, nil) }
 
     private struct Borrowed {
         let socket: any Lendable

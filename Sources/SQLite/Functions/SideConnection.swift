@@ -1,5 +1,6 @@
 import CSQLite
 import Glibc
+import PatinaCore
 
 /// A per-thread empty database on which Patina's SQL functions call the built-in functions that they shadow. Opened on first use.
 final class SideConnection {
@@ -10,11 +11,9 @@ final class SideConnection {
     /// The number of cached statements. The cache is emptied when it is exceeded.
     private static let statementLimit = 64
 
-    private static let ofThread: pthread_key_t = {
-        var key = pthread_key_t()
-        pthread_key_create(&key) { side in if let side { Unmanaged<SideConnection>.fromOpaque(side).release() } }
-        return key
-    }()
+    private static let ofThread: pthread_key_t = makeThreadKey { key in
+        pthread_key_create(key) { side in if let side { Unmanaged<SideConnection>.fromOpaque(side).release() } }
+    }
 
     private init() throws(StoreError) { connection = try Connection.unguarded() }
 

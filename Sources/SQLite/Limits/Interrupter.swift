@@ -1,5 +1,6 @@
 import CSQLite
 import Glibc
+import PatinaCore
 import Synchronization
 
 /// Interrupts a connection's running statements from any thread. After the connection is closed it does nothing.
@@ -63,11 +64,7 @@ public final class Interrupter: Sendable {
         (countBefore, isOver) = (nil, nil)
     }
 
-    private static let ofThread: pthread_key_t = {
-        var key = pthread_key_t()
-        pthread_key_create(&key, nil)
-        return key
-    }()
+    private static let ofThread: pthread_key_t = makeThreadKey { pthread_key_create($0, nil) }
 
     /// True if the watched statement should abort. Only for the connection's thread.
     var endsStatement: Bool { countBefore.map { $0 != interruptions || isOver?() ?? false } ?? false }

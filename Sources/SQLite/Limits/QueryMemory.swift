@@ -26,11 +26,7 @@ public enum QueryMemory {
     /// may take half of it.
     private static let reserve = 8 << 20
     private static let headerBytes = 16
-    @usableFromInline static let thread: pthread_key_t = {
-        var key = pthread_key_t()
-        pthread_key_create(&key, nil)
-        return key
-    }()
+    @usableFromInline static let thread: pthread_key_t = makeThreadKey { pthread_key_create($0, nil) }
 
     /// Sets the budget for the whole process. Nothing is counted until this is called.
     ///

@@ -1,5 +1,6 @@
 import CSQLite
 import Glibc
+import PatinaCore
 import Synchronization
 
 /// Places and limits the unnamed files to which SQLite spills sorts, DISTINCT and a query's temporary tables.
@@ -119,11 +120,7 @@ public enum TemporaryFiles {
         }
     }
 
-    private static let thread: pthread_key_t = {
-        var key = pthread_key_t()
-        pthread_key_create(&key, nil)
-        return key
-    }()
+    private static let thread: pthread_key_t = makeThreadKey { pthread_key_create($0, nil) }
 
     static func refuse(_ refusal: Refusal) { pthread_setspecific(thread, UnsafeRawPointer(bitPattern: refusal.rawValue)) }
 

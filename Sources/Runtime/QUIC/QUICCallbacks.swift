@@ -25,7 +25,9 @@ extension QUICConnection {
         var table = ngtcp2_callbacks()
         table.client_initial = ngtcp2_crypto_client_initial_cb
         table.recv_client_initial = ngtcp2_crypto_recv_client_initial_cb
-        table.recv_crypto_data = ngtcp2_crypto_recv_crypto_data_cb
+        table.recv_crypto_data = { handle, level, _, bytes, count, data in
+            connection(data).tls.receive(UnsafeBufferPointer(start: bytes, count: count), at: level, of: handle)
+        }
         table.encrypt = ngtcp2_crypto_encrypt_cb
         table.decrypt = ngtcp2_crypto_decrypt_cb
         table.hp_mask = ngtcp2_crypto_hp_mask_cb
@@ -54,7 +56,15 @@ extension QUICConnection {
             connection(data).handshakeCompleted()
             return 0
         }
+        // A server can send 1-RTT packets with its Finished, which a client reads while ngtcp2 is still in its handshake state. If they
+        // confirm the handshake or retire the first connection ID, ngtcp2 crashes in the next write, so the connection must end first.
+        table.dcid_status = { _, status, sequence, _, _, data in
+            guard status == NGTCP2_CONNECTION_ID_STATUS_TYPE_ACTIVATE else { return 0 }
+            if sequence == 0 { connection(data).hasLeftHandshake = true }
+            return connection(data).hasLeftHandshake ? 0 : NGTCP2_ERR_CALLBACK_FAILURE
+        }
         table.handshake_confirmed = { _, data in
+            guard connection(data).hasLeftHandshake else { return NGTCP2_ERR_CALLBACK_FAILURE }
             connection(data).handshakeConfirmed()
             return 0
         }

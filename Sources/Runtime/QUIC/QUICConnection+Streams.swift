@@ -98,7 +98,7 @@ extension QUICConnection {
         let (inFlight, count) = (stream.buffer.inFlight, stream.buffer.acknowledge(to: offset))
         peer?.bytes -= count
         if case .session = stream.purpose {
-            sessionWindow.delivered(count, of: inFlight, after: .nanoseconds(Int64(clamping: patina_ngtcp2_latest_round_trip(handle))))
+            sessionWindow.delivered(count, of: inFlight, after: .nanoseconds(Int64(clamping: latestRoundTrip)))
         }
         let taken = stream.lane.acknowledge(to: offset)
         guard taken > 0 else { return }
@@ -163,9 +163,9 @@ extension QUICConnection {
         // These calls fail only if the stream is already gone, or if memory is exhausted, which the next call reports.
         if Self.isOneWay(id), ngtcp2_conn_is_local_stream(handle, id) == 0 {
             // A full shutdown would reset a direction that does not exist, which the peer treats as a protocol violation.
-            _ = patina_ngtcp2_shutdown_stream_read(handle, id, QUICEndpoint.streamRefused)
+            _ = ngtcp2_conn_shutdown_stream_read(handle, 0, id, QUICEndpoint.streamRefused)
         } else {
-            _ = patina_ngtcp2_shutdown_stream(handle, id, QUICEndpoint.streamRefused)
+            _ = ngtcp2_conn_shutdown_stream(handle, 0, id, QUICEndpoint.streamRefused)
         }
     }
 }

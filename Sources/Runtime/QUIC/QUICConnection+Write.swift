@@ -307,7 +307,7 @@ extension QUICConnection {
         case .failed(let library):
             code = 0
             if library == NGTCP2_ERR_CRYPTO {
-                reason = Array((tls.refusal?.description ?? "").utf8.prefix(Self.reasonBytes))
+                reason = Array((tls.violation?.description ?? tls.refusal?.description ?? "").utf8.prefix(Self.reasonBytes))
             } else {
                 ngtcp2_ccerr_set_liberr(&error, library, nil, 0)
             }
@@ -320,7 +320,7 @@ extension QUICConnection {
                 ngtcp2_ccerr_set_application_error(&error, code, words.baseAddress, words.count)
             } else if case .failed(NGTCP2_ERR_CRYPTO) = end {
                 ngtcp2_ccerr_set_tls_alert(&error, ngtcp2_conn_get_tls_alert(handle), words.baseAddress, words.count)
-                if let refusal = tls.closeCode { error.error_code = refusal.rawValue }
+                if let code = tls.violation?.code ?? tls.closeCode?.rawValue { error.error_code = code }
             }
             var information = ngtcp2_pkt_info()
             return ngtcp2_conn_write_connection_close_versioned(

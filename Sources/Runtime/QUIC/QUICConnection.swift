@@ -19,7 +19,7 @@ final class QUICConnection {
     let path: NetworkPath
     let handle: OpaquePointer
     let tls: TLSSession
-    let packetCapacity: Int
+    private let largestPacket: Int
     private let target: CallbackTarget
 
     var peer: QUICPeer?
@@ -35,6 +35,8 @@ final class QUICConnection {
     private(set) var hasCompleted = false
     /// The handshake is confirmed: the server has also accepted the client's certificate.
     private(set) var hasConfirmed = false
+    /// ngtcp2 has left its handshake state. A client does so only in its first write after `hasCompleted`.
+    var hasLeftHandshake = false
     /// This end has written packets since the handshake completed.
     var hasSentFinished = false
     /// The peer sent a stateless reset, because it no longer knows this connection.
@@ -74,6 +76,20 @@ final class QUICConnection {
 
     var isUsable: Bool { hasCompleted && phase != .ended }
 
+    /// The space for one outgoing UDP payload. With more than the minimum during the handshake, ngtcp2 before 1.23 can pad a datagram with
+    /// a packet that is too short to protect, and then aborts.
+    var packetCapacity: Int { (role == .server ? hasCompleted : hasConfirmed) ? largestPacket : Int(NGTCP2_MAX_UDP_PAYLOAD_SIZE) }
+
+    /// Why the peer closed the connection. The reason phrase lives as long as this connection.
+    var peerCloseReason: ngtcp2_ccerr { ngtcp2_conn_get_ccerr(handle).pointee }
+
+    /// The latest RTT sample, in nanoseconds. Each acknowledgement of something new gives another one.
+    var latestRoundTrip: UInt64 {
+        var information = ngtcp2_conn_info()
+        ngtcp2_conn_get_conn_info_versioned(handle, NGTCP2_CONN_INFO_VERSION, &information)
+        return information.latest_rtt
+    }
+
     /// Starts connecting to `remote`.
     /// - Parameter source: the local address to connect from; nil lets the kernel choose.
     convenience init(
@@ -109,11 +125,12 @@ final class QUICConnection {
             var handle: OpaquePointer?
             var destination = header.scid
             var own = ConnectionID.random().cid
-            patina_ngtcp2_set_original(&parameters, proof ?? header.dcid)
+            parameters.original_dcid = proof ?? header.dcid
+            parameters.original_dcid_present = 1
             if proof != nil {
                 parameters.retry_scid = header.dcid
                 parameters.retry_scid_present = 1
-                withUnsafePointer(to: header) { patina_ngtcp2_set_retry_token(&settings, $0) }
+                (settings.token, settings.tokenlen, settings.token_type) = (header.token, header.tokenlen, NGTCP2_TOKEN_TYPE_RETRY)
             }
             parameters.stateless_reset_token_present = 1
             withUnsafeMutableBytes(of: &parameters.stateless_reset_token) { endpoint.writeResetToken($0, for: &own) }
@@ -159,7 +176,7 @@ final class QUICConnection {
         originalID = original
         startedAt = now
         establishedAt = now
-        packetCapacity = settings.max_tx_udp_payload_size
+        largestPacket = settings.max_tx_udp_payload_size
         target.connection = self
         for id in ids { adopt(id) }
     }
@@ -175,6 +192,7 @@ final class QUICConnection {
     private static func settings(_ configuration: QUICConfiguration, now: Instant) -> ngtcp2_settings {
         var settings = ngtcp2_settings()
         ngtcp2_settings_default_versioned(NGTCP2_SETTINGS_VERSION, &settings)
+        // Never set `qlog_write`: it overflows the stack in Debian 12's backport (CVE-2026-40170).
         settings.initial_ts = now.timestamp
         // The default of 333 ms makes a lost first packet cost a second.
         settings.initial_rtt = 100_000_000
@@ -238,9 +256,9 @@ final class QUICConnection {
 
     /// Passes one UDP payload to ngtcp2. Returns zero or an error code.
     func read(_ packet: UnsafeRawBufferPointer, now: Instant) -> CInt {
-        let answer = silence?.hasProbed == true ? patina_ngtcp2_latest_round_trip(handle) : nil
+        let answer = silence?.hasProbed == true ? latestRoundTrip : nil
         // A new RTT sample shows that the path responds, at least to small packets.
-        defer { if let answer, answer != patina_ngtcp2_latest_round_trip(handle) { silence = nil } }
+        defer { if let answer, answer != latestRoundTrip { silence = nil } }
         var information = ngtcp2_pkt_info()
         let result = ngtcp2_conn_read_pkt_versioned(
             handle, path.pointer, NGTCP2_PKT_INFO_VERSION, &information, packet.baseAddress?.assumingMemoryBound(to: UInt8.self),
@@ -283,6 +301,11 @@ final class QUICConnection {
         guard ngtcp2_conn_get_expiry(handle) <= now.timestamp else { return 0 }
         return ngtcp2_conn_handle_expiry(handle, now.timestamp)
     }
+}
+
+extension ngtcp2_ccerr {
+    /// The application chose the code, not QUIC.
+    var isOfApplication: Bool { type == NGTCP2_CCERR_TYPE_APPLICATION }
 }
 
 /// The description of an ngtcp2 error code.

@@ -129,15 +129,17 @@ extension QUICEndpoint {
         if let refusal = connection.tls.refusal { return .untrusted(refusal.description) }
         switch reason {
         case .closedByPeer:
-            let error = patina_ngtcp2_close_reason(connection.handle)
-            let isRefusal = !exchange.hasStarted && withUnsafePointer(to: error, patina_ngtcp2_is_of_application) == 0
+            let error = connection.peerCloseReason
+            let isRefusal = !exchange.hasStarted && !error.isOfApplication
             switch isRefusal ? HandshakeRefusal(rawValue: error.error_code) : nil {
             case .busy?: return .busy
             case .notServed?: return .notServed
             case .unsupported?: return .unsupported
             case .revoked?, nil: return .failed("\(connection.remote) closed the connection: \(closeWords(error))")
             }
-        case .failed(let code): return .failed("the connection with \(connection.remote) failed: \(libraryError(code))")
+        case .failed(let code):
+            let cause = connection.tls.violation?.description ?? libraryError(code)
+            return .failed("the connection with \(connection.remote) failed: \(cause)")
         case .closed(_, let words): return .failed(words)
         case .reset: return .failed("\(connection.remote) reset the connection")
         case .idle, .unanswered, .dropped:

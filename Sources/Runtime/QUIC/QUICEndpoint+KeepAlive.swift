@@ -35,8 +35,8 @@ extension QUICEndpoint {
         switch reason {
         case .idle, .closed(Self.unused, _): return true
         case .closedByPeer:
-            let error = patina_ngtcp2_close_reason(connection.handle)
-            return withUnsafePointer(to: error, patina_ngtcp2_is_of_application) != 0 && error.error_code == Self.unused
+            let error = connection.peerCloseReason
+            return error.isOfApplication && error.error_code == Self.unused
         case .closed, .failed, .reset, .unanswered, .dropped: return false
         }
     }
@@ -73,8 +73,8 @@ extension QUICConnection {
             idleTimeout: theirs > 0 ? min(own, theirs) : own, heardAt: now)
     }
 
-    /// Starts or stops keep-alives according to the connection's use. An unanswered keep-alive is repeated sooner, because ngtcp2 0.12 does
-    /// not retransmit it and the other end may send none.
+    /// Starts or stops keep-alives according to the connection's use. An unanswered keep-alive is repeated sooner, because ngtcp2 need not
+    /// retransmit it and the other end may send none.
     func updateKeepAlive(now: Instant) {
         guard phase == .established, let peer else { return }
         let isWanted = sessionCount > 0 || (peer.active === self && (!keepAlive.isSurplus || now < peer.keptUntil ?? now))

@@ -8,7 +8,7 @@ extension QUICEndpoint {
         let remote = connection.remote
         let isHandshake = connection.phase == .handshaking
         switch reason {
-        case .failed(let code) where isHandshake && code == NGTCP2_ERR_CRYPTO:
+        case .failed(let code) where isHandshake && code == NGTCP2_ERR_CRYPTO && connection.tls.violation == nil:
             let alert = tlsAlert(
                 connection.tls.closeCode.map { UInt8(truncatingIfNeeded: $0.rawValue) } ?? ngtcp2_conn_get_tls_alert(connection.handle))
             let why = connection.tls.refusal.map { "\($0) (TLS alert: \(alert))" } ?? "TLS alert: \(alert)"
@@ -16,13 +16,13 @@ extension QUICEndpoint {
             let hope = isUnproven(connection, reason) ? "; calling it back, so that it can prove its membership as a server" : ""
             warn(of: remote, "refused the \(connection.role == .client ? "server" : "client") at \(remote): \(why)\(hope)")
         case .failed(let code):
-            warn(of: remote, "the connection with \(remote) failed: \(libraryError(code))")
-        case .closedByPeer where isGivenUp(patina_ngtcp2_close_reason(connection.handle)):
+            warn(of: remote, "the connection with \(remote) failed: \(connection.tls.violation?.description ?? libraryError(code))")
+        case .closedByPeer where isGivenUp(connection.peerCloseReason):
             logger.debug("QUIC: \(remote) abandoned a handshake, which is normal when both sides connect at once")
         case .closedByPeer where noteRevocation(by: connection):
             warn(of: remote, "\(remote) refuses this host because its certificate is revoked; the host was removed from the cluster")
         case .closedByPeer:
-            let words = closeWords(patina_ngtcp2_close_reason(connection.handle))
+            let words = closeWords(connection.peerCloseReason)
             if isHandshake, connection.role == .client {
                 warn(of: remote, "\(remote) refused the connection: \(words)")
             } else {
@@ -56,12 +56,12 @@ extension QUICEndpoint {
     /// During the handshake QUIC replaces an application's close code with APPLICATION_ERROR (RFC 9000, 10.2.3). Rejections are TLS alerts
     /// instead.
     private func isGivenUp(_ error: ngtcp2_ccerr) -> Bool {
-        withUnsafePointer(to: error, patina_ngtcp2_is_of_application) == 0 && error.error_code == 0xC
+        !error.isOfApplication && error.error_code == 0xC
     }
 
     func closeWords(_ error: ngtcp2_ccerr) -> String {
         var words =
-            if withUnsafePointer(to: error, patina_ngtcp2_is_of_application) != 0 {
+            if error.isOfApplication {
                 "application code \(error.error_code)"
             } else if 0x100...0x1FF ~= error.error_code {
                 "TLS alert: \(tlsAlert(UInt8(error.error_code - 0x100)))"

@@ -70,7 +70,11 @@ extension QUICEndpoint {
     private func ignore() { counters.packetsIgnored += 1 }
 
     private func read(_ packet: UnsafeRawBufferPointer, by connection: QUICConnection, now: Instant = .now) {
-        switch connection.read(packet, now: now) {
+        proceed(connection, afterReading: connection.read(packet, now: now))
+    }
+
+    private func proceed(_ connection: QUICConnection, afterReading result: CInt) {
+        switch result {
         case 0:
             advance(connection)
             keepIfBack(connection)
@@ -118,9 +122,8 @@ extension QUICEndpoint {
             return
         }
         var proof: ngtcp2_cid?
-        let token = patina_ngtcp2_token(&header)
-        if token.len > 0 {
-            guard let proven = verify(token, of: header, path.remote) else { return ignore() }
+        if header.tokenlen > 0 {
+            guard let proven = verifyToken(of: header, path.remote) else { return ignore() }
             proof = proven
         } else if counters.halfOpen >= configuration.halfOpenBeforeRetry {
             guard answerLimit.take(now: .now) != nil else {
@@ -135,21 +138,25 @@ extension QUICEndpoint {
             counters.acceptsStarted += 1
             counters.connections += 1
             counters.halfOpen += 1
-            read(packet, by: connection)
-            if connection.enrollment?.needsRetry == true, admission(for: remote).allowsRetry(now: .now) {
-                demandProof(header, path.remote, remote, from: local)
-            }
+            var result = connection.read(packet, now: .now)
+            // The rest of a ClientHello may ask for enrollment, and a client ignores a Retry once a packet has been acknowledged.
+            if result == 0, proof == nil, !connection.tls.messages.hasHello { result = NGTCP2_ERR_RETRY }
+            proceed(connection, afterReading: result)
+            let sendsRetry =
+                connection.enrollment?.needsRetry == true
+                ? admission(for: remote).allowsRetry(now: .now) : result == NGTCP2_ERR_RETRY && answerLimit.take(now: .now) != nil
+            if sendsRetry { demandProof(header, path.remote, remote, from: local) }
         } catch {
             warn("cannot accept a connection from \(remote): \(error)")
         }
     }
 
     /// Verifies a Retry token, and returns the client's original destination connection ID.
-    private func verify(_ token: ngtcp2_vec, of header: ngtcp2_pkt_hd, _ remote: SocketAddress) -> ngtcp2_cid? {
+    private func verifyToken(of header: ngtcp2_pkt_hd, _ remote: SocketAddress) -> ngtcp2_cid? {
         var original = ngtcp2_cid()
         var destination = header.dcid
         let result = ngtcp2_crypto_verify_retry_token(
-            &original, token.base, token.len, tls.retrySecret, tls.retrySecret.count, header.version,
+            &original, header.token, header.tokenlen, tls.retrySecret, tls.retrySecret.count, header.version,
             remote.pointer, remote.count, &destination, 10_000_000_000, Instant.now.timestamp)
         return result == 0 ? original : nil
     }

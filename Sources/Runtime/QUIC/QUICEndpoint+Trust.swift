@@ -110,9 +110,8 @@ extension QUICEndpoint {
     func noteRevocation(by connection: QUICConnection) -> Bool {
         guard connection.tls.verified != nil, connection.phase == .established || (connection.role == .client && connection.hasSentFinished)
         else { return false }
-        let error = patina_ngtcp2_close_reason(connection.handle)
-        let isOfApplication = withUnsafePointer(to: error, patina_ngtcp2_is_of_application) != 0
-        guard error.error_code == (isOfApplication ? Self.revoked : HandshakeRefusal.revoked.rawValue) else { return false }
+        let error = connection.peerCloseReason
+        guard error.error_code == (error.isOfApplication ? Self.revoked : HandshakeRefusal.revoked.rawValue) else { return false }
         trust.revoked(by: connection.remote, now: .now)
         return true
     }

@@ -16,6 +16,9 @@ final class TLSSession {
     private(set) var refusal: CertificateRefusal?
     /// Replaces GnuTLS's alert when the handshake fails.
     var closeCode: HandshakeRefusal?
+    private(set) var messages: TLSMessageReader
+    /// The rule that the peer's CRYPTO data broke; nil if there was none.
+    private(set) var violation: TLSMessageReader.Violation?
     /// What the peer's certificate had to satisfy, and the chain that does. Both are nil for a peer that is not verified.
     private(set) var requirement: PeerRequirement?
     var verified: VerifiedChain?
@@ -39,6 +42,7 @@ final class TLSSession {
         identity = context.identity
         presented = identity.chain(as: role)
         host = server
+        messages = TLSMessageReader(isServer: server == nil)
         reference = .allocate(capacity: 1)
         reference.initialize(
             to: ngtcp2_crypto_conn_ref(
@@ -75,6 +79,11 @@ final class TLSSession {
                 return 0
             }
         }
+        gnutls_handshake_set_hook_function(handle, GNUTLS_HANDSHAKE_ANY.rawValue, GNUTLS_HOOK_PRE) { session, type, _, isIncoming, _ in
+            // At these points the peer's extensions have been parsed, and ngtcp2 has no keys yet that it cannot use without them.
+            guard type == (isIncoming != 0 ? GNUTLS_HANDSHAKE_FINISHED : GNUTLS_HANDSHAKE_SERVER_HELLO).rawValue else { return 0 }
+            return TLSSession.connection(of: session).map { $0.tls.checkExtensions(of: $0) } ?? GNUTLS_E_INTERNAL_ERROR
+        }
         if isServer, identity.verifiesClients {
             gnutls_certificate_server_set_request(handle, GNUTLS_CERT_REQUIRE)
             // Without the list of CAs, a client presents whatever it has, and the log can say what is wrong with that.
@@ -96,6 +105,35 @@ final class TLSSession {
             return nil
         }
         return Unmanaged<CallbackTarget>.fromOpaque(data).takeUnretainedValue().connection
+    }
+
+    // MARK: The peer's messages
+
+    /// Passes the peer's CRYPTO data to GnuTLS, as far as QUIC allows it. Returns zero or an ngtcp2 error code.
+    func receive(_ bytes: UnsafeBufferPointer<UInt8>, at level: ngtcp2_encryption_level, of connection: OpaquePointer?) -> CInt {
+        let known: TLSMessageReader.Level =
+            switch level {
+            case NGTCP2_ENCRYPTION_LEVEL_INITIAL: .initial
+            case NGTCP2_ENCRYPTION_LEVEL_HANDSHAKE: .handshake
+            default: .application
+            }
+        do {
+            for message in try messages.read(bytes, at: known) {
+                let result = ngtcp2_crypto_recv_crypto_data_cb(connection, level, 0, message, message.count, nil)
+                guard result == 0 else { return result }
+            }
+            return 0
+        } catch {
+            violation = error
+            return NGTCP2_ERR_CRYPTO
+        }
+    }
+
+    /// QUIC requires two extensions that GnuTLS treats as optional (RFC 9001, sections 8.1 and 8.2). Returns zero or a GnuTLS error code.
+    private func checkExtensions(of connection: QUICConnection) -> CInt {
+        guard ngtcp2_conn_get_remote_transport_params(connection.handle) != nil else { return GNUTLS_E_MISSING_EXTENSION }
+        var selected = gnutls_datum_t()
+        return gnutls_alpn_get_selected_protocol(handle, &selected) == 0 ? 0 : GNUTLS_E_NO_APPLICATION_PROTOCOL
     }
 
     // MARK: ALPN

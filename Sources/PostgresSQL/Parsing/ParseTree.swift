@@ -29,6 +29,7 @@ package struct ParseTree: Sendable {
         guard !source.contains(0) else { throw failure("22021", "invalid byte sequence for encoding \"UTF8\": 0x00") }
         try NestingScanner.check(source)
 
+        try ParserState.prepareThread()
         let result = pg_query_parse(text)
         defer { pg_query_free_parse_result(result) }
         if let error = result.error?.pointee {

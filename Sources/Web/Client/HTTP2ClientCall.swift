@@ -23,16 +23,22 @@ final class HTTP2ClientCall: @unchecked Sendable {
 
     /// The maximum size of a response, including its headers.
     private static let limit = 1_024 * 1_024
+    /// The maximum size of all frames. It also bounds the acknowledgements that wait for a server that does not read them.
+    private static let framesLimit = 2 * limit
+    /// What HTTP/2 adds to the size of each header (RFC 9113, section 6.5.2).
+    private static let fieldOverhead = 32
 
     private var session: OpaquePointer?
     private var answer = HTTP2Response()
     private var answerBytes = 0
+    private var frameBytes = 0
     private var body: [UInt8] = []
     private var result: Result<HTTP2Response, HTTPClientError>?
 
     init(_ content: Content, to endpoint: WebEndpoint) {
         nghttp2_session_client_new(&session, Self.callbacks, Unmanaged.passUnretained(self).toOpaque())
-        nghttp2_submit_settings(session, UInt8(NGHTTP2_FLAG_NONE.rawValue), nil, 0)
+        var noPush = nghttp2_settings_entry(settings_id: Int32(NGHTTP2_SETTINGS_ENABLE_PUSH.rawValue), value: 0)
+        nghttp2_submit_settings(session, UInt8(NGHTTP2_FLAG_NONE.rawValue), &noPush, 1)
         switch content {
         case .ping: nghttp2_submit_ping(session, UInt8(NGHTTP2_FLAG_NONE.rawValue), nil)
         case .request(let request): submit(request, endpoint)
@@ -62,6 +68,8 @@ final class HTTP2ClientCall: @unchecked Sendable {
         case .failed(let error): return .failure(error)
         case .ended: return .failure(.cutOff(reason: "the connection was closed"))
         case .bytes(let bytes):
+            frameBytes += bytes.count
+            guard frameBytes <= Self.framesLimit else { return .failure(.tooLong(limit: Self.limit)) }
             let count = nghttp2_session_mem_recv(session, bytes.bindMemory(to: UInt8.self).baseAddress, bytes.count)
             if let result { return result }
             send(output())
@@ -115,7 +123,7 @@ final class HTTP2ClientCall: @unchecked Sendable {
     }
 
     private func received(_ name: String, _ value: String) {
-        count(name.utf8.count + value.utf8.count)
+        count(name.utf8.count + value.utf8.count + Self.fieldOverhead)
         guard result == nil else { return }
         if name == ":status" { answer.status = Int(value) ?? 0 } else { answer.fields.append(HeaderField(name, value)) }
     }

@@ -19,6 +19,8 @@ final class HTTP2Session: WebSession {
     /// The held exchanges whose clients left before the response was complete.
     private var lost: Set<Int32> = []
     private var waitingForBudget: Set<Int32> = []
+    /// The size of the headers of all unanswered requests.
+    private var heldHeadBytes = 0
     private var idle = Duration.zero
 
     private(set) var ending: CloseMode?
@@ -35,7 +37,11 @@ final class HTTP2Session: WebSession {
 
     deinit { if let session { nghttp2_session_del(session) } }
 
-    var wantsRead: Bool { ending == nil }
+    /// libnghttp2 limits only its acknowledgements of PING and SETTINGS. It would queue any number of RST_STREAM frames.
+    var wantsRead: Bool {
+        guard let session, ending == nil else { return false }
+        return nghttp2_session_get_outbound_queue_size(session) < limits.queuedFrames
+    }
 
     func receive(_ bytes: UnsafeRawBufferPointer) {
         guard let session, ending == nil else { return }
@@ -46,14 +52,9 @@ final class HTTP2Session: WebSession {
 
     func next() -> (number: Int32, request: Request)? {
         if !waitingForBudget.isEmpty { resumeWaitingBodies() }
-        while !ready.isEmpty {
-            let next = ready.removeFirst()
-            // The stream may have been reset right after its last byte.
-            guard isOpen(next.number) else { continue }
-            running += 1
-            return next
-        }
-        return nil
+        guard !ready.isEmpty else { return nil }
+        running += 1
+        return ready.removeFirst()
     }
 
     func pump() {
@@ -143,7 +144,16 @@ final class HTTP2Session: WebSession {
         guard let stream = streams[id] else { return true }
         // Trailers count towards the limits and are discarded.
         stream.fields.add(name, value)
-        return stream.fields.size <= limits.headBytes && stream.fields.count <= limits.fields
+        stream.heldHeadBytes += name.count + value.count
+        heldHeadBytes += name.count + value.count
+        let isTooLarge = stream.fields.size > limits.headBytes || stream.fields.count > limits.fields
+        guard isTooLarge || heldHeadBytes > limits.connectionHeadBytes else { return true }
+        if case .head = stream.phase {
+            // This code tells the client that it may send the request again.
+            if !isTooLarge { reset(id, NGHTTP2_REFUSED_STREAM) }
+            complete(stream)
+        }
+        return false
     }
 
     /// - Parameter hasBody: more of the request follows.
@@ -194,6 +204,8 @@ final class HTTP2Session: WebSession {
 
     func streamClosed(_ id: Int32) {
         guard let stream = streams.removeValue(forKey: id) else { return }
+        // The stream may have been reset right after its last byte.
+        if stream.isOpen { ready.removeAll { $0.number == id } }
         forget(stream)
         if let session, stream.unconsumedBytes > 0 { nghttp2_session_consume_connection(session, stream.unconsumedBytes) }
     }
@@ -236,7 +248,11 @@ final class HTTP2Session: WebSession {
         }
     }
 
+    /// Frees the request's headers and body.
     private func giveBack(_ stream: HTTP2Stream) {
+        stream.fields.discard()
+        heldHeadBytes -= stream.heldHeadBytes
+        stream.heldHeadBytes = 0
         waitingForBudget.remove(stream.id)
         stream.body = []
         guard stream.heldBytes > 0 else { return }
@@ -334,7 +350,7 @@ final class HTTP2Session: WebSession {
         nghttp2_submit_rst_stream(session, UInt8(NGHTTP2_FLAG_NONE.rawValue), id, code.rawValue)
     }
 
-    /// Called when the handler has produced the whole response.
+    /// Called when the stream gets no further response bytes.
     private func complete(_ stream: HTTP2Stream) {
         giveBack(stream)
         stream.phase = .answered

@@ -16,6 +16,8 @@ final class HTTP2Stream {
     var phase = Phase.head
 
     var fields = FieldCollector()
+    /// The header bytes that are counted in the session's total.
+    var heldHeadBytes = 0
     var body: [UInt8] = []
     /// The client has sent all of its request.
     var isRequestWhole = false
@@ -111,6 +113,9 @@ struct FieldCollector {
             bytes.append(contentsOf: value)
         }
     }
+
+    /// Frees the headers. Their size and count remain, because trailers add to them.
+    mutating func discard() { (bytes, authority) = ([], []) }
 
     /// Called after the last header. Returns nil if the target has invalid bytes.
     mutating func finish() -> RequestHead? {

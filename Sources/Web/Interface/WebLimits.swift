@@ -13,6 +13,11 @@ public struct WebLimits: Hashable, Sendable {
     public var bodiesBytes = 256 * 1_024 * 1_024
     /// The maximum number of open streams on an HTTP/2 connection.
     public var streams = 512
+    /// The total size of the headers of an HTTP/2 connection's unanswered requests. Compression lets a few bytes expand to `headBytes`.
+    /// Further streams are refused.
+    public var connectionHeadBytes = 2 * 1_024 * 1_024
+    /// How many HTTP/2 frames other than DATA may wait for a client that does not read. Reading from it then pauses.
+    public var queuedFrames = 1_024
     /// The HTTP/2 flow control windows for a stream and for a connection.
     public var streamWindow = 1_024 * 1_024
     public var connectionWindow = 4 * 1_024 * 1_024

@@ -66,12 +66,13 @@ final class SecureStream: @unchecked Sendable {
     private let looksAfterwards: Bool
     /// The requirements for the server's certificate. GnuTLS keeps the pointer.
     private let wanted: WantedCertificate?
+    private let input: MeteredInput
+    private let isServer: Bool
     private let lock = Mutex(())
     /// The socket did not accept all of the last record. Its bytes count as sent only when it does.
     private var isHeldBack = false
 
     init(_ credentials: StreamCredentials, on descriptor: CInt, as role: Role) throws(TLSFault) {
-        let isServer: Bool
         switch role {
         case .server(let clients, _):
             isServer = true
@@ -83,6 +84,7 @@ final class SecureStream: @unchecked Sendable {
             wanted = isVerified ? WantedCertificate(GNUTLS_KP_TLS_WWW_SERVER, of: name) : nil
         }
         self.credentials = credentials
+        input = MeteredInput(descriptor)
         var made: gnutls_session_t?
         let flags = (isServer ? GNUTLS_SERVER : GNUTLS_CLIENT) as Int32 | GNUTLS_NONBLOCK | GNUTLS_NO_SIGNAL | GNUTLS_NO_TICKETS
         let result = gnutls_init(&made, UInt32(flags))
@@ -96,7 +98,7 @@ final class SecureStream: @unchecked Sendable {
         try check(
             "gnutls_credentials_set",
             gnutls_credentials_set(session, GNUTLS_CRD_CERTIFICATE, UnsafeMutableRawPointer(credentials.handle)))
-        gnutls_transport_set_int2(session, descriptor, descriptor)
+        input.attach(to: session)
         switch role {
         case .server(let clients, let protocols):
             try offer(protocols)
@@ -134,7 +136,10 @@ final class SecureStream: @unchecked Sendable {
         lock.withLock { _ in
             for _ in 0..<Self.warnings {
                 let result = gnutls_handshake(session)
-                if result == GNUTLS_E_SUCCESS { return looksAfterwards ? look(identity) : .done }
+                if result == GNUTLS_E_SUCCESS {
+                    input.reset()
+                    return looksAfterwards ? look(identity) : .done
+                }
                 if result == GNUTLS_E_AGAIN { return gnutls_record_get_direction(session) == 0 ? .wantsRead : .wantsWrite }
                 guard gnutls_error_is_fatal(result) == 0 else {
                     gnutls_alert_send_appropriate(session, result)
@@ -164,10 +169,17 @@ final class SecureStream: @unchecked Sendable {
             // The peer may request new keys. GnuTLS would then lose its count of our unsent bytes and refuse to send them.
             if isHeldBack { return .mustSend }
             let result = gnutls_record_recv(session, buffer.baseAddress, buffer.count)
-            if result > 0 { return .bytes(result) }
+            if result > 0 {
+                input.reset()
+                return .bytes(result)
+            }
             if result == 0 { return .ended }
             let code = CInt(result)
-            // Renegotiation requests are ignored.
+            // A client that renegotiates would wait for an answer until it times out. A server's request may be ignored.
+            if code == GNUTLS_E_REHANDSHAKE, isServer {
+                gnutls_alert_send(session, GNUTLS_AL_WARNING, GNUTLS_A_NO_RENEGOTIATION)
+                return .failed(reason: "the client tried to renegotiate")
+            }
             guard gnutls_error_is_fatal(code) != 0 else { return .nothing }
             return code == GNUTLS_E_FATAL_ALERT_RECEIVED ? .refused(reason: reason(code)) : .failed(reason: reason(code))
         }
@@ -236,6 +248,7 @@ final class SecureStream: @unchecked Sendable {
         switch code {
         case GNUTLS_E_FATAL_ALERT_RECEIVED:
             "the peer refused: " + (gnutls_alert_get_name(gnutls_alert_get(session)).map { String(cString: $0) } ?? "no reason")
+        case _ where input.isExceeded: "the peer sent more than \(MeteredInput.limit) bytes of TLS records without application data"
         case GNUTLS_E_CERTIFICATE_VERIFICATION_ERROR: words(gnutls_session_get_verify_cert_status(session)) ?? tlsReason(code)
         default: tlsReason(code)
         }

@@ -100,6 +100,52 @@ import Testing
         #expect(count < 3_000)
     }
 
+    @Test("http/2: a client that provokes resets and does not read them is paused until it reads")
+    func unreadResets() {
+        var limits = WebLimits()
+        limits.streams = 1
+        let memory = MemoryClient(limits: limits)
+        memory.setRoom(0)
+        // Until the client acknowledges the settings, each surplus stream gets a reset, and the connection stays open.
+        memory.send(Self.start)
+        var count: UInt32 = 0
+        while memory.demand.wantsRead, count < 100_000 {
+            memory.send(Frame.make(1, 4, count * 2 + 1, Frame.get))
+            count += 1
+        }
+        #expect(Int(count) <= limits.queuedFrames + 1)
+        memory.setRoom(.max)
+        #expect(Frame.parse(memory.takeBytes()).filter { $0.type == 3 }.count == Int(count) - 1)
+        #expect(memory.demand.wantsRead)
+    }
+
+    @Test(
+        "http/2: the headers of unanswered requests have a total limit, and those of refused requests are freed", arguments: [false, true])
+    func totalHeaders(isRefused: Bool) {
+        var limits = WebLimits()
+        limits.connectionHeadBytes = 1_100
+        var handler = ScriptedHandler()
+        if isRefused { handler.refuse = { _ in Response(status: 401) } }
+        let client = HTTP2Client(MemoryClient(handler, limits: limits))
+        func open() -> Int32 {
+            let id = client.request("POST", "/", [("a", String(repeating: "b", count: 300))], body: [], isOpen: true)
+            client.talk()
+            return id
+        }
+        let ids = (0..<4).map { _ in open() }
+        if isRefused {
+            #expect(ids.allSatisfy { client.answers[$0]?.status == "401" })
+            return
+        }
+        let refusedStream: UInt32 = 7
+        let codes: [UInt32?] = ids.map { client.answers[$0]?.code }
+        #expect(codes == [nil, nil, nil, refusedStream])
+        client.reset(ids[0])
+        client.talk()
+        let next = open()
+        #expect(client.answers[next] == nil)
+    }
+
     @Test("http/2: bodies that no handler reads are bounded by the windows")
     func bodies() {
         let budget = BodyBudget(limit: 100_000)

@@ -1,9 +1,11 @@
 #!/usr/bin/env bash
 # Runs mypy on the Python files in scripts, except for the end-to-end tests and the files listed in older-than-mypy.txt.
+# The runner and the support package of those tests are checked.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-files=$(find scripts -name '*.py' -not -path 'scripts/e2e/*' | grep -vxFf scripts/older-than-mypy.txt | sort)
+files=$(find scripts -name '*.py' \( -not -path 'scripts/e2e/*' -o -path 'scripts/e2e/support/*' -o -path scripts/e2e/run.py \) |
+    grep -vxFf scripts/older-than-mypy.txt | sort)
 # Scripts import their neighbours by bare name, and several folders have a run.py, so each folder is checked on its own.
 for folder in $(xargs dirname <<<"$files" | sort -u); do
     grep -x "$folder/[^/]*" <<<"$files" | MYPYPATH=scripts/e2e xargs .venv/bin/mypy --strict --allow-untyped-calls \

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Checks the client for Python: test.sh [PYTHON]. PATINA is the executable that the tests start agents with. Says nothing but the
-# counts when all is well.
+# Checks the client for Python: test.sh [PYTHON]. PATINA is the executable that the tests start agents with. If all is well, it prints
+# only the skipped tests and the last line: N passed, N failed, N skipped
 set -uo pipefail
 cd "$(dirname "$0")"
 
@@ -22,7 +22,7 @@ for number in "${!checks[@]}"; do
 done
 
 # Interrupted, and not killed, so that the tests end their agents. The limit is for what hangs, and far above what a slow machine needs.
-timeout --signal=INT --kill-after=60 1800 "$python" -m pytest --quiet >"$log" 2>&1
+timeout --signal=INT --kill-after=60 1800 "$python" -m pytest --quiet -rfEs >"$log" 2>&1
 status=$?
 for number in "${!checks[@]}"; do
     if wait "${running[number]}"; then
@@ -41,5 +41,6 @@ if [ "$status" -ne 0 ]; then
     failed=$((failed + (wrong > 0 ? wrong : 1)))
 fi
 
-printf '%d passed, %d failed\n' "$passed" "$failed"
+sed -n 's/^SKIPPED /skipped /p' "$log"
+printf '%d passed, %d failed, %d skipped\n' "$passed" "$failed" "$(count skipped)"
 [ "$failed" -eq 0 ]

@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
-# Checks, builds and tests this library, quietly when all is well. The last line is: N passed, M failed
+# Checks, builds and tests this library, quietly when all is well. The last line is: N passed, N failed, N skipped
+# With --browser, it builds the library and runs only the tests in Chromium, which need Debian's React too.
 #
 # PATINA is the path of an agent (default: the repository's .build/release/patina), DENO that of deno (default: the one of the
-# repository's .venv, then of the PATH). Chromium, nginx and Debian's React have to be there too; without Node 20 and npm their test
-# is left out.
+# repository's .venv, then of the PATH). nginx must be installed. Without Node 20 and npm, their test is skipped.
 set -uo pipefail
 
 root=$(realpath "$(dirname "$0")/../..")
@@ -13,8 +13,14 @@ DENO=$(realpath "$(command -v "$DENO" || echo "$DENO")")
 export PATINA DENO DENO_NO_UPDATE_CHECK=1 NO_COLOR=1
 cd "$root/clients/typescript" || exit 1
 
-for program in "$PATINA" "$DENO" chromium; do
-    command -v "$program" >/dev/null || { printf 'there is no %s\n0 passed, 1 failed\n' "$program"; exit 1; }
+case ${1:-} in
+'') programs=() selection=--ignore=tests/browser_test.ts ;;
+--browser) programs=(chromium) selection=tests/browser_test.ts ;;
+*) echo 'usage: test.sh [--browser]' >&2; exit 2 ;;
+esac
+
+for program in "$PATINA" "$DENO" "${programs[@]}"; do
+    command -v "$program" >/dev/null || { printf 'there is no %s\n0 passed, 1 failed, 0 skipped\n' "$program"; exit 1; }
 done
 
 work=$(mktemp -d)
@@ -33,20 +39,22 @@ step() {
     fi
 }
 
-step "$DENO" fmt --check
-step "$DENO" lint
 # Builds dist/, and of that the archive as `make packages` does.
 step env PYTHONPATH="$root/scripts/packages" \
     python3 -c 'import clients, pathlib, sys; clients.make_npm_archive(0, pathlib.Path(sys.argv[1]))' "$work"
-step "$DENO" check
+if [ $# -eq 0 ]; then
+    step "$DENO" fmt --check
+    step "$DENO" lint
+    step "$DENO" check
+fi
 ARCHIVE=$(echo "$work"/*.tgz)
 # The tests wait more than they work.
-export ARCHIVE DENO_JOBS=3
+export ARCHIVE DENO_JOBS=${DENO_JOBS:-3}
 allowed=(--allow-net=127.0.0.1 --allow-run --allow-read --allow-write --allow-env --allow-sys)
 
-# Its summary: ok | 22 passed (7 steps) | 0 failed (4s)
+# Its summary: ok | 22 passed (7 steps) | 0 failed | 1 ignored (4s)
 # The limit is for what hangs, and far above what a slow machine needs.
-if timeout 1800 "$DENO" test --no-check --parallel "${allowed[@]}" >"$log" 2>&1; then
+if timeout 1800 "$DENO" test --no-check --parallel "${allowed[@]}" "$selection" >"$log" 2>&1; then
     failures=0
 else
     cat "$log"
@@ -54,6 +62,9 @@ else
 fi
 passed=$((passed + $(grep -oP '^(ok|FAILED) \| \K\d+(?= passed)' "$log" || echo 0)))
 failed=$((failed + failures))
+skipped=$(grep -oP '^(ok|FAILED) \| .*\| \K\d+(?= ignored)' "$log" || echo 0)
 
-echo "$passed passed, $failed failed"
+# Deno prints no reason, and only the test of Node can be ignored.
+[ "$skipped" -eq 0 ] || echo 'skipped tests/node_test.ts: needs Node 20 and npm'
+echo "$passed passed, $failed failed, $skipped skipped"
 [ "$failed" -eq 0 ]

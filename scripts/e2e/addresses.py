@@ -1,18 +1,16 @@
 """Which address an agent tells others, on a machine of its own whose network changes while it runs."""
 
-import os
 from collections.abc import Iterable
 
-from harness import Agent, Workspace, run, wait_until
+from support import Agent, Workspace, needs_root, run, wait_until
 
+MARKS = [needs_root]
 SECONDS = 60
 TOLD = "advertising another address of this machine"
 
 
-def machine(workspace: Workspace, socket: str, addresses: Iterable[str], bootstrap: str = "") -> Agent | None:
-    """An agent that listens on `socket`, with a loopback and one network card; None where only root could make that."""
-    if os.geteuid() != 0:
-        return print("    not tried: only root can make a machine of its own")
+def machine(workspace: Workspace, socket: str, addresses: Iterable[str], bootstrap: str = "") -> Agent:
+    """An agent that listens on `socket`, with a loopback and one network card."""
     agent = Agent(workspace, "agent")
     text = agent.configuration.read_text().replace(f'"127.0.0.1:{agent.gossip_port}"', f'"{socket}:{agent.gossip_port}"')
     agent.configuration.write_text(text.replace("bootstrap = []", f"bootstrap = [{bootstrap}]"))
@@ -37,8 +35,6 @@ def wait_for_address(agent: Agent, address: str) -> None:
 def test_a_machine_that_gets_another(workspace: Workspace) -> None:
     """Who is alone when the address changes tells the new one by itself."""
     agent = machine(workspace, "0.0.0.0", ["10.77.0.7/24"])
-    if not agent:
-        return
     for command in ("del 10.77.0.7/24", "add 10.77.0.8/24"):
         run(["nsenter", "--target", str(agent.process.pid), "--net", "ip", "address", *command.split(), "dev", "card"])
     wait_for_address(agent, "10.77.0.8")
@@ -47,8 +43,6 @@ def test_a_machine_that_gets_another(workspace: Workspace) -> None:
 def test_a_name_that_is_known_late(workspace: Workspace) -> None:
     """A host with two address families tells that of the bootstrap host, also when its name is resolved after the start."""
     agent = machine(workspace, "[::]", ["10.77.0.7/24", "fd77::7/64"], '"seed.internal:4001"')
-    if not agent:
-        return
     with open(agent.directory / "hosts", "a") as names:
         names.write("10.77.0.1 seed.internal\n")
     wait_for_address(agent, "10.77.0.7")

@@ -20,20 +20,15 @@ TEMPLATE = """<% for row in sql(`SELECT s.node FROM consul_services AS s JOIN __
     WHERE s.name = 'web' AND m.state = 'alive' ORDER BY 1`) { %><%= row.node %> <% } %>"""
 
 
-class Host(Finder):
+class DiscoveryAgent(Finder):
     """An agent that is asked for the service `web` through DNS, the Consul API and a template."""
 
     def __init__(self, workspace, name, bootstrap=(), gossip="", schema="", template=TEMPLATE):
         super().__init__(workspace, name, bootstrap, schema=schema)
         self.output = self.directory / "upstream"
         (self.directory / "upstream.rhai").write_text(template)
-        self.edit("[gossip]\n", f"[gossip]\n{gossip}\n")
+        self.configure("gossip", gossip)
         self.edit("[api.dns]\n", f'[[template]]\nsource = "{self.directory}/upstream.rhai"\ndestination = "{self.output}"\n[api.dns]\n')
-
-    def edit(self, old, new):
-        text = self.configuration.read_text()
-        check(old in text, f"the configuration has no {old!r}")
-        self.configuration.write_text(text.replace(old, new))
 
     def get(self, path):
         return recorded.ask(self.consul_port, {"path": f"/v1/{path}"}, {})[:3]
@@ -111,7 +106,7 @@ class Poller:
 def cluster(workspace, count, **options):
     hosts = []
     for name in ("one", "two", "three", "four")[:count]:
-        hosts.append(Host(workspace, name, hosts[:1], **options).start().wait_until_ready())
+        hosts.append(DiscoveryAgent(workspace, name, hosts[:1], **options).start().wait_until_ready())
     workspace.wait_for_members(hosts)
     return hosts
 
@@ -125,7 +120,7 @@ def test_new_and_restarted_host(workspace):
     """A host that has never synced gives errors, also after it served alone. A restarted one serves what it last knew, but is not ready."""
     (first,) = cluster(workspace, 1)
     first.register()
-    second = Host(workspace, "two").start().wait_until_ready()
+    second = DiscoveryAgent(workspace, "two").start().wait_until_ready()
     second.wait_for([0, 0, 0])
     second.terminate()
     second.output.unlink()
@@ -156,11 +151,11 @@ def test_new_and_restarted_host(workspace):
 
 def test_first_hosts(workspace):
     """A host whose bootstrap list names only itself serves at once. Empty hosts serve when they meet, and are ready with the schema."""
-    alone = Host(workspace, "alone", schema="CREATE TABLE flags (name TEXT NOT NULL PRIMARY KEY);")
+    alone = DiscoveryAgent(workspace, "alone", schema="CREATE TABLE flags (name TEXT NOT NULL PRIMARY KEY);")
     alone.edit("bootstrap = []", f'bootstrap = ["localhost:{alone.gossip_port}"]')
     alone.start().wait_for([0, 0, 0], 5)
     alone.client().execute("INSERT INTO flags VALUES ('a')")
-    bare = Host(workspace, "bare", [alone]).start()
+    bare = DiscoveryAgent(workspace, "bare", [alone]).start()
     bare.wait_for([0, 0, 0])
     wait_until(lambda: bare.client().request("GET", "/v1/status").json["waiting_for_schema"], 10, "a row waits for its table")
     time.sleep(1)
@@ -168,8 +163,8 @@ def test_first_hosts(workspace):
     shutil.copy(alone.directory / "schema.sql", bare.directory)
     bare.cli("reload")
     check_equal(bare.wait_until_ready().client().query("SELECT name FROM flags"), [["a"]], "the rows of a host that is ready")
-    left = Host(workspace, "left")
-    right = Host(workspace, "right", [left])
+    left = DiscoveryAgent(workspace, "left")
+    right = DiscoveryAgent(workspace, "right", [left])
     left.edit("bootstrap = []", f'bootstrap = ["127.0.0.1:{right.gossip_port}"]')
     for host in (left.start(), right.start()):
         host.wait_until_ready().wait_for([0, 0, 0])

@@ -20,7 +20,7 @@ TRIES = 20
 def chromium():
     """The path of the browser."""
     found = shutil.which("chromium") or shutil.which("chromium-browser") or shutil.which("google-chrome")
-    check(found, "there is no Chromium: run `make deps`")
+    check(found, "there is no Chromium: run `scripts/install-dependencies.sh --for nightly`")
     return found
 
 

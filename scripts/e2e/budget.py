@@ -4,7 +4,7 @@ import pathlib
 import re
 import sys
 
-from harness import Workspace, check, check_equal, run
+from support import Workspace, check, check_equal, cpu_bound, run, time_limit
 
 sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "budget"))
 
@@ -14,18 +14,19 @@ from figures import excess
 def compare(workspace: Workspace, *options: str, expect: int) -> str:
     program = pathlib.Path(workspace.patina).resolve().parent / "budget"
     return run(
-        [sys.executable, workspace.root / "scripts" / "budget" / "run.py", "--program", program, *options], cwd=workspace.root, timeout=600,
+        [sys.executable, workspace.root / "scripts/budget/run.py", "--program", program, *options], cwd=workspace.root, timeout=None,
         expect=expect).stdout
 
 
+@cpu_bound
+@time_limit(1_800)
 def test_figures(workspace: Workspace) -> None:
     """Instructions, allocations and bytes are within the budget."""
     compare(workspace, expect=0)
 
 
-test_figures.seconds = 600
-
-
+@cpu_bound
+@time_limit(1_800)
 def test_needless_allocation(workspace: Workspace) -> None:
     """One needless allocation for each row and request is over the budget, and is named."""
     shown = compare(workspace, "--one-more-allocation", "store.insert", "http.query", expect=1)
@@ -34,9 +35,6 @@ def test_needless_allocation(workspace: Workspace) -> None:
               f"{name} is not found\n{shown}")
     check_equal(len(re.findall(r"^    \+1\.\d+ per \w+: allocateNeedlessly\(\)$", shown, re.MULTILINE)), 3,
                 f"functions that are named in\n{shown}")
-
-
-test_needless_allocation.seconds = 300
 
 
 def test_comparison(workspace: Workspace) -> None:

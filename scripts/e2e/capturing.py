@@ -8,7 +8,7 @@ import threading
 import tomllib
 from typing import Any
 
-from harness import Agent, Workspace, check, check_equal, run, wait_until
+from support import Agent, Workspace, check, check_equal, cpu_bound, run, timed, wait_until
 
 # Valid tables to which generated rows cannot simply be written.
 AWKWARD = """
@@ -100,6 +100,7 @@ def one_way(latency: str | dict[str, str]) -> float:
     return sum(ends) / len(ends)
 
 
+@timed
 def test_twelve_agents(workspace: Workspace) -> None:
     """The scenario of 12 agents behind delayed links has their round trips and write rates, runs, and can be compared with them."""
     source, out = workspace.directory / "twelve.toml", workspace.directory / "cluster.toml"
@@ -130,6 +131,7 @@ def test_twelve_agents(workspace: Workspace) -> None:
 test_twelve_agents.only_by_name, test_twelve_agents.seconds = True, 300
 
 
+@cpu_bound
 def test_thousand_hosts(workspace: Workspace) -> None:
     """A simulated cluster of 1,000 hosts with 40 regions and 60 written tables gives a file under 20 KB, which runs."""
     source, out = workspace.directory / "large.toml", workspace.directory / "cluster.toml"
@@ -225,6 +227,7 @@ schema.sql = "CREATE TABLE t (id INTEGER NOT NULL PRIMARY KEY, value TEXT DEFAUL
     check_equal((json.loads(run(command).stdout)["scenario_written"], schema.read_text()), (False, edited), "an edited schema file")
 
 
+@timed
 def test_dead_host(workspace: Workspace) -> None:
     """A host that dies before it reports delays the capture by a few seconds, and the scenario says that its measurements are missing."""
     first, second = workspace.cluster(2)

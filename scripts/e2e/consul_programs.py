@@ -5,8 +5,9 @@ import json
 import time
 
 from discovery_site import PROGRAMS, site
-from harness import check, check_equal, wait_until
+from support import check, check_equal, only_by_name, time_limit, wait_until
 
+MARKS = [only_by_name, time_limit(420)]
 CATALOGUE = 'consulCatalog: {watch: true, exposedByDefault: false, endpoint: {address: "127.0.0.1:8500"}}'
 TRAEFIK_TAGS = ["traefik.enable=true", "traefik.http.routers.web.rule=Host(`web.test`)"]
 UPSTREAM = """upstream web {
@@ -290,7 +291,3 @@ def test_no_request_fails(workspace):
         wait_until(lambda: cluster.get(joiner, 8080, "/v1/ready"), 60, "the new host is ready")
         check_equal(len(json.loads(cluster.get(joiner, 8500, "/v1/health/service/web?passing"))), 2, "instances at the new host")
         verify("the join of an empty host")
-
-
-for test in [value for name, value in globals().items() if name.startswith("test_")]:
-    test.only_by_name, test.seconds = True, 420

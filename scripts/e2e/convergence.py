@@ -7,6 +7,7 @@ import threading
 import time
 
 from harness import Failure, check, check_equal, wait_for_equal_dumps, wait_until
+from support import timed
 
 ROWS = 1000
 
@@ -151,6 +152,7 @@ def test_late_joiner(workspace):
     check_equal(dump.count(b"rows ("), 150, "rows after the deletion")
 
 
+@timed
 def test_propagation_is_prompt(workspace):
     """A write is readable at the other nodes in well under a second, so it came by broadcast and not by periodic sync."""
     agents = workspace.cluster(3, workspace.authority())

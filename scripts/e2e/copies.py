@@ -4,36 +4,16 @@ import http.client
 import json
 
 import recorded
-from harness import Agent, Workspace, check, check_equal, free_ports, wait_for_equal_dumps, wait_until
+from support import Agent, CatalogAgent, Workspace, check, check_equal, wait_for_equal_dumps, wait_until
 
 ROWS = 8_000
 INSTALLED = "snapshot installed"
 MAKING = "creating a snapshot"
 
 
-class Host(Agent):
-    """An agent that answers for Consul, too."""
-
-    def __init__(self, workspace: Workspace, name: str, bootstrap: list[Agent], threshold: int) -> None:
-        super().__init__(workspace, name, bootstrap)
-        self.consul_port = free_ports(1)[0]
-        self.write_configuration(bootstrap, None, f'copy_above_mb = {threshold}\n[api.consul]\naddr = "127.0.0.1:{self.consul_port}"')
-
-    def start(self, wait: bool = True) -> "Host":
-        """Also waits for the tables of services, which an agent makes once it runs."""
-        super().start(wait)
-        made = "SELECT count(*) FROM sqlite_schema WHERE name IN ('consul_services', 'consul_checks')"
-        wait_until(lambda: self.client().scalar(made) == 2, 20, f"{self.name} has the tables of services")
-        return self
-
-    def instances(self, service: str) -> int:
-        status, _, content, _ = recorded.ask(self.consul_port, {"path": f"/v1/catalog/service/{service}"}, {})
-        return len(json.loads(content)) if status == 200 else 0
-
-
 def test_copy_for_a_new_node(workspace: Workspace) -> None:
     """A node that wrote alone joins: it keeps its row and its identity, and its queries and catalogue follow. A third one wants no copy."""
-    giver = Host(workspace, "giver", [], 1).start()
+    giver = CatalogAgent(workspace, "giver", lines="copy_above_mb = 1").start()
     recorded.load(giver.client(), recorded.SETUPS["shop"])
     for first in range(1, ROWS, 1_000):
         numbers = f"WITH RECURSIVE n(i) AS (SELECT {first} UNION ALL SELECT i + 1 FROM n WHERE i < {first + 999})"
@@ -41,7 +21,7 @@ def test_copy_for_a_new_node(workspace: Workspace) -> None:
     giver.client().execute("DELETE FROM rows WHERE id = 1", "INSERT INTO shared VALUES ('given', 1, 0.5, x'00')")
     giver.terminate()
 
-    taker = Host(workspace, "taker", [giver], 1).start()
+    taker = CatalogAgent(workspace, "taker", [giver], lines="copy_above_mb = 1").start()
     taker.client().execute("INSERT INTO shared (name) VALUES ('written alone')")
     identity = taker.client().scalar("SELECT hex(crsql_site_id())")
     following = http.client.HTTPConnection("127.0.0.1", taker.api_port, timeout=60)
@@ -55,7 +35,7 @@ def test_copy_for_a_new_node(workspace: Workspace) -> None:
     check("installing the snapshot" in taker.log_text(), f"no word of why its transactions wait\n{taker.log_end()}")
     check_equal(json.loads(events.readline())["change"][::2], ["insert", [2]], "what the followed query is told")
     following.close()
-    wait_until(lambda: taker.instances("web") == 6, 20, "the catalogue has the services")
+    wait_until(lambda: len(taker.instances("web")) == 6, 20, "the catalogue has the services")
     giver.client().execute("UPDATE rows SET node = 'tail' WHERE id = 3")
     taker.client().execute("UPDATE rows SET number = -1 WHERE id = 3")
     dump = wait_for_equal_dumps([giver, taker], 30)
@@ -63,7 +43,7 @@ def test_copy_for_a_new_node(workspace: Workspace) -> None:
     check_equal(dump.count(b"\n"), ROWS + 1, "rows")
     check_equal(taker.client().scalar("SELECT hex(crsql_site_id())"), identity, "the taker's identity")
 
-    unwilling = Host(workspace, "unwilling", [taker], 0).start()
+    unwilling = CatalogAgent(workspace, "unwilling", [taker], lines="copy_above_mb = 0").start()
     wait_for_equal_dumps([giver, taker, unwilling], 60)
     check("copy" not in unwilling.log_text().replace(str(workspace.directory), ""), f"no word of a copy\n{unwilling.log_end()}")
     taker.kill()

@@ -2,11 +2,11 @@
 
 import contextlib
 import json
-import os
 import shutil
 import sqlite3
 
 from harness import SCHEMA, Agent, check, check_equal, run, wait_for_equal_dumps, wait_until
+from support import needs_root
 
 GUARD = "this_table_is_replicated_and_written_only_through_patina"
 
@@ -204,10 +204,9 @@ def test_hard_link(workspace):
     check_equal(second.client().query("SELECT id FROM rows"), [[1]], "rows by the other name")
 
 
+@needs_root
 def test_other_user(workspace):
     """A program of another user of the same group that read the database, and left its files beside it, does not keep the agent from starting."""
-    if os.geteuid() != 0:
-        return print("    not tried: only root can be somebody else")
 
     def somebody(number, *words):
         return ["setpriv", f"--reuid={number}", "--regid=12345", "--clear-groups", *words]

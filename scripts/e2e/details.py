@@ -4,9 +4,9 @@ import json
 
 import recorded
 from browser import Page
-from harness import Agent, Workspace, check, check_equal, free_ports, wait_until
 from registrars import put, register
 from services import Finder
+from support import Agent, Workspace, check, check_equal, free_ports, nightly, wait_until
 
 
 def test_recorded_details(workspace: Workspace) -> None:
@@ -103,6 +103,7 @@ def test_snapshot_without_tables(workspace: Workspace) -> None:
     check("unknown table" not in taker.log_text(), taker.log_end())
 
 
+@nightly
 def test_page_with_token(workspace: Workspace) -> None:
     """The services page asks for a token instead of showing an empty list, and shows direction controls as escapes."""
     port = free_ports(1)[0]

@@ -9,6 +9,7 @@ import threading
 import time
 
 from harness import Agent, check, wait_until
+from support import timed
 
 MEGABYTE = 1 << 20
 # perf.memory_mb by default, and what the process needs besides requests.
@@ -46,6 +47,7 @@ def test_very_few_descriptors(workspace):
     check(agent.start().client().scalar("SELECT 1") == 1, "a query is answered")
 
 
+@timed
 def test_everything_at_once(workspace):
     """Clients that never read, floods, huge values, sorts, endless statements and no descriptors: others are served, memory is bounded."""
     agent = Agent(workspace, "agent", lines="[perf]\nsql_tx_timeout = 5\n")
@@ -167,6 +169,7 @@ def test_large_bodies(workspace):
         agent.kill()
 
 
+@timed
 def test_large_versions_of_others(workspace):
     """Transactions of 50 MB each that several nodes write at once reach a node that is to live in 192 MiB, which stays within them."""
     writers = [Agent(workspace, "writer-0", schema=TABLE).start()]

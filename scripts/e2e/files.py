@@ -9,7 +9,7 @@ import sqlite3
 import stat
 from collections.abc import Iterable
 
-from harness import Agent, Workspace, check, check_equal, run, wait_until
+from support import Agent, Skipped, Workspace, check, check_equal, needs_root, run, wait_until
 
 SCHEMA = "CREATE TABLE t (id INTEGER PRIMARY KEY NOT NULL, v TEXT);"
 
@@ -133,6 +133,7 @@ def test_an_index_on_a_table_larger_than_the_memory(workspace: Workspace) -> Non
     check_equal(count, 120_000, "rows by the new index")
 
 
+@needs_root
 def test_a_disk_that_the_agent_has_filled(workspace: Workspace) -> None:
     """Clients write until the disk is full, and do so again after each start. The agent starts every time, with all that it took.
 
@@ -141,8 +142,8 @@ def test_a_disk_that_the_agent_has_filled(workspace: Workspace) -> None:
     """
     disk = workspace.directory / "disk"
     disk.mkdir()
-    if run(["mount", "-t", "tmpfs", "-o", "size=80m", "tmpfs", disk], expect=None).returncode:
-        return print("    not tried: only root can mount a small disk")
+    if (mounted := run(["mount", "-t", "tmpfs", "-o", "size=80m", "tmpfs", disk], expect=None)).returncode:
+        raise Skipped(f"cannot mount a small disk: {mounted.stderr.strip()}")
     try:
         agent = Agent(workspace, "node-1", schema=SCHEMA)
         agent.configuration.write_text(agent.configuration.read_text().replace(str(agent.database), str(disk / "patina.db")))

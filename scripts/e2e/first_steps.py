@@ -10,9 +10,8 @@ import ssl
 import subprocess
 from collections.abc import Iterator
 
-import namespaces
-from harness import Agent, Failure, Workspace, check, check_equal, free_ports, run, wait_until
 from namespaces import Host, Lines, Network
+from support import Agent, Failure, Workspace, check, check_equal, free_ports, needs_root, run, wait_until
 
 LONE = """# As a package has it.
 [db]
@@ -65,10 +64,9 @@ def wait_for_note(host: Host, command: str = 'patina query "SELECT * FROM notes"
     wait_until(lambda: "hello" in host.shell(command), 30, f"{host.name} has the note", pause=0.1)
 
 
+@needs_root
 def test_first_cluster(workspace: Workspace) -> None:
     """first-cluster.md: its commands, as written, make three hosts a cluster. A fourth, which ran alone, joins later."""
-    if not namespaces.possible():
-        return
     section = (workspace.root / "docs/getting-started/first-cluster.md").read_text()
     with installed(workspace, 4) as (*three, fourth):
         printed = ""
@@ -123,10 +121,9 @@ def test_first_cluster(workspace: Workspace) -> None:
         check_equal(second.shell("patina config check").split()[0], "/etc/corrosion/config.toml", "the usual configuration")
 
 
+@needs_root
 def test_refusals(workspace: Workspace) -> None:
     """What `patina init` cannot do is said, and leaves a host as it was."""
-    if not namespaces.possible():
-        return
     with installed(workspace, 1) as (host,):
         def refused(command: str, words: str, text: str = "", user: str | None = None) -> None:
             before = host.changes()

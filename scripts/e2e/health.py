@@ -6,6 +6,7 @@ import signal
 import time
 
 from harness import Agent, check, check_equal, free_ports, run, wait_until
+from support import timed
 from path import Path
 
 SCHEMA = "CREATE TABLE t (id INTEGER PRIMARY KEY NOT NULL, v TEXT);"
@@ -65,6 +66,7 @@ def test_the_address_follows_the_file(workspace):
     wait_until(lambda: first.client().scalar("SELECT count(*) FROM t") == 1, 10, "rows arrive there")
 
 
+@timed
 def test_catching_up_is_no_lag(workspace):
     """Rows that were written seconds before a node joined say nothing about its lag."""
     first = Agent(workspace, "node-1", schema=SCHEMA).start()
@@ -79,6 +81,7 @@ def test_catching_up_is_no_lag(workspace):
     wait_until(lambda: 0 < status(second)["p99_lag"] < 2, 10, "a new row counts")
 
 
+@timed
 def test_a_pause_is_no_lag(workspace):
     """The process stands still for a while, as on a machine that is moved. What others wrote meanwhile is no lag."""
     first, second = workspace.cluster(2, schema=SCHEMA)
@@ -101,6 +104,7 @@ def test_a_pause_is_no_lag(workspace):
     check_equal(second.client().request("GET", "/v1/health?p99_lag=2").status, 200, f"health after a pause: {status(second)}")
 
 
+@timed
 def test_a_cut_is_no_lag(workspace):
     """A host is cut off for a while. What others wrote meanwhile, from the first moment on, is no lag at any of them."""
     paths = [Path(), Path()]

@@ -12,8 +12,11 @@ import time
 
 from development import children, runs
 from harness import Workspace, check, check_equal, run, wait_until
+from support import nightly, timed
 from reports import FIGURES, browser
 
+# A live run measures how busy the machine is, and these tests look for the leftovers of any run.
+MARKS = [timed]
 # Small enough for a machine that does other things: 4 agents, a partition, a kill and a restart.
 SCENARIO = """
 format = 1
@@ -282,6 +285,7 @@ def kept(report, late=25):
     return verdicts
 
 
+@nightly
 def test_many_faults(workspace):
     """Clocks, certificates, a wiped and a restored disk, turned bits, a new schema, lost connections, a slow processor: all in one file."""
     out = workspace.directory / "many"
@@ -313,6 +317,7 @@ def test_many_faults(workspace):
     check_page(workspace, out / "report.html")
 
 
+@nightly
 def test_own_sql(workspace: Workspace) -> None:
     """Transactions and rules in SQL come to the same verdicts on agents as simulated, from the same files."""
     for name, holds in (("read-then-write", False), ("clocks-as-versions", False), ("unique-names-repaired", True),
@@ -330,6 +335,7 @@ def test_own_sql(workspace: Workspace) -> None:
             check(rule["valid"] is False and "invariant is violated" in rule["detail"], f"{name}: {rule}")
 
 
+@nightly
 def test_thin_uplink(workspace: Workspace) -> None:
     """The relay limits the uplink that a node's connections share, a large value arrives despite a reset, and no transfer stalls."""
     scenario = workspace.directory / "thin.toml"
@@ -351,6 +357,7 @@ def test_thin_uplink(workspace: Workspace) -> None:
     live(workspace, str(scenario), *WIDE, expect=0)
 
 
+@nightly
 def test_every_rule(workspace: Workspace) -> None:
     """Each kind of rule objects on agents, too."""
     checks = json.loads(live(workspace, "scenarios/negative/rule-of-every-kind.toml", "--json", *WIDE, expect=None).stdout)["checks"]
@@ -360,6 +367,7 @@ def test_every_rule(workspace: Workspace) -> None:
     check_equal((checks[9]["name"], checks[9]["valid"]), ("eventually empty (no stranger)", True), checks[9]["detail"])
 
 
+@nightly
 def test_damaged_database(workspace):
     """An agent whose database is damaged for good stays down, as a fault that the scenario asked for, and the others go on."""
     out = workspace.directory / "damaged"
@@ -397,6 +405,7 @@ def check_page(workspace, page):
 test_many_faults.seconds = 150
 
 
+@nightly
 def test_sixteen_agents(workspace):
     """Sixteen agents on this machine: what they recorded is judged; a machine that is too busy for exact times says so and exits 2."""
     out = workspace.directory / "sixteen"
@@ -415,6 +424,7 @@ def test_sixteen_agents(workspace):
 test_sixteen_agents.seconds = 150
 
 
+@nightly
 def test_verdicts(workspace):
     """A check that fails exits 1; a machine that is too slow for the bound exits 2, whatever the checks say."""
     short = SCENARIO.replace('duration = "14s"', 'duration = "6s"').replace('drain = "5s"', 'drain = "1s"').split("[[fault]]")[0]
@@ -440,6 +450,7 @@ def begun(workspace: Workspace, text: str, *arguments: object) -> subprocess.Pop
     return process
 
 
+@nightly
 def test_starved(workspace: Workspace) -> None:
     """A run whose relay hardly ever gets a processor is unusable without anybody naming a bound, although its check holds."""
     short = SCENARIO.replace('duration = "14s"', 'duration = "6s"').replace('drain = "5s"', 'drain = "1s"').split("[[fault]]")[0]
@@ -459,6 +470,7 @@ def test_starved(workspace: Workspace) -> None:
     check(any("the relay's delay error" in each for each in report["shortcomings"]), f"why? {report['shortcomings']}")
 
 
+@nightly
 def test_killed(workspace: Workspace) -> None:
     """Each agent is scheduled as a session of its own, and none outlives a run that is killed, not even one that stands still."""
     paused = SCENARIO.replace('duration = "14s"', 'duration = "600s"').split("[[fault]]")[0]
@@ -474,6 +486,7 @@ def test_killed(workspace: Workspace) -> None:
     wait_until(lambda: not any(runs(pid) for pid in agents), 60, "all agents are gone")
 
 
+@nightly
 def test_keep(workspace):
     """`--keep` leaves databases, logs and recordings in the folder of the results, and `sim replay` replays them."""
     out = workspace.directory / "kept"
@@ -505,6 +518,7 @@ def test_refusals(workspace):
     check("--nodes 16" in done.stderr, f"a number that works is not suggested: {done.stderr}")
 
 
+@nightly
 def test_interrupted(workspace):
     """Ctrl-C in the middle of a run, with one agent stopped: exit 2, and no process is left."""
     paused = SCENARIO + '[[fault]]\nid = "stop"\nkind = "pause"\nselect = "node:2"\nat = "1s"\nfor = "8s"\n'

@@ -11,9 +11,9 @@ import urllib.parse
 from collections.abc import Callable
 
 from first_steps import installed
-from harness import SCHEMA, Agent, Client, Failure, Workspace, check, check_equal, free_ports, run, wait_until
 from scrapes import Scrape, scrape
 from streams import request
+from support import SCHEMA, Agent, Client, Failure, Workspace, check, check_equal, free_ports, needs_root, nightly, run, wait_until
 
 # For each thing that is waited for; it bounds a test that hangs.
 PATIENCE = 60
@@ -84,6 +84,7 @@ def ask_prometheus(port: int, query: str) -> list[dict[str, object]]:
     return []
 
 
+@nightly
 def test_prometheus(workspace: Workspace) -> None:
     """Debian's Prometheus scrapes two agents, one with a token, and has every metric of the manual; its linter is content with ours."""
     authority = workspace.authority()
@@ -259,6 +260,7 @@ def test_connections_give_way(workspace: Workspace) -> None:
         wait_until(is_closed, 30, "the last of them gives way to clients of the API")
 
 
+@needs_root
 def test_example_of_corrosion(workspace: Workspace) -> None:
     """With Corrosion's example configuration, under its name, the port answers what its test drivers look for."""
     with installed(workspace, 1) as (host,):

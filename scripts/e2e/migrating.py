@@ -14,7 +14,7 @@ import sys
 import crsqlite_files
 from command_player import link
 from crsqlite_files import TABLES, editing, to_second_layout, unpack
-from harness import Agent, Failure, Workspace, check, check_equal, run, wait_until
+from support import Agent, Failure, Workspace, check, check_equal, nightly, run, wait_until
 
 OWN = "3ec959b5-847b-465e-8384-9407b8e76146"
 
@@ -144,6 +144,7 @@ def test_guide(workspace: Workspace) -> None:
     stop_and_check(hosts)
 
 
+@nightly
 def test_second_layout(workspace: Workspace) -> None:
     """Files of 0.18 converge as well, also where only hashes are left of deleted keys; and a new node gets the same from them."""
     hosts, expected = make_hosts(workspace), crsqlite_files.converged()
@@ -163,6 +164,7 @@ def test_second_layout(workspace: Workspace) -> None:
     stop_and_check(hosts)
 
 
+@nightly
 def test_one_file_at_all_hosts(workspace: Workspace) -> None:
     """Hosts that begin with one file are one actor, and know nobody else: they part, and lose nothing that they wrote before."""
     hosts: list[Agent] = []
@@ -182,10 +184,6 @@ def test_one_file_at_all_hosts(workspace: Workspace) -> None:
         return [count for count, _ in found] == [6, 6, 6] and len({site for _, site in found}) == 3
 
     wait_until(parted, 60, "three actors with all rows", pause=0.2)
-
-
-# They wait for many rounds of sync: `make e2e ONLY=migrating` runs them, `make test` does not.
-test_second_layout.only_by_name = test_one_file_at_all_hosts.only_by_name = True
 
 
 def test_command(workspace: Workspace) -> None:

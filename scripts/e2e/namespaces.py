@@ -56,7 +56,7 @@ exec env --ignore-signal=CHLD cat
 def possible() -> bool:
     """Whether hosts can be made here; says so when not."""
     if os.geteuid() != 0:
-        print("    not tried: only root can make hosts of their own")
+        print("only root can create isolated hosts")
     return os.geteuid() == 0
 
 

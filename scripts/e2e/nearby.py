@@ -12,7 +12,7 @@ from harness import Agent, check, check_equal, free_ports, run, wait_until
 from nginx import Nginx
 from services import Finder
 from templates import Backend
-from tokens import SERVICES, Host
+from tokens import SERVICES, TokenAgent
 
 
 def block(workspace, page, having):
@@ -200,7 +200,7 @@ def test_keys_and_rights(workspace):
     (folder / "both.rhai").write_text('<%= service("web", "blue").len() %> <%= key("missing", "default") %>')
     (port,) = free_ports(1)
     rule = f'[[template]]\nsource = "{folder}/keys.rhai"\ndestination = "{folder}/keys"\ntoken_name = "keys"\n'
-    host = Host(workspace, lines=f'[api.consul]\naddr = "127.0.0.1:{port}"\n{rule}')
+    host = TokenAgent(workspace, lines=f'[api.consul]\naddr = "127.0.0.1:{port}"\n{rule}')
     for name, tables in (("keys", "consul_kv"), ("services", SERVICES), ("both", f"{SERVICES},consul_kv")):
         host.create(name, "--read", tables, "--follow", tables)
     host.create("queries", "--read", "consul_queries", "--write", "consul_queries")

@@ -17,8 +17,8 @@ from collections.abc import Iterator
 import invented_cluster
 from browser import Page
 from command_tools import shown
-from harness import SCHEMA, Agent, Authority, Workspace, check, check_equal, free_ports, wait_until
 from nginx import Nginx
+from support import SCHEMA, Agent, Authority, Workspace, check, check_equal, free_ports, nightly, wait_until
 
 # Seconds, for whatever is bound to happen.
 PATIENCE = 60
@@ -167,6 +167,7 @@ def test_status_of_an_agent_that_cannot_answer(workspace: Workspace) -> None:
         check("host" in asking.stdout.read() and asking.wait() == 0, "the answer comes all the same")
 
 
+@nightly
 def test_page(workspace: Workspace) -> None:
     """Three hosts behind a proxy: the page follows writes, a refused row and a death, runs queries, and says when it has no news."""
     ash, birch, cedar = three(workspace, authority=workspace.authority())
@@ -222,6 +223,7 @@ def test_page(workspace: Workspace) -> None:
             sees(page, "#live", "Live")
 
 
+@nightly
 def test_page_with_token(workspace: Workspace) -> None:
     """The page asks for the token, refuses a wrong and a weak one, keeps the right one in its tab, and forgets it when told to."""
     (workspace.directory / "tokens.toml").touch(0o600)
@@ -251,6 +253,7 @@ def test_page_with_token(workspace: Workspace) -> None:
         check_equal((text(page, "#regions"), page.value("sessionStorage.length")), ("", 0), "what is left")
 
 
+@nightly
 def test_page_of_many(workspace: Workspace) -> None:
     """With 1,000 members the page stays short, finds any host, keeps its place, obeys no member's markup, and rests while hidden."""
     client = host(workspace, "ash", "ams", []).client()

@@ -5,7 +5,7 @@ import pathlib
 import shlex
 
 from browser import Page
-from harness import Workspace, check, check_equal, run, wait_until
+from support import Workspace, check, check_equal, nightly, run, wait_until
 from visitors import on_terminal
 
 BROKEN = "scenarios/mistakes/double-booking.toml"
@@ -50,6 +50,7 @@ def texts(page: Page, selector: str) -> list[str]:
     return page.value(f"[...document.querySelectorAll({json.dumps(selector)})].map(element => element.textContent)")
 
 
+@nightly
 def test_in_a_browser(workspace: Workspace) -> None:
     """A broken rule, and its comparison with the repair: verdict first, rows as a table, and a user's text stays text."""
     before, after, both = (workspace.directory / name for name in ("before", "after", "both.html"))

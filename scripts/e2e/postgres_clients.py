@@ -7,7 +7,7 @@ import subprocess
 from typing import Any
 
 import shared_schema
-from harness import Agent, Failure, Workspace, check, check_equal, free_ports, run, wait_until
+from support import Agent, Failure, Workspace, check, check_equal, free_ports, nightly, run, wait_until
 
 PROGRAMS = pathlib.Path(__file__).resolve().with_name("postgres_programs")
 
@@ -107,6 +107,7 @@ def test_psql(workspace: Workspace) -> None:
     check("canceling statement due to user request" in errors, f"psql reported: {errors}")
 
 
+@nightly
 def test_pgbench(workspace: Workspace) -> None:
     """pgbench runs its scripts in all three protocols."""
     pair = Pair(workspace)
@@ -135,6 +136,7 @@ def test_python_drivers(workspace: Workspace) -> None:
             [[1, "O'Neil \\ é", 1, 11.5, "1990-02-03", "2024-01-02 03:04:05.678+00:00"], [2, "second", None, None, None, None]])
 
 
+@nightly
 def test_jdbc(workspace: Workspace) -> None:
     """JDBC reads, writes and lists metadata."""
     pair = Pair(workspace)

@@ -16,10 +16,10 @@ import sys
 import tempfile
 from collections.abc import Iterator
 
-from harness import Workspace, check, check_equal, free_ports, wait_until
 from postgres_frames import Connection, Message
 from postgres_server import Server
 from postgres_statements import Generator, Statement
+from support import Workspace, check, check_equal, free_ports, nightly, wait_until
 
 # The tables get new contents after this many statements.
 BATCH = 100
@@ -99,7 +99,7 @@ class Session:
 def reference_server(is_durable: bool = False) -> Iterator[int]:
     """Starts PostgreSQL with the locale that Patina has, and yields its port."""
     programs = max(pathlib.Path("/usr/lib/postgresql").glob("*/bin/initdb"), default=None)
-    check(programs, "PostgreSQL is not installed; run `apt-get install postgresql`")
+    check(programs, "PostgreSQL is not installed; run `scripts/install-dependencies.sh --for nightly`")
     assert programs
     # PostgreSQL refuses to run as root.
     user = "postgres" if os.geteuid() == 0 else None
@@ -226,6 +226,7 @@ def sessions(workspace: Workspace) -> Iterator[tuple[Session, Session]]:
         yield pair
 
 
+@nightly
 def test_random_statements(workspace: Workspace) -> None:
     """Random statements get PostgreSQL's results, and the comparison notices a wrong value, type or error."""
     with sessions(workspace) as (reference, patina):

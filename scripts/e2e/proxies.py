@@ -7,9 +7,9 @@ import subprocess
 from typing import Any
 
 from browser import Page
-from harness import Agent, Workspace, check, check_equal, free_ports, wait_until
 from nginx import Nginx
 from streams import Loop, Stream, request
+from support import Agent, Workspace, check, check_equal, free_ports, nightly, wait_until
 from visitors import reached
 
 # Proxies wait for 50 seconds (HAProxy as Debian configures it) and 60 (nginx) unless they are told otherwise. An agent says something
@@ -99,6 +99,7 @@ location / {{ proxy_pass http://127.0.0.1:{agent.api_port}; }} }}
             proxy.close()
 
 
+@nightly
 def test_a_page_that_slept(workspace: Workspace) -> None:
     """The agent has forgotten a page's subscription, as after a day: the page goes on by itself, and its rows come anew."""
     agent = Agent(workspace, "node").start()

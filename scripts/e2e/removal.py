@@ -2,35 +2,22 @@
 
 import json
 
-from harness import Agent, Authority, Client, Workspace, check, check_equal, free_ports, wait_until
+from support import Agent, Authority, CatalogAgent, Client, Workspace, check, check_equal, wait_until
 
 TIMEOUT = 40
 
 
-class Host(Agent):
-    """A named agent with mTLS, metrics and the Consul API."""
+class MonitoredAgent(CatalogAgent):
+    """A running, named agent with mTLS and metrics."""
 
     def __init__(self, workspace: Workspace, name: str, peers: list[Agent], ca: Authority, gossip: str = "") -> None:
-        self.consul_port, self.metrics_port = free_ports(2)
-        lines = (f'[api.consul]\naddr = "127.0.0.1:{self.consul_port}"\n'
-                 f'[telemetry.prometheus]\nbind_addr = "127.0.0.1:{self.metrics_port}"')
-        super().__init__(workspace, name, peers, ca, lines=lines)
-        self.configuration.write_text(self.configuration.read_text().replace("[gossip]\n", f'[gossip]\nhost_name = "{name}"\n{gossip}\n'))
+        super().__init__(workspace, name, peers, ca)
+        self.metrics_port = self.add_listener("telemetry.prometheus", "bind_addr")
+        self.configure("gossip", f'host_name = "{name}"', gossip)
         self.start()
-
-    def answers(self) -> bool:
-        """The HTTP API responds before the other listeners are open."""
-        try:
-            return super().answers() and all(Client(port).request("GET", "/").status for port in (self.consul_port, self.metrics_port))
-        except OSError:
-            return False
 
     def consul(self, method: str, path: str, body: str | None = None) -> int:
         return Client(self.consul_port).request(method, f"/v1/{path}", body).status
-
-    def instances(self) -> list[str]:
-        answer = Client(self.consul_port).request("GET", "/v1/catalog/service/web")
-        return sorted(each["Node"] for each in answer.json) if answer.status == 200 else []
 
     def states(self) -> dict[str, str]:
         return {host["name"]: host["state"] for host in json.loads(self.cli("status", "--json").stdout)["hosts"]}
@@ -56,12 +43,12 @@ class Host(Agent):
 def test_lifecycle(workspace: Workspace) -> None:
     """Three hosts die at once. One is ephemeral, one is forgotten by force-leave, and one is removed by a host that never met it."""
     ca = workspace.authority()
-    ash = Host(workspace, "ash", [], ca)
-    birch, cedar, elm = (Host(workspace, name, [ash], ca) for name in ("birch", "cedar", "elm"))
-    spot = Host(workspace, "spot", [ash], ca, "ephemeral = true")
+    ash = MonitoredAgent(workspace, "ash", [], ca)
+    birch, cedar, elm = (MonitoredAgent(workspace, name, [ash], ca) for name in ("birch", "cedar", "elm"))
+    spot = MonitoredAgent(workspace, "spot", [ash], ca, "ephemeral = true")
     for host in (birch, cedar, elm):
         check_equal(host.consul("PUT", "agent/service/register", '{"Name":"web","Port":80}'), 200, "a registration")
-    wait_until(lambda: ash.instances() == ["birch", "cedar", "elm"] and len(ash.states()) == 5, TIMEOUT, "the services are known", 0.2)
+    wait_until(lambda: ash.instances("web") == ["birch", "cedar", "elm"] and len(ash.states()) == 5, TIMEOUT, "the services are known", 0.2)
     wait_until(lambda: all(host["build"] for host in json.loads(birch.cli("status", "--json").stdout)["hosts"]), TIMEOUT, "reports", 0.2)
     check("--force" in ash.cli("cluster", "remove", "cedar", expect=1).stderr, "a live host needs --force")
     check("did you mean 'cedar'" in ash.cli("cluster", "remove", "cedra", expect=1).stderr, "a suggestion")
@@ -71,12 +58,12 @@ def test_lifecycle(workspace: Workspace) -> None:
         host.kill()
     check_equal(ash.consul("PUT", "agent/force-leave/elm?prune"), 200, "force-leave before the failure is detected")
     wait_until(lambda: "elm" not in birch.states() and birch.states().get("cedar") == "down", TIMEOUT, "elm is forgotten", 0.3)
-    check_equal(birch.instances(), ["birch", "cedar"], "the catalog")
+    check_equal(birch.instances("web"), ["birch", "cedar"], "the catalog")
 
     birch.terminate()
     birch.start()
     check_equal(birch.verdict(), (4, 1, True), "the alarm right after a restart")
-    fir = Host(workspace, "fir", [ash], ca)
+    fir = MonitoredAgent(workspace, "fir", [ash], ca)
     for host in (ash, birch, fir):
         host.expect_verdict((4, 1, True), "only cedar raises an alarm")
 
@@ -94,7 +81,7 @@ def test_lifecycle(workspace: Workspace) -> None:
     for host in (ash, birch, fir):
         host.expect_verdict((0, 0, False), "all is well")
         check("cedar" not in host.states(), f"{host.name} lists cedar")
-    wait_until(lambda: ash.instances() == ["birch", "elm"], TIMEOUT, "a forgotten host returns with its services", 0.2)
+    wait_until(lambda: ash.instances("web") == ["birch", "elm"], TIMEOUT, "a forgotten host returns with its services", 0.2)
 
     for host, at in ((elm, ash), (fir, fir)):
         check("Revoked the key" in at.cli("cluster", "remove", host.name, "--force").stdout, f"the removal of {host.name}")

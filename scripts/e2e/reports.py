@@ -5,6 +5,7 @@ import re
 
 from browser import chromium
 from harness import Agent, check, check_equal, run
+from support import nightly
 
 HEAL = "scenarios/smoke/partition-heal.toml"
 SWARM = "scenarios/smoke/swarm-five.toml"
@@ -21,6 +22,7 @@ def browser():
     return [chromium(), "--headless", "--no-sandbox", "--disable-gpu", "--hide-scrollbars", "--virtual-time-budget=2000"]
 
 
+@nightly
 def test_page(workspace):
     """The page of a run opens in headless Chromium, light and dark: every chart is drawn, and nothing is asked of the network."""
     out = workspace.directory / "run"
@@ -159,6 +161,7 @@ def test_compare(workspace):
     check("<figure" in compare("a", "b", "--html"), "the page has no chart")
 
 
+@nightly
 def test_start_page(workspace):
     """What a browser sees at an agent's address: its routes, and the rows of a query; with a token, that one is wanted."""
     open_agent = workspace.cluster(1)[0]

@@ -5,7 +5,7 @@ import re
 from typing import Any
 
 from harness import Agent, Workspace, check, check_equal, wait_until
-from tokens import Host, body_of, first_status
+from tokens import TokenAgent, body_of, first_status
 
 STATEMENTS = [
     "SELECT wrong FROM salaries", "SELECT count(*) FROM mine NATURAL JOIN salaries", "SELECT * FROM salarie", "SELECT 1 AS salaries",
@@ -14,8 +14,8 @@ STATEMENTS = [
     "EXPLAIN QUERY PLAN SELECT * FROM salaries", "SELECT * FROM __patina_writes"]
 
 
-def start(workspace: Workspace, name: str, tables: list[str]) -> Host:
-    host = Host(workspace, name, api='authorization = { bearer-token = "everything" }', db='write_log = "1h"')
+def start(workspace: Workspace, name: str, tables: list[str]) -> TokenAgent:
+    host = TokenAgent(workspace, name, api='authorization = { bearer-token = "everything" }', db='write_log = "1h"')
     schema = host.agent.directory / "schema.sql"
     schema.write_text("".join(f"CREATE TABLE {table} (id INTEGER PRIMARY KEY, v);\n" for table in tables))
     host.create("app", "--read", "mine", "--write", "mine", "--follow", "mine")
@@ -55,7 +55,7 @@ def test_same_answers(workspace: Workspace) -> None:
 
 def test_diagnostics(workspace: Workspace) -> None:
     """An administrator sees queries and keys only of tables that it may read, also while a shared answer is cached."""
-    host = Host(workspace, api='authorization = { bearer-token = "everything" }\ncluster_page = true')
+    host = TokenAgent(workspace, api='authorization = { bearer-token = "everything" }\ncluster_page = true')
     tables = "".join(f"CREATE TABLE {name} (id TEXT NOT NULL PRIMARY KEY, v @);" for name in ("mine", "salaries"))
     (host.agent.directory / "schema.sql").write_text(tables.replace("@", "INTEGER").replace(");", ") STRICT;"))
     host.create("admin", "--administer")

@@ -1,138 +1,218 @@
 #!/usr/bin/env python3
-"""Runs the end-to-end tests against a patina executable: python3 scripts/e2e/run.py --patina PATH [NAME ...]
+"""Runs the end-to-end tests and the suites of the client libraries against a patina executable.
 
-Every test is a function `test_...` of a module beside this file. It gets a Workspace, has a bound in seconds, and leaves nothing
-behind. With `--jobs 2` two run at a time, but for those whose tests take times. Simulations go on beside them all, with the lowest
-priority, and nothing beside live scenarios. The last line is `N passed, N failed`; the exit code is 1 when one failed.
+A test is a function `test_...` in a module beside this file. It gets a Workspace, and runs in its own process under a time limit. Its
+marks (support/marks.py) say when it runs. Without names, the tests of `make test` run. A test that is named runs whatever its marks.
+The last line is `N passed, N failed, N skipped`, and the exit code is 1 if a test failed.
 """
 
 import argparse
-import functools
+import dataclasses
 import importlib
 import inspect
-import multiprocessing
 import os
 import pathlib
+import pickle
 import re
 import signal
 import sys
+import tempfile
+import textwrap
 import time
 import traceback
+from collections.abc import Callable, Iterator
+from typing import IO, NoReturn
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent))
+from support import Failure, Skipped, Tally, Workspace, cores
 
-from harness import Failure, Workspace  # noqa: E402
+DEFAULT_SECONDS = 120
+# Most tests wait longer than they compute.
+JOBS_PER_CORE = 2
+# More jobs would not end sooner than the longest test does.
+JOBS_MAXIMUM = 32
+# Low enough to yield to the tests that wait, and high enough to make progress while those keep every core busy.
+CPU_BOUND_NICENESS = 10
 
-# Every file beside this one that defines a test. Files without tests are helpers, and may need packages that this Python lacks.
-MODULES = [
-    importlib.import_module(path.stem)
-    for path in sorted(pathlib.Path(__file__).resolve().parent.glob("*.py"))
-    if re.search(r"^def test_", path.read_text(), re.MULTILINE)
-]
-# Their tests run one after the other.
-TIMED = {"convergence", "subscriptions", "misfortunes", "health", "exhaustion"}
-# Keep every core busy for minutes, and never wait.
-CALCULATING = {"simulation", "budget"}
-# They measure how busy the machine is.
-ALONE = {"live"}
-SECONDS = 120
+
+@dataclasses.dataclass(frozen=True)
+class Test:
+    name: str
+    function: Callable[[Workspace], object]
+
+    def has(self, mark: str) -> bool:
+        return bool(getattr(self.function, mark, False))
+
+    @property
+    def seconds(self) -> int:
+        return getattr(self.function, "seconds", DEFAULT_SECONDS)
+
+
+@dataclasses.dataclass(frozen=True)
+class Outcome:
+    tally: Tally
+    # Why the test failed or was skipped.
+    reason: str = ""
+
+
+@dataclasses.dataclass(frozen=True)
+class Lane:
+    """Tests that run in order, `jobs` at a time."""
+
+    waiting: list[Test]
+    jobs: int
+
+
+@dataclasses.dataclass(frozen=True)
+class Job:
+    test: Test
+    lane: Lane
+    began: float
+    outcome_file: IO[bytes]
 
 
 class OutOfTime(Exception):
     pass
 
 
-def tests():
-    for module in MODULES:
-        for name, function in inspect.getmembers(module, inspect.isfunction):
-            if name.startswith("test_") and function.__module__ == module.__name__:
-                yield f"{module.__name__}.{name.removeprefix('test_')}", function
+def find_tests(folder: pathlib.Path, names: list[str]) -> Iterator[Test]:
+    """Imports only the modules with a matching test. Other modules may need packages that this Python lacks."""
+    sys.path.insert(0, str(folder))
+    for path in sorted(folder.glob("*.py")):
+        for test in re.findall(r"(?m)^def test_(\w+)", path.read_text()):
+            name = f"{path.stem}.{test}"
+            if not names or any(part in name for part in names):
+                module = importlib.import_module(path.stem)
+                function = getattr(module, f"test_{test}")
+                for mark in getattr(module, "MARKS", []):
+                    mark(function)
+                yield Test(name, function)
 
 
-def run_one(name, function, arguments):
-    """Runs one test and returns what went wrong, or None."""
-    bound = getattr(function, "seconds", SECONDS)
+def is_selected(test: Test, arguments: argparse.Namespace) -> bool:
+    if arguments.nightly:
+        return test.has("nightly")
+    return bool(arguments.names or arguments.list) or not (test.has("nightly") or test.has("only_by_name"))
 
-    def ring(*_):
-        raise OutOfTime(f"the test took longer than its {bound} s")
 
+def run_test(test: Test, arguments: argparse.Namespace) -> Outcome:
+    def ring(*_: object) -> NoReturn:
+        raise OutOfTime(f"the test took longer than its {test.seconds} s")
+
+    if test.has("needs_root") and os.geteuid() != 0:
+        return Outcome(Tally(skipped=1), "needs root")
+    if test.has("cpu_bound"):
+        os.nice(CPU_BOUND_NICENESS)
     workspace = Workspace(arguments.patina, arguments.debug_patina, arguments.keep)
-    previous = signal.signal(signal.SIGALRM, ring)
-    signal.alarm(bound)
+    signal.signal(signal.SIGALRM, ring)
+    signal.alarm(test.seconds)
     try:
-        function(workspace)
-        return None
+        result = test.function(workspace)
+        return Outcome(result if isinstance(result, Tally) else Tally(passed=1))
+    except Skipped as reason:
+        return Outcome(Tally(skipped=1), str(reason))
     except Failure as failure:
-        return str(failure)
-    except Exception:  # a test must not stop the others, whatever it runs into
+        return Outcome(Tally(failed=1), str(failure))
+    except Exception:
         ended = [agent for agent in workspace.agents if agent.process and agent.process.poll() is not None]
-        return traceback.format_exc() + "".join(f"exit code {agent.process.returncode} {agent.log_end(600)}" for agent in ended)
+        logs = "".join(f"exit code {agent.started_process.returncode} {agent.log_end(600)}" for agent in ended)
+        return Outcome(Tally(failed=1), traceback.format_exc() + logs)
     finally:
         signal.alarm(0)
-        signal.signal(signal.SIGALRM, previous)
         workspace.close()
 
 
-def timed(arguments, name):
-    """Runs the test of a name: its name, what went wrong, and how long it took."""
-    began = time.monotonic()
-    problem = run_one(name, dict(tests())[name], arguments)
-    return name, problem, time.monotonic() - began
+def start(test: Test, arguments: argparse.Namespace, outcome_file: IO[bytes]) -> int:
+    """Runs a test in a child process, so that its threads, descriptors and crashes cannot affect other tests. Returns the process ID."""
+    if process := os.fork():
+        return process
+    try:
+        pickle.dump(run_test(test, arguments), outcome_file)
+        outcome_file.flush()
+    except Exception:
+        traceback.print_exc()
+    finally:
+        # An ordinary exit would wait for the threads that the test left running.
+        os._exit(0)
 
 
-def results(arguments, names):
-    """Runs the tests, those that can in pairs, and yields what `timed` returns, each as soon as it is there."""
-    run = functools.partial(timed, arguments)
-    if arguments.jobs > 1:
-        def of(modules):
-            return [name for name in names if name.split(".")[0] in modules]
-
-        fork, apart = multiprocessing.get_context("fork"), of(TIMED | CALCULATING | ALONE)
-        with fork.Pool(1, os.nice, (19,)) as background:
-            calculated = background.imap(run, of(CALCULATING))
-            with fork.Pool(arguments.jobs) as pool:
-                yield from pool.imap_unordered(run, [name for name in names if name not in apart])
-            yield from map(run, of(TIMED))
-            yield from calculated
-        names = of(ALONE)
-    yield from map(run, names)
+def report(job: Job, status: int) -> Tally:
+    with job.outcome_file as file:
+        file.seek(0)
+        data = file.read()
+    crashed = Outcome(Tally(failed=1), f"the test's process ended without a result (exit code {os.waitstatus_to_exitcode(status)})")
+    outcome: Outcome = pickle.loads(data) if data else crashed
+    title = f"{job.test.name} ({time.monotonic() - job.began:.1f} s)"
+    if outcome.tally.failed:
+        print(f"FAILED  {title}\n{textwrap.indent(outcome.reason.rstrip(), '    ')}")
+    elif outcome.tally.passed:
+        print(f"ok      {title}")
+    else:
+        print(f"skipped {job.test.name}: {outcome.reason}")
+    return outcome.tally
 
 
-def main():
-    parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
+def run_lanes(lanes: list[Lane], arguments: argparse.Namespace) -> Iterator[tuple[Test, Tally]]:
+    """Runs the lanes side by side."""
+    jobs: dict[int, Job] = {}
+    try:
+        while True:
+            for lane in lanes:
+                while lane.waiting and sum(job.lane is lane for job in jobs.values()) < lane.jobs:
+                    job = Job(lane.waiting.pop(0), lane, time.monotonic(), tempfile.TemporaryFile())
+                    jobs[start(job.test, arguments, job.outcome_file)] = job
+            if not jobs:
+                return
+            process, status = os.wait()
+            if ended := jobs.pop(process, None):
+                yield ended.test, report(ended, status)
+    finally:
+        # After Ctrl-C, the tests need a moment to stop their agents.
+        for process in jobs:
+            os.waitpid(process, 0)
+
+
+def run_all(tests: list[Test], arguments: argparse.Namespace) -> Iterator[tuple[Test, Tally]]:
+    # Long tests start first, so that none is left to run on its own at the end.
+    shared = sorted((test for test in tests if not test.has("timed")), key=lambda test: -test.seconds)
+    waiting = Lane([test for test in shared if not test.has("cpu_bound")], arguments.jobs)
+    computing = Lane([test for test in shared if test.has("cpu_bound")], 1)
+    yield from run_lanes([waiting, computing], arguments)
+    yield from run_lanes([Lane([test for test in tests if test.has("timed")], 1)], arguments)
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--patina", default=".build/release/patina", help="the executable under test")
-    parser.add_argument("--debug-patina", help="a debug build, to compare the trace hashes of both")
-    parser.add_argument("--jobs", type=int, default=1, help="how many tests may run at a time")
+    parser.add_argument("--debug-patina", help="a debug build, for simulation.debug_build")
+    parser.add_argument("--jobs", type=int, default=min(JOBS_PER_CORE * cores(), JOBS_MAXIMUM),
+                        help="how many tests run at a time, beside one that is marked cpu_bound (default: two per core)")
+    parser.add_argument("--nightly", action="store_true", help="run only tests that are marked as nightly")
     parser.add_argument("--keep", action="store_true", help="keep the directories of the tests")
-    parser.add_argument("--list", action="store_true", help="print the names of the tests and stop")
+    parser.add_argument("--list", action="store_true", help="print the names and marks of the tests, and stop")
+    parser.add_argument("--folder", type=pathlib.Path, default=pathlib.Path(__file__).resolve().parent, help="the folder of the tests")
     parser.add_argument("names", nargs="*", help="run only tests whose names contain one of these")
     arguments = parser.parse_args()
+    if arguments.jobs < 1:
+        parser.error("--jobs must be at least 1")
+    # A child process would otherwise repeat or lose what is buffered.
+    sys.stdout = open(sys.stdout.fileno(), "w", buffering=1, closefd=False)
 
-    chosen = [(name, function) for name, function in tests() if not arguments.names or any(part in name for part in arguments.names)]
-    if not arguments.names and not arguments.list:
-        chosen = [(name, function) for name, function in chosen if not getattr(function, "only_by_name", False)]
+    tests = [test for test in find_tests(arguments.folder, arguments.names) if is_selected(test, arguments)]
     if arguments.list:
-        for name, function in chosen:
-            print(f"{name:45} {inspect.getdoc(function).splitlines()[0]}")
+        for test in tests:
+            marks = "".join(f"[{mark}] " for mark in ("nightly", "only_by_name", "timed", "cpu_bound", "needs_root") if test.has(mark))
+            summary = (inspect.getdoc(test.function) or "").partition("\n")[0]
+            print(f"{test.name:45} {marks}{summary}")
         return 0
-    if not pathlib.Path(arguments.patina).exists():
-        print(f"there is no executable {arguments.patina}: run `make release` first", file=sys.stderr)
-        print("0 passed, 1 failed")
+    if not tests or not pathlib.Path(arguments.patina).exists():
+        print(f"there is no executable {arguments.patina}: run `make release` first" if tests else "no test matches", file=sys.stderr)
+        print(Tally(failed=1))
         return 1
 
-    passed = failed = 0
-    for name, problem, took in results(arguments, [name for name, _ in chosen]):
-        if problem is None:
-            passed += 1
-            print(f"ok      {name} ({took:.1f} s)", flush=True)
-        else:
-            failed += 1
-            indented = "\n".join("    " + line for line in problem.rstrip().splitlines())
-            print(f"FAILED  {name} ({took:.1f} s)\n{indented}", flush=True)
-    if not chosen:
-        print("no test has such a name", file=sys.stderr)
-        failed = 1
-    print(f"{passed} passed, {failed} failed")
+    results = list(run_all(tests, arguments))
+    if failed := [test.name for test, tally in results if tally.failed]:
+        print(f"failed tests: {' '.join(failed)}")
+    print(sum((tally for _, tally in results), Tally()))
     return 1 if failed else 0
 
 

@@ -18,6 +18,7 @@ import urllib.parse
 import recorded
 from browser import Page
 from harness import Agent, check, check_equal, free_ports, run, wait_until
+from support import nightly
 
 # What Consul answers otherwise, and why (docs/reference/compatibility.md). Everything else is as recorded.
 DIFFERENCES = {
@@ -262,6 +263,7 @@ backend plain
         self.process.wait(10)
 
 
+@nightly
 def test_page(workspace):
     """A browser shows the services, and how the instances of one of them are."""
     agent = Finder(workspace, "hub").start().find()

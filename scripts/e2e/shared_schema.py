@@ -11,7 +11,7 @@ from typing import Any
 import join_tokens
 import shop_migrations
 import tokens
-from harness import Agent, Failure, Workspace, check, check_equal, run, wait_until
+from support import Agent, Failure, Workspace, check, check_equal, nightly, wait_until
 
 NOTES = "CREATE TABLE notes (id INTEGER NOT NULL PRIMARY KEY, text TEXT);"
 # For each table, its column names in alphabetical order and its rows as sorted texts.
@@ -243,7 +243,7 @@ def test_subscriptions_follow_ddl(workspace: Workspace) -> None:
 
 def test_schema_right(workspace: Workspace) -> None:
     """DDL needs the schema right, and the read and write rights on its table."""
-    host = tokens.Host(workspace, "guarded")
+    host = tokens.TokenAgent(workspace, "guarded")
     share(host.agent)
     host.create("app", "--read", "*", "--write", "*", "--administer")
     host.create("migrator", "--read", "*", "--write", "*", "--schema")
@@ -358,22 +358,21 @@ def test_move_from_files(workspace: Workspace) -> None:
 
 def test_joining_hosts_inherit_the_mode(workspace: Workspace) -> None:
     """`init cluster --shared-schema` reaches hosts that join with a token or an invitation. A host that has not synced refuses DDL."""
-    first, second, third = (join_tokens.Host(workspace, name) for name in ("first", "second", "third"))
-    run(first.command("init", "cluster", f"localhost:{first.gossip}", "--shared-schema", *first.options))
-    invitation = first.cli("init", "invite", f"127.0.0.1:{third.gossip}")
-    (workspace.directory / "invitation").write_text(invitation)
-    run(["sh", "-c", '"$@" < "$0"', workspace.directory / "invitation", *third.command("init", "join", *third.options)])
+    first, second, third = (join_tokens.JoiningAgent(workspace, name) for name in ("first", "second", "third"))
+    first.cli("init", "cluster", first.address, "--shared-schema", *first.init_options)
+    third.init_join(first.output("init", "invite", f"127.0.0.1:{third.gossip_port}").encode()).check_returncode()
     third.start()
-    check("not synced" in run(third.command("exec", NOTES), expect=1).stderr, "a host that has not synced accepts DDL")
+    check("not synced" in third.cli("exec", NOTES, expect=1).stderr, "a host that has not synced accepts DDL")
     first.start()
-    run(first.command("exec", NOTES))
-    run(first.command("exec", "INSERT INTO notes VALUES (1, 'hello')"))
-    second.join(first.cli("join-token", "create").encode())
+    first.cli("exec", NOTES)
+    first.cli("exec", "INSERT INTO notes VALUES (1, 'hello')")
+    second.join(first.output("join-token", "create").encode())
     second.start()
     for host in (second, third):
-        wait_until(lambda host=host: "hello" in host.cli("query", "SELECT * FROM notes"), 40, "a new host has the row", pause=0.1)
+        wait_until(lambda host=host: "hello" in host.output("query", "SELECT * FROM notes"), 40, "a new host has the row", pause=0.1)
 
 
+@nightly
 def test_migrations_of_large_tables(workspace: Workspace) -> None:
     """The 40 migrations again, with a table that is large enough to be rebuilt online."""
     for agent in migrate_beside_sqlite(workspace, 60_000):
@@ -383,5 +382,4 @@ def test_migrations_of_large_tables(workspace: Workspace) -> None:
 
 
 test_migrations_match_sqlite.seconds = 400  # type: ignore[attr-defined]
-test_migrations_of_large_tables.only_by_name = True  # type: ignore[attr-defined]
 test_migrations_of_large_tables.seconds = 1_800  # type: ignore[attr-defined]

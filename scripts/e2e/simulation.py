@@ -1,6 +1,6 @@
 """The simulator through its command line: determinism, judgement, exit codes.
 
-The runner keeps these tests in one process, so they share their runs: `first_run` and `seeded` execute each command once.
+Within a test, `first_run` and `seeded` execute each command once.
 """
 
 import concurrent.futures
@@ -10,6 +10,7 @@ import pathlib
 import re
 
 from harness import check, check_equal, run
+from support import Skipped, cores, cpu_bound, nightly, only_by_name, time_limit
 
 KEYS = {
     "scenario", "scenario_hash", "seed", "valid", "trace_hash", "sim_seconds", "wall_seconds", "events", "messages_delivered",
@@ -18,6 +19,8 @@ KEYS = {
 # Scenarios of more nodes are the business of `make test-scale`.
 MOST_NODES = 100
 HEAL = "scenarios/smoke/partition-heal.toml"
+# Nearly every mutant is detected with the first seed.
+MUTANT_SEEDS = 500
 
 
 def scenarios(workspace, folder=""):
@@ -30,7 +33,7 @@ def nodes(workspace, scenario):
     return int(re.search(r"^nodes\s*=\s*(\d+)", (workspace.root / scenario).read_text(), re.MULTILINE)[1])
 
 
-def simulate(workspace, scenario, *options, patina=None, expect=None, timeout=600):
+def simulate(workspace, scenario, *options, patina=None, expect=None, timeout=1800):
     return run(
         [patina or workspace.patina, "sim", "run", scenario, *options], cwd=workspace.root, timeout=timeout, expect=expect)
 
@@ -52,7 +55,7 @@ def report(workspace, scenario, *options, **how):
 
 
 def shared(function):
-    """Keeps a function's result for later tests. The workspace is not part of the key: all tests use the same executables."""
+    """Keeps a function's result for the rest of the test."""
     results = {}
 
     @functools.wraps(function)
@@ -99,58 +102,100 @@ def declared_seeds(workspace, scenario):
     return [int(seed) for seed in listed[1].split(",")][:10] if listed else [1]
 
 
-def test_scenarios(workspace):
-    """Every scenario holds, or fails as it must, with the first seeds that it names, and each seed gives another trace hash. A second
-    process gives the same hash: the debug build for short scenarios, the release build for medium ones. Long ones run once."""
+def in_parallel(workspace, function, found):
+    """Calls the function for each scenario, the largest first, so that all cores are busy to the end."""
+    with concurrent.futures.ThreadPoolExecutor(cores()) as pool:
+        list(pool.map(function, sorted(found, key=lambda scenario: -nodes(workspace, scenario))))
+
+
+def check_scenario(workspace, scenario, least=1):
+    """Checks that a scenario holds, or fails as it must, with at least `least` of the seeds that it names. Returns the reports."""
+    fails = must_fail(workspace, scenario)
+    must_be_missing = {name for name in fails if name.startswith("sometimes ")}
+    seeds = declared_seeds(workspace, scenario)
+    if "negative" in scenario.parts:
+        seeds = seeds[:3]
+    runs, missing = [], None
+    for seed in seeds:
+        # More seeds run only while an event that must happen in one of them has not.
+        if len(runs) >= least and missing == must_be_missing:
+            break
+        value = report_of(workspace, scenario, seed)
+        check_equal(value["seed"], seed, f"{scenario}: seed of the report")
+        never = {each["name"] for each in value["checks"] if each["name"].startswith("sometimes ") and each["occurrences"] == 0}
+        missing = never if missing is None else missing & never
+        runs.append(value)
+
+    for seed, value in zip(seeds, runs):
+        wrong = [each["name"] for each in value["checks"] if not each["valid"]]
+        check_equal(value["valid"], fails == must_be_missing, f"{scenario} with seed {seed}: valid; violated: {wrong}")
+    check_equal(missing, must_be_missing, f"{scenario}: in none of the seeds {seeds}")
+    return runs
+
+
+def check_determinism(workspace, scenario, runs):
+    """Another seed gives another trace hash. A second process gives the same one, which is checked unless the run is long."""
     # Hashing is randomised by default in every Swift process; nothing here switches that off.
+    others = runs[1:] or [seeded(workspace, scenario, 987654321)]
+    check(runs[0]["trace_hash"] not in {each["trace_hash"] for each in others}, f"{scenario}: another seed gives the same trace hash")
+    if runs[0]["events"] <= 12_000:
+        again = seeded(workspace, scenario, runs[0]["seed"])["trace_hash"]
+        check_equal(again, runs[0]["trace_hash"], f"{scenario}: trace hash of a second process")
+
+
+@cpu_bound
+@time_limit(2_400)
+def test_scenarios(workspace):
+    """Every scenario holds, or fails as it must, with its first seed, and the smoke scenarios are deterministic.
+
+    test_negative_scenarios and test_mutants do the same for scenarios/negative."""
     def one(scenario):
-        fails = must_fail(workspace, scenario)
-        must_be_missing = {name for name in fails if name.startswith("sometimes ")}
-        seeds = declared_seeds(workspace, scenario)
-        if "negative" in scenario.parts:
-            seeds = seeds[:3]
-        runs, missing = [], None
-        for seed in seeds:
-            # Two tell enough, unless what must happen in one of them has not.
-            if len(runs) >= 2 and missing == must_be_missing:
-                break
-            value = report_of(workspace, scenario, seed)
-            check_equal(value["seed"], seed, f"{scenario}: seed of the report")
-            never = {each["name"] for each in value["checks"] if each["name"].startswith("sometimes ") and each["occurrences"] == 0}
-            missing = never if missing is None else missing & never
-            runs.append(value)
+        runs = check_scenario(workspace, scenario)
+        if "smoke" in scenario.parts:
+            check_determinism(workspace, scenario, runs)
 
-        for seed, value in zip(seeds, runs):
-            wrong = [each["name"] for each in value["checks"] if not each["valid"]]
-            check_equal(value["valid"], fails == must_be_missing, f"{scenario} with seed {seed}: valid; violated: {wrong}")
-        check_equal(missing, must_be_missing, f"{scenario}: in none of the seeds {seeds}")
-
-        others = runs[1:] or [seeded(workspace, scenario, 987654321)]
-        check(runs[0]["trace_hash"] not in {each["trace_hash"] for each in others}, f"{scenario}: another seed gives the same trace hash")
-        # A debug build takes minutes for the longest.
-        is_long = runs[0]["events"] > 6_000 or runs[0]["bytes_delivered"] > 20 << 20
-        if workspace.debug_patina and not is_long:
-            debug = report(workspace, scenario, "--seed", str(seeds[0]), patina=workspace.debug_patina)["trace_hash"]
-            check_equal(debug, runs[0]["trace_hash"], f"{scenario}: trace hash of the debug build")
-        elif runs[0]["events"] <= 12_000:
-            again = seeded(workspace, scenario, seeds[0])["trace_hash"]
-            check_equal(again, runs[0]["trace_hash"], f"{scenario}: trace hash of a second process")
-
-    found = scenarios(workspace)
+    found = [each for each in scenarios(workspace) if each.parts[1] not in ("negative", "scale")]
     check(len(found) >= 6, f"only {len(found)} scenarios")
-    # The longest first, so that both cores are busy to the end.
-    found.sort(key=lambda scenario: -nodes(workspace, scenario))
-    with concurrent.futures.ThreadPoolExecutor(2) as pool:
-        for _ in pool.map(one, found):
-            pass
+    in_parallel(workspace, one, found)
 
 
-test_scenarios.seconds = 1800
+@nightly
+@cpu_bound
+@time_limit(3_000)
+def test_further_seeds(workspace):
+    """Every scenario, also the small ones of scenarios/scale, holds or fails as it must with two seeds, and is deterministic."""
+    def one(scenario):
+        check_determinism(workspace, scenario, check_scenario(workspace, scenario, least=2))
+
+    in_parallel(workspace, one, scenarios(workspace))
 
 
+@only_by_name
+@cpu_bound
+@time_limit(3_000)
+def test_debug_build(workspace):
+    """The debug build, with its assertions, gives the trace hashes of the optimised build for all short scenarios."""
+    if not workspace.debug_patina:
+        raise Skipped("needs --debug-patina")
+    compared = []
+
+    def one(scenario):
+        value = first_run(workspace, scenario)[0]
+        # A debug build takes minutes for the longest.
+        if value["events"] <= 6_000 and value["bytes_delivered"] <= 20 << 20:
+            debug = report(workspace, scenario, "--seed", str(value["seed"]), patina=workspace.debug_patina)["trace_hash"]
+            check_equal(debug, value["trace_hash"], f"{scenario}: trace hash of the debug build")
+            compared.append(scenario)
+
+    in_parallel(workspace, one, scenarios(workspace))
+    check(compared, "no scenario is short enough")
+
+
+@cpu_bound
+@time_limit(900)
 def test_thin_swarm(workspace):
     """A few seeds of the swarm of thin links pass. `make test-networks` runs a thousand."""
-    run([workspace.patina, "sim", "swarm", "scenarios/networks/swarm-thin.toml", "--seeds", "10"], cwd=workspace.root, expect=0, timeout=50)
+    run([workspace.patina, "sim", "swarm", "scenarios/networks/swarm-thin.toml", "--seeds", "10"], cwd=workspace.root, expect=0, timeout=None)
 
 
 def must_fail(workspace, scenario):
@@ -171,38 +216,73 @@ def mutants(workspace, scenario):
     return [name.strip() for line in re.findall(r"^# mutants: (.*)$", text, re.MULTILINE) for name in line.split(",")]
 
 
-def test_mutants(workspace):
-    """Each scenario that names mutants holds without them, and fails with each of them within 500 seeds, at one that holds without."""
+def with_mutants(workspace):
     found = [each for each in scenarios(workspace, "negative") if mutants(workspace, each)]
     check(found, "no scenario names a mutant")
+    return found
+
+
+def check_search(workspace, scenario):
+    """`sim mutants` detects every mutant of a scenario. Returns their names and seeds."""
+    table = run([workspace.patina, "sim", "mutants", scenario, "--seeds", MUTANT_SEEDS], cwd=workspace.root, expect=0, timeout=None).stdout
+    deaths = re.findall(r"^\| `(.*)` \| .* \| (\d+) \|", table, re.MULTILINE)
+    check_equal([name for name, _ in deaths], mutants(workspace, scenario), f"{scenario}: the mutants that die")
+    return deaths
+
+
+@cpu_bound
+@time_limit(1_800)
+def test_mutants(workspace):
+    """Each scenario that names mutants holds without them, and fails with each of them at a seed that holds without."""
     listed = run([workspace.patina, "sim", "mutants", "--list"], cwd=workspace.root, expect=0, timeout=60).stdout
-    for scenario in found:
-        check(report_of(workspace, scenario, 1)["valid"], f"{scenario} fails without a mutant")
+
+    def kills(scenario, name, seed):
+        is_detected = not report(workspace, scenario, "--seed", str(seed), "--mutant", name)["valid"]
+        return is_detected and report_of(workspace, scenario, seed)["valid"]
+
+    def one(scenario):
+        check_scenario(workspace, scenario)
         for name in mutants(workspace, scenario):
             check(f"`{name}`" in listed, f"{scenario}: {name} is not listed")
-        table = run([workspace.patina, "sim", "mutants", scenario, "--seeds", "500"], cwd=workspace.root, expect=0, timeout=900).stdout
-        deaths = re.findall(r"^\| `(.*)` \| .* \| (\d+) \|", table, re.MULTILINE)
-        check_equal([name for name, _ in deaths], mutants(workspace, scenario), f"{scenario}: the mutants that die")
-        for name, seed in deaths:
+            check(any(kills(scenario, name, seed) for seed in range(1, MUTANT_SEEDS + 1)), f"{scenario}: {name} survives")
+
+    in_parallel(workspace, one, with_mutants(workspace))
+
+
+@nightly
+@cpu_bound
+@time_limit(1_800)
+def test_mutant_search(workspace):
+    """`sim mutants` finds a seed that detects each mutant of each scenario."""
+    def one(scenario):
+        for name, seed in check_search(workspace, scenario):
             print(f"    {name} dies in {scenario} at seed {seed}")
+
+    in_parallel(workspace, one, with_mutants(workspace))
+
+
+def test_mutant_commands(workspace):
+    """`sim mutants` finds the seed of a mutant, whose failure can be reproduced, and does not count other failures."""
+    scenario = "scenarios/negative/acked-write.toml"
+    name, seed = check_search(workspace, scenario)[0]
     done = simulate(workspace, scenario, "--seed", seed, "--mutant", name, expect=1)
     check(f"--mutant {name}" in done.stdout, f"{scenario} with {name}: the line that reproduces it does not name it")
     # It fails by itself, and what fails so finds no mutant.
     (workspace.directory / "vain.toml").write_text(
-        (workspace.root / found[0]).read_text() + '\n[[check]]\nmetric = "transactions.acknowledged"\nat_most = 0\n')
+        (workspace.root / scenario).read_text() + '\n[[check]]\nmetric = "transactions.acknowledged"\nat_most = 0\n')
     table = run([workspace.patina, "sim", "mutants", "vain.toml", "--seeds", "1"], cwd=workspace.directory, expect=1, timeout=120).stdout
     check("none of 1" in table, f"a failure without the mistake counts as a find: {table}")
-    done = run([workspace.patina, "sim", "run", found[0], "--mutant", "none-such"], cwd=workspace.root, expect=2, timeout=60)
+    done = run([workspace.patina, "sim", "run", scenario, "--mutant", "none-such"], cwd=workspace.root, expect=2, timeout=60)
     check("none-such" in done.stderr, f"an unknown mutant: {done.stderr}")
 
 
-test_mutants.seconds = 1500
-
-
+@cpu_bound
+@time_limit(1_800)
 def test_negative_scenarios(workspace):
     """A negative scenario exits 1, names the violated property, and prints one line that fails again with the same trace."""
     found = [each for each in scenarios(workspace, "negative") if not mutants(workspace, each)]
     check(found, "there is no negative scenario without a mutant")
+    in_parallel(workspace, functools.partial(check_scenario, workspace), found)
     # That something never happens is not a matter of one seed: `sim swarm` says so.
     vacuous = [each for each in found if all(name.startswith("sometimes ") for name in must_fail(workspace, each))]
     check(vacuous, "there is no negative scenario for `sometimes`")
@@ -224,9 +304,6 @@ def test_negative_scenarios(workspace):
         check_equal(command[3:], [str(scenario), "--seed", str(value["seed"])], f"{scenario}: the line that reproduces the run")
         again = seeded(workspace, scenario, value["seed"])
         check_equal((again["valid"], again["trace_hash"]), (False, value["trace_hash"]), f"{scenario}: the reproduced run")
-
-
-test_negative_scenarios.seconds = 300
 
 
 def test_typos(workspace):
@@ -266,6 +343,8 @@ def test_typos(workspace):
         check(done.stdout == "", f"{options}: output of a run that was not judged: {done.stdout[:200]}")
 
 
+@nightly
+@cpu_bound
 def test_partition_heal_seeds(workspace):
     """25 random seeds of partition-heal hold, 20 nodes each."""
     seeds = [workspace.random.randrange(1 << 63) for _ in range(25)]
@@ -279,7 +358,7 @@ def test_partition_heal_seeds(workspace):
         check(value["valid"], f"seed {seed}: {broken}")
         return value["trace_hash"]
 
-    with concurrent.futures.ThreadPoolExecutor(2) as pool:
+    with concurrent.futures.ThreadPoolExecutor(cores()) as pool:
         hashes = list(pool.map(one, seeds))
     check_equal(len(set(hashes)), len(seeds), "distinct trace hashes of 25 seeds")
 

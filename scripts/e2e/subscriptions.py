@@ -8,6 +8,7 @@ import threading
 import time
 
 from harness import SCHEMA, Agent, check, check_equal, run, wait_for_equal_dumps, wait_until
+from support import timed
 from streams import Loop, Stream, request
 
 QUERIES = [
@@ -163,6 +164,7 @@ def same(subscriber, results):
     return results[question] == sorted(map(json.dumps, subscriber.rows.values()))
 
 
+@timed
 def test_killed_agents(workspace):
     """100 subscribers on five agents, one of which is killed every 8 s: nobody misses a change (make test-subscriptions does more)."""
     killed_agents(workspace, 25, 8, 100)

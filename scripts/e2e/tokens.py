@@ -21,7 +21,7 @@ SERVICES = "consul_services,consul_checks,consul_nodes"
 VERSIONS = ("--http1.1", "--http2-prior-knowledge")
 
 
-class Host:
+class TokenAgent:
     """An agent with a file of tokens, and the tokens that were made for it."""
 
     def __init__(self, workspace: Workspace, name: str = "node", api: str = "", db: str = "", lines: str = "") -> None:
@@ -68,7 +68,7 @@ def test_command(workspace: Workspace) -> None:
     """Tokens are made, listed and revoked, and kept as verifiers that Python's hashlib makes too."""
     plain = Agent(workspace, "plain")
     check("tokens_file" in plain.cli("token", "create", "web", expect=1).stderr, "without a file the key is named")
-    host = Host(workspace)
+    host = TokenAgent(workspace)
     check("patina token create" in host.agent.cli("agent", expect=1).stderr, "an agent does not start without its file")
     if os.geteuid() == 0:
         os.chown(host.agent.database, pwd.getpwnam("nobody").pw_uid, -1)
@@ -104,7 +104,7 @@ def test_command(workspace: Workspace) -> None:
 
 def test_misspelt_tables(workspace: Workspace) -> None:
     """Commands, the start and a reload warn of a table that is not there, and of no other."""
-    host = Host(workspace)
+    host = TokenAgent(workspace)
 
     def warned(text: str) -> list[tuple[str, str]]:
         return re.findall(r"the token web names the table (\w+), which [a-z ]+(?:; did you mean (\w+))?", text)
@@ -123,7 +123,7 @@ def test_misspelt_tables(workspace: Workspace) -> None:
 
 def test_routes(workspace: Workspace) -> None:
     """Every route of the description, with each kind of token, over both versions of HTTP."""
-    host = Host(workspace, api='authorization = { bearer-token = "everything" }')
+    host = TokenAgent(workspace, api='authorization = { bearer-token = "everything" }')
     for right in ("read", "write", "follow"):
         host.create(right, f"--{right}", "rows")
     host.create("administer", "--administer")
@@ -190,7 +190,7 @@ def test_routes(workspace: Workspace) -> None:
 
 def test_revoking(workspace: Workspace) -> None:
     """Streams end with their rights, at this host and at one that gets a copy of the file; a broken file opens nothing."""
-    host, other = Host(workspace), Host(workspace, "other")
+    host, other = TokenAgent(workspace), TokenAgent(workspace, "other")
     for name in ("gone", "narrow", "wide"):
         host.create(name, "--read", "rows,shared", "--follow", "rows,shared")
     host.create("ops", "--administer", "--write", "rows", "--read", "rows")
@@ -199,7 +199,7 @@ def test_revoking(workspace: Workspace) -> None:
     host.agent.start()
     other.agent.start()
 
-    def streams(at: Host, name: str) -> list[Lines]:
+    def streams(at: TokenAgent, name: str) -> list[Lines]:
         asked = [("POST /v1/subscriptions", "SELECT payload FROM rows"), ("POST /v1/updates/rows", None), ("GET /v1/changes", None)]
         opened = [at.curl(name, version).follow(*each) for each in asked for version in VERSIONS]
         check_equal({first_status(stream) for stream in opened}, {200}, f"the streams of {name}")
@@ -240,7 +240,7 @@ def test_revoking(workspace: Workspace) -> None:
 def test_consul(workspace: Workspace) -> None:
     """Every route of Consul's API demands a token with rights for the tables of services, and writes stand in the log by its name."""
     (port,) = free_ports(1)
-    host = Host(workspace, db="write_log = \"1h\"", lines=f'[api.consul]\naddr = "127.0.0.1:{port}"')
+    host = TokenAgent(workspace, db="write_log = \"1h\"", lines=f'[api.consul]\naddr = "127.0.0.1:{port}"')
     reader, writer = host.create("reader", "--read", SERVICES), host.create("writer", "--write", SERVICES)
     partial = host.create("partial", "--read", "consul_services", "--write", "consul_services")
     key_reader, key_writer = host.create("key-reader", "--read", "consul_kv"), host.create("key-writer", "--write", "consul_kv")
@@ -294,7 +294,7 @@ def test_commands_and_templates(workspace: Workspace) -> None:
         (folder / f"{table}.rhai").write_text(f'<%= sql("SELECT {column} FROM {table}").to_json() %>')
     kept = [("rows", "held", 'token_name = "site"'), ("shared", "refused", 'token_name = "site"'), ("shared", "free", "")]
     lines = "".join(f'[[template]]\nsource = "{folder}/{a}.rhai"\ndestination = "{folder}/{b}"\n{more}\n' for a, b, more in kept)
-    host = Host(workspace, lines=lines)
+    host = TokenAgent(workspace, lines=lines)
     token = host.create("site", "--read", "rows", "--write", "rows", "--follow", "rows")
     (folder / "token").write_bytes(f"{token}\r\n".encode("utf-16"))
     agent, given = host.agent.start(), ["--token-file", folder / "token"]

@@ -10,7 +10,7 @@ import threading
 from collections.abc import Iterator
 
 import namespaces
-from harness import SCHEMA, Workspace, check, check_equal, run, wait_until
+from support import SCHEMA, Workspace, check, check_equal, needs_root, nightly, run, wait_until
 from watched import DATABASE, PATIENCE, Member, Watched, socket_beside, watched
 
 # An agent with a short threshold looks at itself more often.
@@ -74,10 +74,10 @@ def writing(member: Member) -> Iterator[None]:
         thread.join(PATIENCE)
 
 
+@nightly
+@needs_root
 def test_a_certificate_runs_out(workspace: Workspace) -> None:
     """A host gets a certificate that was made 360 days ago, one for another host, an authority that ends, and good ones."""
-    if not namespaces.possible():
-        return
     with watched(workspace) as cluster:
         cluster.start(BRISK)
         last = cluster.last
@@ -105,10 +105,10 @@ def test_a_certificate_runs_out(workspace: Workspace) -> None:
         check_over(last, "certificate")
 
 
+@nightly
+@needs_root
 def test_a_disk_fills(workspace: Workspace) -> None:
     """Another file takes most of a small disk."""
-    if not namespaces.possible():
-        return
     with watched(workspace) as cluster:
         last = cluster.last
         last.host.shell("mount -o remount,size=320m /var/lib/patina")
@@ -120,10 +120,10 @@ def test_a_disk_fills(workspace: Workspace) -> None:
         check_over(last, "disk")
 
 
+@nightly
+@needs_root
 def test_a_clock_jumps(workspace: Workspace) -> None:
     """libfaketime sets one agent's clock forward by an hour. It names the jump, and who gets its writes that the clocks are apart."""
-    if not namespaces.possible():
-        return
     with watched(workspace) as cluster:
         first, last = cluster.first, cluster.last
         offset = last.folder / "offset"
@@ -141,10 +141,10 @@ def test_a_clock_jumps(workspace: Workspace) -> None:
         check_alerts(cluster, "PatinaClock", last)
 
 
+@nightly
+@needs_root
 def test_a_host_is_cut_off(workspace: Workspace) -> None:
     """What one host and the two others send each other is lost, while Prometheus reaches all."""
-    if not namespaces.possible():
-        return
     with watched(workspace) as cluster:
         cluster.start(BRISK)
         first, last = cluster.first, cluster.last
@@ -165,10 +165,10 @@ def test_a_host_is_cut_off(workspace: Workspace) -> None:
         check_over(last, "cut_off")
 
 
+@nightly
+@needs_root
 def test_a_host_is_behind(workspace: Workspace) -> None:
     """Another program keeps a host's database locked while the others write."""
-    if not namespaces.possible():
-        return
     with watched(workspace) as cluster:
         cluster.start("behind_secs = 2")
         last = cluster.last
@@ -188,10 +188,10 @@ def test_a_host_is_behind(workspace: Workspace) -> None:
         check_equal(last.scalar("SELECT count(*) FROM rows"), 10, "rows of who is no longer behind")
 
 
+@nightly
+@needs_root
 def test_a_table_grows(workspace: Workspace) -> None:
     """A program adds rows and deletes none."""
-    if not namespaces.possible():
-        return
     with watched(workspace) as cluster:
         cluster.start(BRISK + "table_rows = 100\ntable_growth_secs = 3")
         with writing(cluster.first):
@@ -200,10 +200,10 @@ def test_a_table_grows(workspace: Workspace) -> None:
         check_over(cluster.last, "growing_table")
 
 
+@nightly
+@needs_root
 def test_a_subscriber_is_slow(workspace: Workspace) -> None:
     """A program subscribes, and stops reading."""
-    if not namespaces.possible():
-        return
     with watched(workspace) as cluster:
         cluster.start("subscriber_secs = 1")
         last = cluster.last
@@ -229,10 +229,10 @@ def subscribe(listener: socket.socket, query: str) -> None:
         received += more
 
 
+@nightly
+@needs_root
 def test_no_table_takes_a_row(workspace: Workspace) -> None:
     """One host lacks a table, and then has it with a column that refuses what was written."""
-    if not namespaces.possible():
-        return
     with watched(workspace) as cluster:
         last, table = cluster.last, "CREATE TABLE notes (id INTEGER PRIMARY KEY NOT NULL, text TEXT{});"
         for member in cluster.members[:2]:
@@ -248,10 +248,10 @@ def test_no_table_takes_a_row(workspace: Workspace) -> None:
         check_over(last, "unapplied")
 
 
+@nightly
+@needs_root
 def test_rows_differ(workspace: Workspace) -> None:
     """`sqlite3` changes a row behind the guards of one agent, and an audit finds it."""
-    if not namespaces.possible():
-        return
     with watched(workspace) as cluster:
         cluster.start(BRISK)
         last = cluster.last
@@ -264,10 +264,10 @@ def test_rows_differ(workspace: Workspace) -> None:
         check_alerts(cluster, "PatinaRowsDiffer", last)
 
 
+@nightly
+@needs_root
 def test_the_dashboard_has_data(workspace: Workspace) -> None:
     """Every query of the dashboard is answered with numbers, and the two rules fire that no other test here is about."""
-    if not namespaces.possible():
-        return
     dashboard = json.loads((workspace.root / "packaging/monitoring/dashboard.json").read_text())
     queries = [target["expr"] for panel in dashboard["panels"] for target in panel.get("targets", [])]
     choices = [re.fullmatch(r"label_values\((.+), (\w+)\)", each["query"]) for each in dashboard["templating"]["list"][1:]]
@@ -291,10 +291,15 @@ def test_the_dashboard_has_data(workspace: Workspace) -> None:
         cluster.wait_for_alert("PatinaAgentSilent", cluster.last)
 
 
+@nightly
+def test_promtool(workspace: Workspace) -> None:
+    """promtool finds that each rule fires when it should, and only then."""
+    run(["promtool", "test", "rules", "alerts.test.yml"], cwd=workspace.root / "packaging/monitoring")
+
+
 def test_the_rules(workspace: Workspace) -> None:
-    """promtool finds that each rule fires and is quiet when it should; each has its part of the manual, and each kind its rule."""
+    """Each alert rule has its test cases and its section of the manual, and each kind of health problem has a rule."""
     folder = workspace.root / "packaging/monitoring"
-    run(["promtool", "test", "rules", "alerts.test.yml"], cwd=folder)
     rules, cases = (folder / "alerts.yml").read_text(), (folder / "alerts.test.yml").read_text()
     manual = (workspace.root / "docs/guides/troubleshooting.md").read_text()
     # Released rules link to explicit anchors, which must stay when a heading changes.

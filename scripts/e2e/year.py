@@ -14,26 +14,20 @@ import sys
 import threading
 import time
 
-from harness import SCHEMA, Agent, Failure, Workspace, check, check_equal, free_ports, members_alive, run, wait_until
+from support import SCHEMA, Failure, InitAgent, Workspace, check, check_equal, members_alive, run, wait_until
 
 LIFETIME = 30
 EPHEMERAL_HOSTS = 30
 
 
-class Host(Agent):
-    """An agent whose files `patina init` writes, and a client that writes to it continuously."""
+class WritingAgent(InitAgent):
+    """An agent, and a client that writes to it continuously."""
 
     def __init__(self, workspace, name, folder=None):
-        self.patina, self.name = workspace.patina, name
-        self.directory = workspace.directory / (folder or name)
-        self.gossip_port, self.api_port = free_ports(2)
+        super().__init__(workspace, name, folder)
         self.address = f"127.0.0.1:{self.gossip_port}"
-        self.configuration, self.database = self.directory / "config.toml", self.directory / "data" / "state.db"
-        self.log = workspace.directory / f"{folder or name}.log"
-        self.process, self.options, self.environment, self.prefix = None, [], {}, []
         self.init_options = ["--config", self.configuration, "--api-addr", f"127.0.0.1:{self.api_port}"]
         self.acknowledged, self.certificates, self.is_retired = [], set(), False
-        workspace.agents.append(self)
 
     def join(self, token):
         """Returns the seconds from the empty folder to a ready member."""
@@ -52,7 +46,7 @@ class Host(Agent):
     def prepare(self):
         """Adds what the `init` of an earlier release has no option for."""
         (self.directory / "schema" / "schema.sql").write_text(SCHEMA)
-        self.configuration.write_text(self.configuration.read_text().replace("[gossip]\n", f'[gossip]\nhost_name = "{self.name}"\n'))
+        self.configure("gossip", f'host_name = "{self.name}"')
 
     def write(self):
         row = self.gossip_port * 1_000_000 + time.monotonic_ns() // 1_000_000 % 1_000_000
@@ -142,7 +136,7 @@ def set_up_and_upgrade(hosts, previous):
 
 def rotate(workspace, hosts):
     """No host is declared down meanwhile, and afterwards a certificate from the old CA no longer gets in."""
-    outsider = Host(workspace, "outsider")
+    outsider = WritingAgent(workspace, "outsider")
     outsider.accept(hosts[0].cli("init", "invite", outsider.address).stdout)
     offsets, began = [len(host.log_text()) for host in hosts], time.monotonic()
     hosts[0].cli("ca", "rotate", timeout=180)
@@ -193,7 +187,7 @@ def revoke(stolen, remover, cut_off, others):
 def autoscale(workspace, hosts, token):
     """Groups of five join at once, write and are killed. No permanent host reports them as down."""
     for first in range(0, EPHEMERAL_HOSTS, 5):
-        group = [Host(workspace, f"spot-{number}") for number in range(first, first + 5)]
+        group = [WritingAgent(workspace, f"spot-{number}") for number in range(first, first + 5)]
         with concurrent.futures.ThreadPoolExecutor() as pool:
             list(pool.map(lambda host: host.join(token), group))
         for host in group:
@@ -204,7 +198,7 @@ def autoscale(workspace, hosts, token):
 
 
 def year(workspace, previous):
-    hosts = ash, birch, cedar, dogwood, elm = [Host(workspace, name) for name in ("ash", "birch", "cedar", "dogwood", "elm")]
+    hosts = ash, birch, cedar, dogwood, elm = [WritingAgent(workspace, name) for name in ("ash", "birch", "cedar", "dogwood", "elm")]
     set_up_and_upgrade(hosts, previous) if previous else set_up(hosts)
     ash.cli("ca", "add-signer", birch.name)
     # Both tokens have to outlive the CA and the signer that issued them.
@@ -218,7 +212,7 @@ def year(workspace, previous):
 
     ash.retire()
     wait_until(lambda: birch.cli("cluster", "remove", ash.name, expect=None).returncode == 0, 60, "the dead first host is removed", 1)
-    fir = Host(workspace, "fir")
+    fir = WritingAgent(workspace, "fir")
     fir.join(token)
     fir.keep_writing()
     settle([birch, cedar, dogwood, elm, fir])
@@ -226,14 +220,14 @@ def year(workspace, previous):
     renewals = {host: len(host.certificates) for host in (birch, cedar, fir)}
 
     dogwood.retire()
-    dogwood = Host(workspace, dogwood.name, "dogwood-2")
+    dogwood = WritingAgent(workspace, dogwood.name, "dogwood-2")
     dogwood.join(token)
     dogwood.keep_writing()
     settle([birch, cedar, dogwood, elm, fir])
     step("replaced a host under its name, at another address")
 
     barred = revoke(elm, cedar, fir, [birch, cedar, dogwood])
-    gum = Host(workspace, "gum")
+    gum = WritingAgent(workspace, "gum")
     gum.join(token)
     gum.keep_writing()
     hosts = [birch, cedar, dogwood, fir, gum]

@@ -1,0 +1,122 @@
+"""The runners of the tests: run.py with small sample tests, and the nightly run and .ci/run with a stand-in for make."""
+
+import os
+import re
+import sys
+import textwrap
+
+from support import Tally, Workspace, check, check_equal, run
+
+
+def run_tests(workspace: Workspace, source: str, *options: str, expect: int) -> str:
+    (workspace.directory / "sample.py").write_text(f"import os, time\nfrom support import *\n{textwrap.dedent(source)}")
+    command = [sys.executable, "-B", workspace.root / "scripts/e2e/run.py", "--patina", workspace.patina]
+    return run([*command, "--folder", workspace.directory, *options], cwd=workspace.directory, expect=expect).stdout
+
+
+def test_outcomes(workspace: Workspace) -> None:
+    """A failure, an exception, a crash and a timeout fail. A skipped test gives its reason, and a suite adds its tally."""
+    output = run_tests(workspace, """
+        def test_passes(workspace): pass
+        def test_suite(workspace): return Tally(10, 0, 2)
+        def test_failing_suite(workspace): return Tally(5, 2, 0)
+        def test_skips(workspace): raise Skipped("no such program")
+        def test_fails(workspace): check(False, "a false claim")
+        def test_raises(workspace): 1 / 0
+        def test_crashes(workspace): os._exit(0)
+        @time_limit(1)
+        def test_hangs(workspace): time.sleep(600)
+        """, expect=1)
+    check_equal(output.splitlines()[-1], str(Tally(16, 6, 3)), f"the last line of\n{output}")
+    for words in ("skipped sample.skips: no such program", "a false claim", "ZeroDivisionError", "without a result", "longer than its 1 s"):
+        check(words in output, f"the output lacks {words!r}:\n{output}")
+
+
+def test_selection(workspace: Workspace) -> None:
+    """Marks and names select tests, and a selection without tests fails."""
+    source = """
+        def test_daily(workspace): pass
+        @nightly
+        def test_slow(workspace): pass
+        @only_by_name
+        def test_special(workspace): pass
+        """
+    for options, expected in (((), ["daily"]), (("--nightly",), ["slow"]), (("sample.s",), ["slow", "special"])):
+        lines = run_tests(workspace, source, *options, expect=0).splitlines()
+        check_equal(sorted(line.split()[1].removeprefix("sample.") for line in lines[:-1]), expected, f"the tests of {options}")
+    run_tests(workspace, source, "none_such", expect=1)
+    run_tests(workspace, "MARKS = [nightly]\ndef test_slow(workspace): pass", expect=1)
+
+
+def test_root(workspace: Workspace) -> None:
+    """A test that needs root runs for root, and is skipped for other users."""
+    source = "os.geteuid = lambda: {}\n@needs_root\ndef test_mounts(workspace): pass"
+    check_equal(Tally.of(run_tests(workspace, source.format(0), expect=0)), Tally(passed=1), "the tally for root")
+    output = run_tests(workspace, source.format(1000), expect=0)
+    check_equal(output.splitlines(), ["skipped sample.mounts: needs root", str(Tally(skipped=1))], "the output for another user")
+
+
+def test_scheduling(workspace: Workspace) -> None:
+    """Ordinary tests run side by side, and a timed test runs only after all of them have ended."""
+    run_tests(workspace, """
+        def meet(own, other):
+            open(own, "w").close()
+            wait_until(lambda: os.path.exists(other), 50, "the other test runs")
+            time.sleep(0.2)
+            open(own + "-ended", "w").close()
+        @timed
+        def test_alone(workspace): check(os.path.exists("a-ended") and os.path.exists("b-ended"), "another test still runs")
+        def test_a(workspace): meet("a", "b")
+        def test_b(workspace): meet("b", "a")
+        """, "--jobs", "3", expect=0)
+
+
+def stand_in_for_make(workspace: Workspace, script: str) -> dict[str, str]:
+    """An environment in which `make` is the script."""
+    program = workspace.directory / "make"
+    program.write_text(f"#!/bin/sh\n{script}\n")
+    program.chmod(0o755)
+    return {"PATH": f"{workspace.directory}:{os.environ['PATH']}"}
+
+
+def test_nightly(workspace: Workspace) -> None:
+    """The nightly run goes on after a failure, keeps a log for each part, and does not pass its own ONLY to the parts."""
+    environment = stand_in_for_make(workspace, 'echo "only=$ONLY"; echo "skipped a.b: no reason"; [ "$2" != fuzz-sql ]') | {"ONLY": "x"}
+    command = [sys.executable, workspace.root / "scripts/nightly/run.py", "--logs", workspace.directory]
+    output = run([*command, "--tenth", "fuzz-languages,migrations"], expect=1, environment=environment).stdout
+    check_equal(output.splitlines()[-1], str(Tally(1, 1, 0)), f"the last line of\n{output}")
+    check("failed: make --no-print-directory fuzz-sql" in output and "    skipped a.b" in output, f"the summary:\n{output}")
+    check("fuzz-json" in (workspace.directory / "fuzz-languages.log").read_text(), "the command after the failed one did not run")
+    log = (workspace.directory / "migrations.log").read_text().splitlines()
+    check_equal(log[:2], ["$ make --no-print-directory test-migrations CASES=500", "only="], "the log")
+    run([*command, "migrations"], environment=environment)
+    run([*command, "none-such"], expect=2, environment=environment)
+
+
+def test_nightly_targets(workspace: Workspace) -> None:
+    """The Makefile has every target of the nightly parts, and reads every variable that they set."""
+    listed = run([sys.executable, workspace.root / "scripts/nightly/run.py", "--list"]).stdout
+    makefile = (workspace.root / "Makefile").read_text()
+    commands = re.findall(r"make --no-print-directory (\S+)(.*)", listed)
+    check(commands, f"no part runs make:\n{listed}")
+    for target, variables in commands:
+        rules = "".join(re.findall(rf"(?m)^{target}:.*\n(?:[\t#].*\n)*", makefile))
+        check(rules, f"the Makefile has no target {target}")
+        for name in re.findall(r"([A-Z]+)=", variables):
+            check(f"$({name})" in rules, f"the target {target} does not read {name}")
+
+
+def test_ci_counts(workspace: Workspace) -> None:
+    """.ci/run adds up the results of Swift Testing and of this runner. A failed build and a run without tests count as failures."""
+    output = """
+        ➜ Test "a" skipped: "no such program"
+        ✘ Test "b" failed after 0.1 seconds with 1 issue.
+        ✘ Suite B failed after 0.1 seconds with 1 issue.
+        ✘ Test run with 12 tests in 3 suites failed after 0.1 seconds with 1 issue.
+        20 passed, 2 failed, 3 skipped
+        """
+    for text, code, expected in ((output, 2, Tally(30, 3, 4)), ("5 passed, 0 failed, 1 skipped", 0, Tally(5, 0, 1)),
+                                 ("error: no build", 2, Tally(failed=1)), ("", 0, Tally(failed=1))):
+        environment = stand_in_for_make(workspace, f"echo '{textwrap.dedent(text)}'; exit {code}")
+        done = run(["bash", workspace.root / ".ci/run"], expect=None, environment=environment)
+        check_equal((done.stdout.splitlines()[-1], done.returncode != 0), (str(expected), expected.failed > 0), f"the result of {text!r}")

@@ -274,6 +274,27 @@ let package = Package(
     swiftLanguageModes: [.v6]
 )
 
+// The Makefile's optimised build, which serves the executable and the tests. Packages that depend on this one get none of these flags.
+if Context.environment["PATINA_OPTIMISED"] != nil {
+    // No request, write or simulated event spends its time in these, and they compile faster for size.
+    let cold: Set = [
+        "PatinaTOML", "PatinaHCL", "PatinaCommandLine", "PatinaSchema", "PatinaSimScenario", "PatinaSimReport", "PatinaSim",
+        "PatinaPostgresCatalog", "PatinaAgent", "PatinaLive", "patina",
+    ]
+    for target in package.targets {
+        if target.type == .test {
+            target.swiftSettings = strict + [.unsafeFlags(["-Onone"])]
+        } else if cold.contains(target.name) {
+            target.swiftSettings = strict + [.unsafeFlags(["-Osize"])]
+        }
+        // With Swift's libraries inside, the executable starts faster and runs on hosts without Swift. `--static-swift-stdlib` would
+        // also apply to the tests, whose library is not static. Exported symbols would keep all unused code.
+        if ["patina", "budget"].contains(target.name) {
+            target.linkerSettings = [.unsafeFlags(["-static-stdlib", "-Xlinker", "--no-export-dynamic"])]
+        }
+    }
+}
+
 // `make fuzz` alone asks for the fuzzer: it needs the runtime of libFuzzer, and its sources are partly those of tests.
 if Context.environment["PATINA_FUZZ"] != nil {
     package.targets.removeAll { $0.type == .test }

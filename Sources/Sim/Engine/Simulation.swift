@@ -63,8 +63,8 @@ public final class Simulation {
     /// Nil unless `sim why` is checking liveness obligations.
     @exclusivity(unchecked) package var ioLog: NodeIOLog?
 
-    /// Release builds check a node's invariants once in this many events.
-    private static let invariantStride: UInt64 = 256
+    /// A node's invariants are checked after each event whose number has none of these bits.
+    private let invariantMask = InvariantChecks.stride - 1
 
     /// The injected bug, if any.
     @exclusivity(unchecked) package internal(set) var mutant: Mutant?
@@ -233,11 +233,7 @@ public final class Simulation {
     private func finishInput(of process: Process, at host: Host) {
         events += 1
         if stalledHosts > 0 { host.busyUntil = clock.now + host.eventCost }
-        #if DEBUG
-            process.node.checkInvariants()
-        #else
-            if events % Self.invariantStride == 0 { process.node.checkInvariants() }
-        #endif
+        if events & invariantMask == 0 { process.node.checkInvariants() }
         let notifications = effects.notifications
         if !effects.isEmpty { perform(for: host) } else if !notifications.isEmpty { effects.drain { _ in } }
         for item in notifications { handle(notification: item, at: host) }

@@ -2,8 +2,12 @@
 
 import importlib.util
 import pathlib
+import sys
 
-_specification = importlib.util.spec_from_file_location("upgrade", pathlib.Path(__file__).parents[1] / "upgrade/run.py")
+_folder = pathlib.Path(__file__).resolve().parents[1] / "upgrade"
+# It imports its neighbours by their bare names.
+sys.path.append(str(_folder))
+_specification = importlib.util.spec_from_file_location("upgrade", _folder / "run.py")
 assert _specification and _specification.loader
 upgrade = importlib.util.module_from_spec(_specification)
 _specification.loader.exec_module(upgrade)

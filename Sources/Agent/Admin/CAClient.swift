@@ -75,6 +75,7 @@ package struct CAClient: Sendable {
     }
 
     func grant(_ host: String?, by root: CAKey, lifetime: CertificateLifetime) async throws -> JSONValue {
+        try root.checkSigners(now: Int(unixMilliseconds() / 1_000))
         let rootID = JSONValue.string("\(root.certificate.key)")
         let answer = try await CARequest.signerKey.send(.members(("host", host.map { .string($0) } ?? .null), ("root", rootID)), to: admin)
         guard let publicKey = answer["public_key"]?.binary, let name = answer["host"]?.string, let hostKey = answer["host_key"]?.keyID,

@@ -9,6 +9,9 @@ import PatinaRuntime
 struct CAKey: Hashable, Sendable {
     /// The extensions that a renewal keeps: the names, the key usage and the extended key usage.
     private static let keptExtensions = [DERCertificate.namesOID, "2.5.29.15", "2.5.29.37"]
+    /// The DNS name of every intermediate CA. Hosts verify a signer's certificate by itself, and without a DNS name GnuTLS would then check
+    /// its common name against the root's DNS constraints. A root that permits the member name also permits this one.
+    private static let intermediateName = "signer.\(MemberCertificate.name)"
 
     let certificate: DERCertificate
     /// As PEM.
@@ -43,18 +46,28 @@ struct CAKey: Hashable, Sendable {
         return CAKey(certificate: try parsed(made), key: key)
     }
 
+    /// Throws unless peers would accept what a signer of this root issues. It tries that with a key that is then discarded.
+    func checkSigners(now: time_t) throws {
+        let key = try Certificates.makeKey()
+        let signer = CAKey(certificate: try issueIntermediate(for: key.publicKey, now: now), key: key.pem)
+        let member = try signer.issueMember(for: Certificates.makeKey().publicKey, hosts: [], now: now, end: certificate.end)
+        let advice = "Use another CA, or replace this one with `patina ca rotate`"
+        if let rejection = ChainRejection(presented: [member.pem, signer.certificate.pem], trusted: [certificate.pem], hasNewNames: true) {
+            throw CAError("peers would reject the certificates of a signer, because \(rejection). \(advice)")
+        }
+        guard signer.certificate.isSigned(by: certificate) else {
+            let cause = ChainRejection(presented: [signer.certificate.pem], trusted: [certificate.pem]).map { ", because \($0)" }
+            throw CAError("peers would reject a signer's intermediate CA\(cause ?? ""). \(advice)")
+        }
+    }
+
     /// Issues a signer's intermediate CA, which is valid as long as this root is.
     func issueIntermediate(for publicKey: [UInt8], now: time_t) throws -> DERCertificate {
-        let root = try X509Certificate(pem: certificate.pem)
-        var pathLength: CInt = -1
-        _ = withExtendedLifetime(root) { gnutls_x509_crt_get_basic_constraints(root.handle, nil, nil, &pathLength) }
-        guard pathLength != 0 else {
-            throw CAError("the CA \(certificate.key.short) does not allow intermediate CAs (its path length is 0): run `patina ca rotate`")
-        }
         let name = DERCertificate.signerName + (PublicKeyID(publicKey: publicKey)?.description ?? "")
         let made = try Self.make(name, for: publicKey, now: now, end: try limited(certificate.end, now: now))
         try made.set("basic_constraints", gnutls_x509_crt_set_basic_constraints(made.handle, 1, 0))
         try made.setUsage(GNUTLS_KEY_DIGITAL_SIGNATURE | GNUTLS_KEY_KEY_CERT_SIGN)
+        try made.add(.host(Self.intermediateName))
         return try sign(made)
     }
 

@@ -105,16 +105,14 @@ extension CertificateService {
     // MARK: Issuing
 
     /// Issues a member certificate to a host that joins, and returns it with its intermediate CA as PEM.
-    func issue(publicKey: [UInt8], hosts: [String]) async throws(CAError) -> [UInt8] {
-        do {
-            guard let key = PublicKeyID(publicKey: publicKey) else { throw CAError("the public key is invalid") }
-            guard !revocations.contains(key) else { throw CAError("the key is revoked") }
-            state.withLock { $0.lastJoin = time(nil) }
-            return try await blocking { [self] in
-                try issue { own, now, end in try own.key.issueMember(for: publicKey, hosts: hosts, now: now, end: end) }
-            }
-        } catch {
-            throw CAError("\(error)")
+    ///
+    /// - Throws: `ChainRejection` if the CA cannot issue a valid certificate for these names.
+    func issue(publicKey: [UInt8], hosts: [String]) async throws -> [UInt8] {
+        guard let key = PublicKeyID(publicKey: publicKey) else { throw CAError("the public key is invalid") }
+        guard !revocations.contains(key) else { throw CAError("the key is revoked") }
+        state.withLock { $0.lastJoin = time(nil) }
+        return try await blocking { [self] in
+            try issue(hasNewNames: true) { own, now, end in try own.key.issueMember(for: publicKey, hosts: hosts, now: now, end: end) }
         }
     }
 
@@ -128,16 +126,23 @@ extension CertificateService {
         let path = try view.ca.renewable(chain, revocations)
         // Otherwise a certificate that was made with a stolen CA key could outlast a rotation without ever showing up as a member.
         guard isMember else { throw CAError("the signer knows no member with this key") }
-        return try issue { own, now, end in
+        return try issue(hasNewNames: false) { own, now, end in
             guard own.signer.root.rank >= path.root.rank else { throw CAError("the signer has no intermediate CA of the new root yet") }
             return try own.key.renew(path.leaf, now: now, end: end)
         }
     }
 
-    private func issue(_ make: (OwnSigner, _ now: time_t, _ end: time_t) throws -> DERCertificate) throws -> [UInt8] {
+    /// Returns the new chain only if peers will accept it.
+    private func issue(hasNewNames: Bool, _ make: (OwnSigner, _ now: time_t, _ end: time_t) throws -> DERCertificate) throws -> [UInt8] {
         guard let own = ownSigners.first else { throw CAError("the host is not a signer") }
-        let now = time(nil)
-        return try make(own, now, min(now + view.ca.lifetime.seconds, own.signer.end)).pem + own.key.certificate.pem
+        let (now, ca) = (time(nil), view.ca)
+        let chain = [try make(own, now, min(now + ca.lifetime.seconds, own.signer.end)).pem, own.key.certificate.pem]
+        let roots = ca.roots.map(\.pem)
+        if let rejection = ChainRejection(presented: chain, trusted: roots, hasNewNames: hasNewNames) { throw rejection }
+        if let problem = ChainValidity(presented: chain, trusted: roots, now: now)?.dateProblem(at: now) {
+            throw CAError("peers would reject the new certificate, because \(problem)")
+        }
+        return chain.flatMap { $0 }
     }
 
     /// Makes the key if it does not exist. It is of no use until a root has signed it.
@@ -244,9 +249,13 @@ extension CertificateService {
 extension ClusterCA {
     /// Throws unless a chain is one that signers may renew. It may have expired.
     func renewable(_ chain: [DERCertificate], _ revocations: RevocationList) throws(CAError) -> CertificatePath {
-        guard let path = CertificatePath(chain, roots: roots), renews(path) else {
-            throw CAError("the certificate is not from the cluster's CA")
+        let found = CertificatePath(chain, roots: roots)
+        let presented = found.map { [$0.leaf] + $0.intermediates } ?? Array(chain.prefix(CertificatePath.lengthLimit))
+        let rejection = ChainRejection(presented: presented.map(\.pem), trusted: roots.map(\.pem))
+        if let rejection, found != nil || rejection.violatesConstraint {
+            throw CAError("peers reject the certificate, because \(rejection)")
         }
+        guard let path = found, renews(path) else { throw CAError("the certificate is not from the cluster's CA") }
         guard path.leaf.isMember else { throw CAError("the certificate is not a member certificate") }
         guard !revocations.bars(path.leaf.key, issuers: path.issuers) else { throw CAError("the certificate is revoked") }
         return path

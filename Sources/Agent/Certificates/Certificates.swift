@@ -112,7 +112,13 @@ public enum Certificates {
         guard dialect == .corrosion || end > time(nil) else {
             throw .malformed(path: ca.certificate, reason: "the CA expired at \(ChainValidity.text(of: end)); create a new one")
         }
-        return (try makeLeaf(leaf, by: signer, validity: validity, dialect: dialect), ca.certificate)
+        let issued = try makeLeaf(leaf, by: signer, validity: validity, dialect: dialect)
+        let now = time(nil)
+        let chain = ChainValidity(presented: [issued.certificate], trusted: signer.trusted, now: now)
+        if dialect == .patina, let start = chain?.links.dropFirst().first?.start, start > now {
+            throw .malformed(path: ca.certificate, reason: "the CA is not valid before \(ChainValidity.text(of: start)); check the clock")
+        }
+        return (issued, ca.certificate)
     }
 
     // MARK: Creating
@@ -168,7 +174,7 @@ public enum Certificates {
         case .program:
             file = programCertificateFile
         }
-        return try issue(file) { (key) throws(X509Error) in
+        let issued = try issue(file) { (key) throws(X509Error) in
             let made = try make(commonName: commonName, key, validity: validity ?? remaining(of: leafValidity, dialect))
             if dialect == .patina {
                 try made.set("basic_constraints", gnutls_x509_crt_set_basic_constraints(made.handle, 0, -1))
@@ -183,6 +189,10 @@ public enum Certificates {
             try made.sign(by: signer.certificate, signer.key)
             return made
         }
+        if dialect == .patina, let rejection = ChainRejection(presented: [issued.certificate], trusted: signer.trusted, hasNewNames: true) {
+            throw .malformed(path: signer.file, reason: "peers would reject the new certificate, because \(rejection)")
+        }
+        return issued
     }
 
     /// Generates a key and passes it to `make`.

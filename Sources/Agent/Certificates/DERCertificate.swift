@@ -86,7 +86,7 @@ struct RootRank: Hashable, Sendable, Comparable {
     }
 }
 
-/// A certificate with the CAs that verify it, whatever their dates.
+/// A certificate with the CAs that have signed it, whatever their dates. `ChainRejection` says whether peers accept the whole chain.
 struct CertificatePath: Hashable, Sendable {
     /// The most certificates of a chain that are examined.
     static let lengthLimit = 8

@@ -9,6 +9,10 @@ extension Certificates {
     struct Signer {
         let certificate: X509Certificate
         let key: X509Key
+        /// The path of the certificate, for error messages.
+        let file: String
+        /// All certificates of that file, each as PEM.
+        let trusted: [[UInt8]]
 
         /// - Parameter dialect: decides which file is reported if both are invalid. Corrosion checks the key first.
         init(_ files: AgentConfiguration.KeyPair, dialect: Dialect = .patina) throws(CertificateError) {
@@ -38,7 +42,8 @@ extension Certificates {
                 throw .mismatch(certificate: files.certificate, key: files.key)
             }
             guard certificate.isCA else { throw .malformed(path: files.certificate, reason: "it is not a CA certificate") }
-            (self.certificate, self.key) = (certificate, key)
+            (self.certificate, self.key, file) = (certificate, key, files.certificate)
+            trusted = certificates.compactMap { try? $0.pem() }
         }
     }
 }

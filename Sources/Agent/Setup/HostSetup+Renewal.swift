@@ -1,4 +1,3 @@
-import CGnuTLS
 import Glibc
 import PatinaIO
 import PatinaProtocol
@@ -41,7 +40,13 @@ extension HostSetup {
             let replacement = try KeyPairReplacement(invitation.member, for: pairs, issuers: intermediates, trustFile: trustFile)
             let now = time(nil)
             let trusted = try CertificateFiles.certificates(in: configuration.withEffectiveCertificates.gossip.security.caFile ?? trustFile)
-            guard let chain = ChainValidity(presented: replacement.chain, trusted: trusted, now: now), chain.isTrusted else {
+            let validity = ChainValidity(presented: replacement.chain, trusted: trusted, now: now)
+            if let rejection = ChainRejection(presented: replacement.chain, trusted: trusted),
+                validity?.isTrusted == true || rejection.violatesConstraint
+            {
+                throw SetupError("the invitation cannot be used with \(trustFile), because \(rejection)")
+            }
+            guard let chain = validity, chain.isTrusted else {
                 throw SetupError("the invitation is for another cluster: its CA is not in \(trustFile)")
             }
             if let problem = chain.dateProblem(at: now) {
@@ -66,7 +71,7 @@ extension HostSetup {
     static func names(in pairs: [AgentConfiguration.KeyPair]) -> [String] {
         var seen: Set<String> = [MemberCertificate.name]
         return pairs.compactMap { try? CertificateFiles.certificates(in: $0.certificate).first }
-            .flatMap { (try? X509Certificate(pem: $0))?.hostNames ?? [] }
+            .flatMap { (try? X509Certificate(pem: $0))?.alternativeNames.map(\.description) ?? [] }
             .filter { seen.insert($0).inserted }
     }
 
@@ -115,28 +120,5 @@ extension AgentConfiguration.KeyPair {
     fileprivate func sharesFile(with pairs: [Self]) -> Bool {
         let own = [FileIdentity(certificate), FileIdentity(key)]
         return pairs.contains { own.contains(FileIdentity($0.certificate)) || own.contains(FileIdentity($0.key)) }
-    }
-}
-
-extension X509Certificate {
-    /// The DNS names and IP addresses among the subject alternative names.
-    fileprivate var hostNames: [String] {
-        var names: [String] = []
-        var bytes = [UInt8](repeating: 0, count: 256)
-        for index in UInt32(0)... {
-            var count = bytes.count
-            let kind = gnutls_x509_crt_get_subject_alt_name(handle, index, &bytes, &count, nil)
-            // A name that is too long for the buffer is of another kind.
-            if kind == GNUTLS_E_SHORT_MEMORY_BUFFER { continue }
-            guard kind >= 0 else { break }
-            func number(_ range: Range<Int>) -> UInt64 { bytes[range].reduce(0) { $0 << 8 | UInt64($1) } }
-            switch (UInt32(kind), count) {
-            case (GNUTLS_SAN_DNSNAME.rawValue, _): names.append(String(decoding: bytes.prefix(count), as: UTF8.self))
-            case (GNUTLS_SAN_IPADDRESS.rawValue, 4): names.append(Address(ipv4: UInt32(number(0..<4)), port: 0).host)
-            case (GNUTLS_SAN_IPADDRESS.rawValue, 16): names.append(Address(high: number(0..<8), low: number(8..<16), port: 0).host)
-            default: break
-            }
-        }
-        return names
     }
 }

@@ -48,7 +48,7 @@ extension HostSetup {
                 try [address(towards: signer).host] + (order.address?.names ?? []) + order.names
             }
         } catch let error as SetupError
-            where [.joinTokenUsed, .joinTokenRevoked, .joinTokenExpired, .joinTokenForeign].contains(error.code)
+            where [.joinTokenUsed, .joinTokenRevoked, .joinTokenExpired, .joinTokenForeign, .badRequest].contains(error.code)
         {
             pending.rollBack()
             throw error
@@ -92,7 +92,12 @@ extension HostSetup {
     /// Throws unless peers will accept the certificate.
     private static func verify(_ pem: [UInt8], key: [UInt8], roots: [UInt8], address: Address) throws {
         let (now, chain) = (time(nil), CertificateFiles.certificates(of: pem, isDER: false))
-        guard let validity = ChainValidity(presented: chain, trusted: CertificateFiles.certificates(of: roots, isDER: false), now: now),
+        let trusted = CertificateFiles.certificates(of: roots, isDER: false)
+        // Signers of earlier releases do not verify what they issue.
+        if let rejection = ChainRejection(presented: chain, trusted: trusted) {
+            throw SetupError("peers would reject the certificate that the signer issued, because \(rejection)")
+        }
+        guard let validity = ChainValidity(presented: chain, trusted: trusted, now: now),
             validity.isTrusted, let leaf = try? X509Certificate(pem: chain[0]), leaf.names(address.host),
             try X509Key(pem: key).belongs(to: leaf)
         else { throw SetupError("the signer's certificate is not for this host, or not from the cluster's CA: try again") }

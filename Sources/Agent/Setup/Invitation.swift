@@ -114,9 +114,13 @@ extension Invitation {
         guard let key = pemBlocks("PRIVATE KEY", in: body).first, let parsed = try? X509Key(pem: key), parsed.isSound,
             parsed.belongs(to: certificates[0])
         else { throw damaged("its key does not match its certificate") }
-        guard certificates[0].isSigned(byOneOf: Array(certificates.dropFirst())) else {
-            throw damaged("its certificate is not signed by its CA")
+        let isSigned = certificates[0].isSigned(byOneOf: Array(certificates.dropFirst()))
+        if let rejection = ChainRejection(presented: [blocks[0]], trusted: Array(blocks.dropFirst())),
+            isSigned || rejection.violatesConstraint
+        {
+            throw SetupError("the invitation cannot be used, because \(rejection)")
         }
+        guard isSigned else { throw damaged("its certificate is not signed by its CA") }
         guard certificates[0].names(address.host) else { throw damaged("its certificate is not for \(address.host)") }
         self.init(
             address: address, bootstrap: values("bootstrap"), member: .init(certificate: blocks[0], key: key),

@@ -113,6 +113,9 @@ final class JoinService: Sendable {
             if let token { response = try await answer(request, token, from: remote) }
         } catch let error as MalformedInput {
             response = .refused(.badRequest, reason: "the request to join is invalid: \(error)")
+        } catch let rejection as ChainRejection {
+            // Trying again would not help, and a single-use token is still unused.
+            response = .refused(.badRequest, reason: "the signer cannot issue a certificate for this host, because \(rejection)")
         } catch let error as SetupError {
             response = .refused(error.code, reason: error.description)
         } catch {

@@ -60,6 +60,26 @@ package struct CertificateChain: Hashable, Sendable {
         }
     }
 
+    /// Why peers that trust the PEM certificates in `roots` would reject the chain in a role that its leaf is meant for; nil if they accept
+    /// it. Neither the dates nor membership are checked.
+    package func rejectionIgnoringDates(roots: [UInt8]) -> String? {
+        guard let list = TLSCertificateList(der: certificates) else { return "the certificate is unreadable" }
+        defer { withExtendedLifetime(list) {} }
+        let roles: [String] = [GNUTLS_KP_TLS_WWW_SERVER, GNUTLS_KP_TLS_WWW_CLIENT]
+        let meant = roles.filter { gnutls_x509_crt_check_key_purpose(list.pointer[0], $0, 0) != 0 }
+        do throws(QUICError) {
+            let credentials = try TLSCredentials()
+            try credentials.trust(roots, of: "the CA certificates")
+            for purpose in meant.isEmpty ? roles : meant {
+                let status = credentials.status(of: list, purpose: purpose, checksDates: false)
+                if status != 0 { return tlsVerdict(status) }
+            }
+            return nil
+        } catch {
+            return error.description
+        }
+    }
+
     static func export(_ certificate: gnutls_x509_crt_t?, as format: gnutls_x509_crt_fmt_t) -> [UInt8]? {
         var datum = gnutls_datum_t()
         guard gnutls_x509_crt_export2(certificate, format, &datum) == 0 else { return nil }

@@ -22,7 +22,7 @@ fi
 work=.build-debian13
 root=$work/root
 packages=(
-    $(scripts/install-dependencies.sh --list | grep -v '^chromium$')    # no page is looked at here
+    $(scripts/install-dependencies.sh --list)
     python3-aioquic                                                     # .venv belongs to another Python
     gcc g++ libcurl4 libncurses6 libxml2 tzdata                         # what the Swift toolchain calls and links
 )

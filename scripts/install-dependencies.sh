@@ -49,10 +49,8 @@ tests | nightly)
         openssl libxxhash0                                      # judge certificates and hashes in the end-to-end tests
         strace                                                  # interrupts certificate renewals in the end-to-end tests
         iproute2 mount passwd                                   # make hosts of their own in the end-to-end tests
-        node-react node-react-dom                               # what the hooks of the TypeScript client are tested with
         bind9-dnsutils haproxy unbound                          # look for services in the end-to-end tests
         valgrind                                                # counts what rows, events and requests cost
-        faketime                                                # makes a clock jump
         nginx-light                                             # is configured by templates in the end-to-end tests
         postgresql-client                                       # psql
     )
@@ -62,6 +60,8 @@ esac
 if [ "$purpose" = nightly ]; then
     packages+=(
         chromium                                                # looks at report pages
+        node-react node-react-dom                               # what the hooks of the TypeScript client are tested with
+        faketime                                                # makes a clock jump
         prometheus                                              # scrapes agents and checks the alert rules
         postgresql                                              # pgbench, and the server that the port is compared with
         default-jdk-headless libpostgresql-jdbc-java            # the JDBC driver

@@ -1,12 +1,21 @@
-"""What a released build left beside its database goes on in this one: services of the host, and queries that somebody follows."""
+"""What released builds stored works in this one: services, subscriptions, backup streams, tokens and a whole cluster."""
 
+import contextlib
+import ctypes
 import gzip
 import http.client
 import json
+import os
+import pathlib
+import signal
+import subprocess
+import tarfile
+import time
+from collections.abc import Iterator
 from typing import Any
 
 from backup import piped
-from harness import Agent, Workspace, check_equal, free_ports, run, wait_until
+from support import Agent, Client, Failure, Workspace, check, check_equal, free_ports, needs_root, run, time_limit, wait_until
 
 SCHEMA = """CREATE TABLE services (id TEXT PRIMARY KEY NOT NULL, node TEXT NOT NULL DEFAULT '', port INTEGER NOT NULL DEFAULT 0, \
 weight REAL, meta BLOB);
@@ -37,7 +46,7 @@ def test_services_and_followed_queries(workspace: Workspace) -> None:
     """For each release in Tests/Released that had them, the services are registered and a subscription is found by its id.
 
     The subscription of the killed agent is not found: on another machine the kill looks like a power loss, which resets subscriptions."""
-    for release in ("f7fdc83", "ffa9591c"):
+    for release in ("f7fdc83", "ffa9591c", "c1130ce5"):
         check_services_and_subscriptions(workspace, release)
 
 
@@ -70,9 +79,14 @@ def check_services_and_subscriptions(workspace: Workspace, release: str) -> None
 
 
 def test_backup_stream_and_tokens(workspace: Workspace) -> None:
-    """A compressed backup stream of ffa9591c restores, and a token in its tokens file reads its own table and no other."""
-    released = workspace.root / "Tests" / "Released" / "ffa9591c"
-    agent = Agent(workspace, "agent", schema=SCHEMA)
+    """A release's compressed backup stream restores, and a token in its tokens file reads its own table and no other."""
+    for release in ("ffa9591c", "c1130ce5"):
+        check_backup_stream_and_tokens(workspace, release)
+
+
+def check_backup_stream_and_tokens(workspace: Workspace, release: str) -> None:
+    released = workspace.root / "Tests" / "Released" / release
+    agent = Agent(workspace, release, schema=SCHEMA)
     tokens = agent.directory / "tokens.toml"
     tokens.touch(0o600)
     tokens.write_bytes((released / "tokens.toml").read_bytes())
@@ -84,3 +98,154 @@ def test_backup_stream_and_tokens(workspace: Workspace) -> None:
     rows = len((released / "rows" / "numbers.jsonl").read_text().splitlines())
     check_equal(agent.cli("query", "--token", token, "SELECT count(*) FROM numbers").stdout.strip(), str(rows), "rows that the token reads")
     agent.cli("query", "--token", token, "SELECT count(*) FROM pairs", expect=1)
+
+
+CLONE_NEWNET = 0x40000000
+# The queries whose results are in a stored cluster's facts.json.
+CLUSTER_QUERIES = ["SELECT * FROM orders ORDER BY id", "SELECT * FROM customers ORDER BY id", "SELECT * FROM events ORDER BY at, note",
+                   "SELECT * FROM parts ORDER BY sku"]
+
+
+@contextlib.contextmanager
+def private_network() -> Iterator[None]:
+    """Moves this thread and the processes that it starts to a network with only a loopback interface."""
+    libc = ctypes.CDLL(None, use_errno=True)
+    with open("/proc/thread-self/ns/net") as outside:
+        check(libc.unshare(CLONE_NEWNET) == 0, f"cannot create a network namespace: {os.strerror(ctypes.get_errno())}")
+        try:
+            run(["ip", "link", "set", "lo", "up"])
+            yield
+        finally:
+            check(libc.setns(outside.fileno(), CLONE_NEWNET) == 0, f"cannot leave the namespace: {os.strerror(ctypes.get_errno())}")
+
+
+class StoredHost:
+    """A host of a stored cluster, at its stored ports. Its clock is off by `offset` seconds."""
+
+    def __init__(self, workspace: Workspace, number: int, offset: int) -> None:
+        self.workspace, self.name = workspace, f"host{number}"
+        self.gossip_port, self.api_port, self.consul_port, self.postgres_port = (24_800 + 10 * number + step for step in range(4))
+        self.folder = workspace.directory / self.name
+        self.configuration, self.log = self.folder / "config.toml", workspace.directory / f"{self.name}.log"
+        clock = ["faketime", "-m", "--exclude-monotonic", "-f", f"{offset:+}", "env", "FAKETIME_FORCE_MONOTONIC_FIX=0", "NO_FAKE_STAT=1"]
+        self.command = [*clock, str(workspace.patina), "--config", str(self.configuration)]
+        self.process: subprocess.Popen[bytes] | None = None
+
+    def cli(self, *arguments: str, text: str = "") -> str:
+        done = subprocess.run([*self.command, *arguments], input=text, capture_output=True, text=True, timeout=60, check=False)
+        check(done.returncode == 0, f"`{' '.join(arguments)}` on {self.name} exited {done.returncode}: {done.stderr}")
+        return done.stdout.strip()
+
+    def edit(self, old: str, new: str) -> None:
+        text = self.configuration.read_text()
+        check(old in text, f"the configuration of {self.name} lacks {old!r}")
+        self.configuration.write_text(text.replace(old, new))
+
+    def start(self) -> None:
+        with self.log.open("w") as log:
+            self.process = self.workspace.spawn([*self.command, "agent"], stdout=log, stderr=log)
+
+    def wait_for_log(self, words: str) -> None:
+        try:
+            wait_until(lambda: words in self.log.read_text(), 60, f"{self.name} logs {words!r}")
+        except Failure as failure:
+            raise Failure(f"{failure}\n{self.log.read_text()[-2500:]}") from None
+
+    def stop(self) -> None:
+        """Signals only the agent, so that faketime outlives it and removes its shared memory."""
+        if self.process and self.process.poll() is None:
+            for child in pathlib.Path(f"/proc/{self.process.pid}/task/{self.process.pid}/children").read_text().split():
+                os.kill(int(child), signal.SIGTERM)
+            self.process.wait(60)
+
+    def sql(self, statement: str, user: str = "anyone", password: str = "") -> str:
+        """The output of psql, or its error."""
+        server = f"host=127.0.0.1 port={self.postgres_port} dbname=patina user={user}"
+        environment = {"PGPASSWORD": password, "PGTZ": "UTC", "PGCLIENTENCODING": "UTF8"}
+        done = run(["psql", "-XAtqw", "-v", "VERBOSITY=verbose", "-c", statement, server], expect=None, environment=environment)
+        return (done.stdout + done.stderr).strip()
+
+    def wait_for(self, statement: str, expected: str) -> None:
+        with contextlib.suppress(Failure):
+            wait_until(lambda: self.sql(statement) == expected, 30, statement, pause=0.2)
+            return
+        check_equal(self.sql(statement), expected, f"`{statement}` on {self.name}")
+
+    def check_content(self, content: dict[str, Any]) -> None:
+        for query, rows in zip(CLUSTER_QUERIES, content["rows"], strict=True):
+            self.wait_for(query, rows)
+        consul = Client(self.consul_port)
+        wait_until(lambda: consul.request("GET", "/v1/kv/?recurse").status == 200, 30, f"{self.name} has caught up and serves its keys")
+        keys = {key["Key"]: [key["Value"], key["Flags"]] for key in consul.request("GET", "/v1/kv/?recurse").json}
+        check_equal(keys, content["keys"], f"the keys on {self.name}")
+        check_equal([query["Name"] for query in consul.request("GET", "/v1/query").json], content["queries"], "the prepared queries")
+
+
+@needs_root
+@time_limit(300)
+def test_cluster(workspace: Workspace) -> None:
+    """A cluster that c1130ce5 set up keeps its data, schema, CA, tokens and removals, and admits a host with its old join token.
+
+    host1 is the signer and was stopped, host2 was killed, and host3 was killed and then removed. The stored addresses have fixed ports,
+    so the hosts get a network of their own. Their clocks start just after the recording, so that nothing stored ever expires."""
+    with tarfile.open(workspace.root / "Tests" / "Released" / "c1130ce5" / "cluster.tar.xz") as archive:
+        archive.extractall(workspace.directory)
+        offset = int(archive.getmember("facts.json").mtime + 60 - time.time())
+    facts = json.loads((workspace.directory / "facts.json").read_text())
+    hosts = [StoredHost(workspace, number, offset) for number in (1, 2, 3, 4)]
+    for host in hosts[:3]:
+        host.edit("@ROOT@", str(workspace.directory))
+    with private_network(), contextlib.ExitStack() as running:
+        for host in hosts:
+            running.callback(host.stop)
+        check_cluster(facts, *hosts)
+    for host in hosts:
+        host.cli("db", "check", str(host.folder / "data" / "state.db"))
+
+
+def check_cluster(facts: dict[str, Any], signer: StoredHost, killed: StoredHost, removed: StoredHost, new: StoredHost) -> None:
+    # The killed host starts alone, so its rows can only come from its own write-ahead log.
+    killed.start()
+    killed.wait_for(CLUSTER_QUERIES[0], facts["content"]["rows"][0])
+    signer.start()
+    for host in (signer, killed):
+        host.wait_for_log("agent ready")
+        host.check_content(facts["content"])
+        check_equal(host.cli("schema", "history", "--json").count('"id"'), facts["history"], f"the schema's history on {host.name}")
+        check(removed.name in host.cli("cluster", "removed"), f"{host.name} has forgotten the removed host")
+        ca = json.loads(host.cli("ca", "status", "--json"))
+        found = ([each["host"] for each in ca["signers"]], ca["is_signer"], ca["lifetime_secs"], ca["problems"])
+        check_equal(found, ([signer.name], host is signer, 365 * 86_400, []), f"the CA on {host.name}")
+
+    removed.start()
+    removed.wait_for_log("was removed")
+    removed.stop()
+
+    ports = ["--api-addr", f"127.0.0.1:{new.api_port}", "--consul-addr", f"127.0.0.1:{new.consul_port}"]
+    new.cli("init", "join", "--address", f"127.0.0.1:{new.gossip_port}", "--host-name", new.name, *ports, text=facts["join"])
+    new.edit("[gossip]\n", f'[api.pg]\nbind_addr = "127.0.0.1:{new.postgres_port}"\n\n[gossip]\n')
+    new.start()
+    new.wait_for_log("agent ready")
+    new.check_content(facts["content"])
+
+    # An identity that was handed out twice would merge two rows into one.
+    members = (signer, killed, new)
+    for host in members:
+        check_equal(host.sql("INSERT INTO orders (total) VALUES (-99)"), "", f"an insert with a serial key on {host.name}")
+        check_equal(host.sql(f"INSERT INTO customers (mail) VALUES ('{host.name}')"), "", f"an insert with an identity on {host.name}")
+    for host in members:
+        host.wait_for("SELECT count(*), count(*) FILTER (WHERE total = -99), (SELECT count(*) FROM customers) FROM orders", "18|3|6")
+    check("23505" in signer.sql("INSERT INTO customers (mail) VALUES ('user10@example.com')"), "the unique constraint is lost")
+    types = "SELECT string_agg(format_type(atttypid, atttypmod), ', ' ORDER BY attnum) FROM pg_attribute"
+    stored = "integer, bigint, numeric(12,2), text[], jsonb, uuid, date, interval, bytea, double precision"
+    check_equal(killed.sql(f"{types} WHERE attrelid = 'orders'::regclass AND attnum > 0"), stored, "the types of the columns")
+    killed.wait_for("ALTER TABLE parts ADD COLUMN IF NOT EXISTS grams real", "")
+    signer.wait_for("SELECT count(*), count(grams), sum(on_hand) FROM parts", "3|0|33")
+
+    killed.stop()
+    killed.edit("[api]\n", "[api]\nrequire_token = true\n")
+    killed.start()
+    killed.wait_for_log("agent ready")
+    check_equal(killed.sql("SELECT count(*) FROM parts", "reader", facts["token"]), "3", "rows that the cluster token reads")
+    check("42P01" in killed.sql("SELECT count(*) FROM orders", "reader", facts["token"]), "the cluster token reads another table")
+    check("authentication failed" in killed.sql("SELECT 1", "former", facts["revoked"]), "a revoked cluster token is accepted")

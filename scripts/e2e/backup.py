@@ -81,7 +81,7 @@ def test_restore_with_the_former_identity(workspace):
     restore_and_converge(workspace, ["--self-actor-id"], keeps_actor=True)
 
 
-test_restore_with_the_former_identity.seconds = 180
+test_restore_with_the_former_identity.seconds = 360
 
 
 def test_restore_as_a_new_actor(workspace):
@@ -281,5 +281,5 @@ def test_group_commit_under_sigkill(workspace):
     check(after > head, f"the version after the kill is {after}, the last before was {head}")
 
 
-test_restore_as_a_new_actor.seconds = 180
-test_group_commit_under_sigkill.seconds = 180
+test_restore_as_a_new_actor.seconds = 360
+test_group_commit_under_sigkill.seconds = 360

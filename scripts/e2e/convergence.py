@@ -87,7 +87,7 @@ def test_sigkill_in_the_middle(workspace):
         check_equal(code, 0, f"exit code of {agent.name}")
 
 
-test_sigkill_in_the_middle.seconds = 240
+test_sigkill_in_the_middle.seconds = 480
 
 
 def test_large_transaction(workspace):

@@ -140,4 +140,4 @@ def test_demo(workspace):
     check_equal(left, [], "directories that the demonstration left")
 
 
-test_demo.seconds = 180
+test_demo.seconds = 360

@@ -9,7 +9,7 @@ import threading
 import time
 
 from harness import Agent, check, wait_until
-from support import timed
+from support import nightly, timed
 
 MEGABYTE = 1 << 20
 # perf.memory_mb by default, and what the process needs besides requests.
@@ -48,6 +48,7 @@ def test_very_few_descriptors(workspace):
 
 
 @timed
+@nightly
 def test_everything_at_once(workspace):
     """Clients that never read, floods, huge values, sorts, endless statements and no descriptors: others are served, memory is bounded."""
     agent = Agent(workspace, "agent", lines="[perf]\nsql_tx_timeout = 5\n")
@@ -170,6 +171,7 @@ def test_large_bodies(workspace):
 
 
 @timed
+@nightly
 def test_large_versions_of_others(workspace):
     """Transactions of 50 MB each that several nodes write at once reach a node that is to live in 192 MiB, which stays within them."""
     writers = [Agent(workspace, "writer-0", schema=TABLE).start()]
@@ -186,7 +188,7 @@ def test_large_versions_of_others(workspace):
         wait_until(lambda: small.client().scalar("SELECT count(*) FROM t") == 8, 60, f"the small node has all rows\n{small.log_end()}", pause=0.5)
 
 
-test_everything_at_once.seconds = 240
-test_large_versions_of_others.seconds = 180
-test_large_bodies.seconds = 240
-test_many_rows.seconds = 240
+test_everything_at_once.seconds = 480
+test_large_versions_of_others.seconds = 360
+test_large_bodies.seconds = 480
+test_many_rows.seconds = 480

@@ -3,7 +3,7 @@
 import json
 import shlex
 
-from harness import Workspace, check, check_equal, run
+from support import Workspace, check, check_equal, nightly, run
 
 SWARM = "scenarios/smoke/swarm-small.toml"
 
@@ -25,6 +25,7 @@ def test_jobs(workspace: Workspace) -> None:
 test_jobs.seconds = 600
 
 
+@nightly
 def test_failure(workspace: Workspace) -> None:
     """A rare conflict in somebody's own SQL is found by a mixed draw; its line fails again, and replay and shrink take its folder."""
     def patina(*words: str, expect: int | None) -> str:

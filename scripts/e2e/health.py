@@ -6,7 +6,7 @@ import signal
 import time
 
 from harness import Agent, check, check_equal, free_ports, run, wait_until
-from support import timed
+from support import nightly, timed
 from path import Path
 
 SCHEMA = "CREATE TABLE t (id INTEGER PRIMARY KEY NOT NULL, v TEXT);"
@@ -82,6 +82,7 @@ def test_catching_up_is_no_lag(workspace):
 
 
 @timed
+@nightly
 def test_a_pause_is_no_lag(workspace):
     """The process stands still for a while, as on a machine that is moved. What others wrote meanwhile is no lag."""
     first, second = workspace.cluster(2, schema=SCHEMA)
@@ -105,6 +106,7 @@ def test_a_pause_is_no_lag(workspace):
 
 
 @timed
+@nightly
 def test_a_cut_is_no_lag(workspace):
     """A host is cut off for a while. What others wrote meanwhile, from the first moment on, is no lag at any of them."""
     paths = [Path(), Path()]

@@ -402,7 +402,7 @@ def check_page(workspace, page):
     check_equal(len(shots), 2, "pages that differ between light and dark")
 
 
-test_many_faults.seconds = 150
+test_many_faults.seconds = 300
 
 
 @nightly
@@ -421,7 +421,7 @@ def test_sixteen_agents(workspace):
     check(metrics["propagation.count"] > 500, f"only {metrics['propagation.count']} propagations were seen")
 
 
-test_sixteen_agents.seconds = 150
+test_sixteen_agents.seconds = 300
 
 
 @nightly

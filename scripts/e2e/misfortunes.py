@@ -10,7 +10,7 @@ import statistics
 import time
 
 from harness import Agent, check, check_equal, wait_until
-from support import timed
+from support import nightly, timed
 from path import Path
 
 PAIR = """
@@ -114,6 +114,7 @@ def test_a_database_put_beside_a_newer_log_is_noticed(workspace):
 
 
 @timed
+@nightly
 def test_a_node_that_stood_still_is_as_fast_as_before(workspace):
     """A process is stopped for ten seconds, as by a live migration. Afterwards large rows arrive as fast as before."""
     first, _, third = workspace.cluster(3, schema=PAIR)

@@ -95,7 +95,7 @@ def test_swarm(workspace):
     sim(workspace, "merge", failing, expect=2)
 
 
-test_swarm.seconds = 300
+test_swarm.seconds = 600
 
 
 def test_shrink_and_replay(workspace):
@@ -122,6 +122,7 @@ def test_shrink_and_replay(workspace):
 test_shrink_and_replay.seconds = 600
 
 
+@nightly
 def test_shrink_many_faults(workspace):
     """A mutant under twenty drawn faults is found again with at most five, at four nodes."""
     small = workspace.directory / "small.toml"

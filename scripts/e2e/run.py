@@ -25,7 +25,8 @@ from typing import IO, NoReturn
 
 from support import Failure, Skipped, Tally, Workspace, cores
 
-DEFAULT_SECONDS = 120
+# For a test that hangs. Several tests share each core.
+DEFAULT_SECONDS = 240
 # Most tests wait longer than they compute.
 JOBS_PER_CORE = 2
 # More jobs would not end sooner than the longest test does.
@@ -135,13 +136,13 @@ def start(test: Test, arguments: argparse.Namespace, outcome_file: IO[bytes]) ->
         os._exit(0)
 
 
-def report(job: Job, status: int) -> Tally:
+def report(job: Job, status: int, cpu_seconds: float) -> Tally:
     with job.outcome_file as file:
         file.seek(0)
         data = file.read()
     crashed = Outcome(Tally(failed=1), f"the test's process ended without a result (exit code {os.waitstatus_to_exitcode(status)})")
     outcome: Outcome = pickle.loads(data) if data else crashed
-    title = f"{job.test.name} ({time.monotonic() - job.began:.1f} s)"
+    title = f"{job.test.name} ({time.monotonic() - job.began:.1f} s, {cpu_seconds:.1f} s of CPU)"
     if outcome.tally.failed:
         print(f"FAILED  {title}\n{textwrap.indent(outcome.reason.rstrip(), '    ')}")
     elif outcome.tally.passed:
@@ -162,9 +163,9 @@ def run_lanes(lanes: list[Lane], arguments: argparse.Namespace) -> Iterator[tupl
                     jobs[start(job.test, arguments, job.outcome_file)] = job
             if not jobs:
                 return
-            process, status = os.wait()
+            process, status, usage = os.wait4(-1, 0)
             if ended := jobs.pop(process, None):
-                yield ended.test, report(ended, status)
+                yield ended.test, report(ended, status, usage.ru_utime + usage.ru_stime)
     finally:
         # After Ctrl-C, the tests need a moment to stop their agents.
         for process in jobs:

@@ -105,7 +105,7 @@ def test_recorded_answers(workspace):
     report(found, set().union(*(STANDARD[reason] for reason in standard)))
 
 
-test_recorded_answers.seconds = 180
+test_recorded_answers.seconds = 360
 
 
 def test_recorded_sizes(workspace):

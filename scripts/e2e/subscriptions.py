@@ -8,7 +8,7 @@ import threading
 import time
 
 from harness import SCHEMA, Agent, check, check_equal, run, wait_for_equal_dumps, wait_until
-from support import timed
+from support import nightly, timed
 from streams import Loop, Stream, request
 
 QUERIES = [
@@ -165,6 +165,7 @@ def same(subscriber, results):
 
 
 @timed
+@nightly
 def test_killed_agents(workspace):
     """100 subscribers on five agents, one of which is killed every 8 s: nobody misses a change (make test-subscriptions does more)."""
     killed_agents(workspace, 25, 8, 100)

@@ -75,7 +75,7 @@ def parts(settings: Settings, logs: pathlib.Path) -> list[Part]:
              [make("test-postgres-random", OPTIONS=f"--count {count(50_000)}")]),
         Part("sqlalchemy", "SQLAlchemy's suite for dialects", [make("test-sqlalchemy")]),
         Part("connections", "Many hostile QUIC and TCP connections",
-             [e2e("quic_rules.", QUIC_MUTATIONS=count(20_000))], release),
+             [e2e("quic_rules.mutations", QUIC_MUTATIONS=count(20_000)), e2e("leaks.", PATINA_LEAK_CONNECTIONS=count(20_000))], release),
         Part("year", "A year of renewals, rotations and replaced hosts", [make("test-year")]),
         Part("thin-link", "A new agent catches up over a thin link with resets", [make("test-thin-link")]),
         Part("subscriptions", "Agents are killed under 1,000 subscribers", [make("test-subscriptions", OPTIONS=f"--seconds {count(600)}")]),

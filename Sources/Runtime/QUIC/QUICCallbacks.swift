@@ -56,15 +56,15 @@ extension QUICConnection {
             connection(data).handshakeCompleted()
             return 0
         }
-        // A server can send 1-RTT packets with its Finished, which a client reads while ngtcp2 is still in its handshake state. If they
-        // confirm the handshake or retire the first connection ID, ngtcp2 crashes in the next write, so the connection must end first.
+        // A server can send 1-RTT packets with its Finished, which a client reads before it has sent its own. If they retire the first
+        // connection ID or confirm the handshake, ngtcp2 crashes in the next write, so these two callbacks end the connection first.
         table.dcid_status = { _, status, sequence, _, _, data in
             guard status == NGTCP2_CONNECTION_ID_STATUS_TYPE_ACTIVATE else { return 0 }
             if sequence == 0 { connection(data).hasLeftHandshake = true }
             return connection(data).hasLeftHandshake ? 0 : NGTCP2_ERR_CALLBACK_FAILURE
         }
         table.handshake_confirmed = { _, data in
-            guard connection(data).hasLeftHandshake else { return NGTCP2_ERR_CALLBACK_FAILURE }
+            guard connection(data).hasSentFinished else { return NGTCP2_ERR_CALLBACK_FAILURE }
             connection(data).handshakeConfirmed()
             return 0
         }

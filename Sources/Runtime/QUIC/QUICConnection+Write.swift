@@ -66,7 +66,8 @@ extension QUICConnection {
         var batch = PacketBatch(self)
         let quantum = max(ngtcp2_conn_get_send_quantum(handle), 10 * packetCapacity)
         var failure: CInt = 0
-        while batch.total < quantum {
+        // Only congestion control may cut the handshake short, or `hasSentFinished` could be set after Initial packets alone.
+        while batch.total < quantum || !hasSentFinished {
             let destination = batch.reserve(for: packetCapacity)
             let written = withProbe { writePacket(to: destination, now: now) }
             if written == 0 { break }

@@ -204,8 +204,11 @@ final class HTTP2Session: WebSession {
 
     func streamClosed(_ id: Int32) {
         guard let stream = streams.removeValue(forKey: id) else { return }
-        // The stream may have been reset right after its last byte.
-        if stream.isOpen { ready.removeAll { $0.number == id } }
+        // The stream may have been reset right after its last byte. No handler gets it then, so none will release it.
+        if stream.isOpen, let place = ready.firstIndex(where: { $0.number == id }) {
+            ready.remove(at: place)
+            stream.phase = .answered
+        }
         forget(stream)
         if let session, stream.unconsumedBytes > 0 { nghttp2_session_consume_connection(session, stream.unconsumedBytes) }
     }

@@ -195,6 +195,8 @@ def main() -> int:
     arguments = parser.parse_args()
     if arguments.jobs < 1:
         parser.error("--jobs must be at least 1")
+    # As after Ctrl-C, the tests stop their agents.
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
     # A child process would otherwise repeat or lose what is buffered.
     sys.stdout = open(sys.stdout.fileno(), "w", buffering=1, closefd=False)
 

@@ -82,7 +82,8 @@ class WritingAgent(InitAgent):
         return bool(self.client().scalar(["SELECT count(*) FROM rows WHERE id = ?", [row]]))
 
     def member_names(self):
-        return sorted(name for (name,) in self.client().query("SELECT host FROM __patina_members"))
+        # A member can be listed before its name is known.
+        return sorted(name or "" for (name,) in self.client().query("SELECT host FROM __patina_members"))
 
 
 def step(text):

@@ -15,6 +15,8 @@ import tarfile
 import threading
 from collections.abc import Iterator
 
+import pins
+from contents import check_pinned
 from harness import Client, Failure, check, check_equal, run, wait_until
 from hosts import OWN_ADDRESS, client_of
 
@@ -77,8 +79,9 @@ def archive(dist: pathlib.Path, work: pathlib.Path) -> None:
             clients[-1].execute(f"INSERT INTO notes VALUES ({number}, '{name}')")
         wait_until(lambda: all(client.scalar("SELECT count(*) FROM notes") == 3 for client in clients), 60, "each has the rows of all")
         check_equal(run(inside("third", "query", "-c", "config.toml", "SELECT text FROM notes WHERE id = 0")).stdout, "first\n", "the row")
-        pinned = f'"sqlite3", "{clients[0].scalar("SELECT sqlite_version()")}-'
-        check(pinned in (pathlib.Path(__file__).parents[1] / "packages/sqlite.py").read_text(), "the archive lacks the pinned SQLite")
+    check_pinned(run(inside("first", "version", "--json")).stdout, ngtcp2=pins.NGTCP2, sqlite=pins.SQLITE)
+    notices = file.with_name(file.name.replace(".tar.gz", ".licenses.txt")).read_text()
+    check(all(" ".join(pin.source) in notices for pin in (pins.NGTCP2, pins.SQLITE)), "the notices lack a pinned library")
 
 
 def image(dist: pathlib.Path, work: pathlib.Path) -> None:
@@ -100,6 +103,7 @@ def image(dist: pathlib.Path, work: pathlib.Path) -> None:
         settings = [bundle / "rootfs", access, str(USER), process["cwd"], *mounts]
         return ["unshare", "--mount", "--pid", "--kill-child", script, *settings, "--", *process["env"], *command]
 
+    check_pinned(run(contained("rw", [], ["patina", "version", "--json"])).stdout, ngtcp2=pins.NGTCP2, sqlite=pins.SQLITE)
     with _agent(contained("rw", [], process["args"]), client_of("127.0.0.1"), work / "alone.log"):
         with socket.socket() as visitor:
             check(visitor.connect_ex((OWN_ADDRESS, 8080)), "the API is open to others without being told so")

@@ -1,12 +1,21 @@
 """What is to be seen of the packages without a host."""
 
 import gzip
+import json
 import pathlib
 import re
 import sys
 
 from harness import check, check_equal, run
+from pins import Pin
 from system import ROOT
+
+
+def check_pinned(report: str, **pins: Pin) -> None:
+    """`report` is the output of `patina version --json`, and `pins` are by the names that it uses."""
+    for name, pin in pins.items():
+        upstream = re.split(r"[-+]", pin.source.version)[0]
+        check_equal(json.loads(report)["libraries"][name], upstream, f"the version of {name}")
 
 
 def same_bytes(dist: pathlib.Path, again: pathlib.Path) -> None:

@@ -3,10 +3,13 @@
 import contextlib
 import dataclasses
 import http.client
+import json
 import pathlib
 import re
 import shutil
 
+import pins
+from contents import check_pinned
 from earlier import upgrade
 from harness import check, check_equal, members_alive, run, wait_until
 from hosts import Host, booted
@@ -73,6 +76,7 @@ systemctl restart patina
 class Debian:
     """A release, and the packages for it."""
 
+    release: int
     bare: pathlib.Path
     program: pathlib.Path
     other_name: pathlib.Path
@@ -91,6 +95,7 @@ def one_host(debian: Debian, work: pathlib.Path) -> None:
         host.shell(f"{PATINA} cluster members")
         check_equal(host.shell("systemd-analyze verify --man=no patina.service 2>&1"), "", "what systemd finds in the unit")
         check_equal(host.shell("dpkg --verify patina"), "", "files that differ from their checksums")
+        _check_ngtcp2(debian, host)
 
         host.put("/etc/patina/schema/notes.sql", "CREATE TABLE notes (id INTEGER PRIMARY KEY NOT NULL, text TEXT);")
         host.shell(f"systemctl reload patina; {PATINA} exec \"INSERT INTO notes VALUES (1, 'kept')\"")
@@ -171,6 +176,18 @@ def _check_running(host: Host, name: str = "patina") -> None:
     check_equal(host.shell(f"readlink {process}/exe; stat -c %U {process}").split(), ["/usr/bin/patina", name], "program and user")
     status = dict(line.split(":", 1) for line in host.shell(f"cat {process}/status").splitlines())
     check_equal([int(status[key], 16) for key in ("CapBnd", "NoNewPrivs", "Seccomp")], [0, 1, 2], "capabilities, NoNewPrivs and Seccomp")
+
+
+def _check_ngtcp2(debian: Debian, host: Host) -> None:
+    """On Debian 12 the package contains the pinned ngtcp2, and says so. On Debian 13 it uses the system's."""
+    report = host.shell("patina version --json")
+    if debian.release == 12:
+        check_pinned(report, ngtcp2=pins.NGTCP2)
+        name, version = pins.NGTCP2.source
+        check(f"{name} (= {version})" in host.shell("dpkg-query --show -f '${Built-Using}' patina"), "Built-Using lacks ngtcp2")
+        host.shell(f"grep -F '{name} {version}' /usr/share/doc/patina/linked-libraries")
+    else:
+        host.shell(f"dpkg --compare-versions {json.loads(report)['libraries']['ngtcp2']} ge 1.11; ldd /usr/bin/patina | grep libngtcp2")
 
 
 def _check_confined_checks(host: Host) -> None:

@@ -30,7 +30,7 @@ def bare_root(release: int, cache: pathlib.Path) -> pathlib.Path:
     return root
 
 
-def fetch_dependencies(root: pathlib.Path, packages: list[pathlib.Path]) -> None:
+def fetch_dependencies(root: pathlib.Path, packages: list[pathlib.Path] | list[str]) -> None:
     """Puts what these packages need into the cache of a root's apt, and installs nothing: hosts have no way to the archive."""
     options = [f"-oDir={root}", f"-oDir::State::status={root}/var/lib/dpkg/status", "-oDir::Cache::pkgcache=", "-oDir::Cache::srcpkgcache="]
     output("apt-get", *options, "install", "--download-only", "--yes", "--no-install-recommends", *packages)

@@ -20,6 +20,7 @@ sys.path[1:1] = [str(pathlib.Path(__file__).resolve().parents[1] / folder) for f
 import alone  # noqa: E402
 import contents  # noqa: E402
 import debians  # noqa: E402
+import dependencies  # noqa: E402
 import hosts  # noqa: E402
 import roots  # noqa: E402
 from earlier import upgrade  # noqa: E402
@@ -45,14 +46,14 @@ def passes(name: str, says: str | None, story: Story) -> bool:
 
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("names", nargs="*", metavar="NAME", help="only the tests whose names contain one of these: debian13, image")
+    parser.add_argument("names", nargs="*", metavar="NAME", help="only the tests whose names contain one of these: image, dependencies")
     parser.add_argument("--dist", type=pathlib.Path, default=ROOT / "dist", help="the folder of the packages")
     parser.add_argument("--again", type=pathlib.Path, help="a folder in which they were made once more, to be compared")
     parser.add_argument("--previous", default="f7fdc83", help="the commit from which hosts are upgraded, or the path of an executable")
     parser.add_argument("--cache", type=pathlib.Path, default=ROOT / ".build-packages", help="where the bare Debians are kept")
     arguments = parser.parse_args()
     dist = arguments.dist.resolve()
-    if not (dist / "checksums.txt").exists():
+    if not (dist / "checksums.txt").exists() and arguments.names != ["dependencies"]:
         parser.error(f"{dist} has no packages: run `make packages`")
 
     def is_wanted(name: str) -> bool:
@@ -74,16 +75,25 @@ def main() -> int:
         packages = [next(dist.glob(f"{name}_*deb{number}_*.deb")) for name in ("patina", "patina-corrosion")]
         bare = roots.bare_root(number, arguments.cache.resolve() / "roots")
         roots.fetch_dependencies(bare, packages)
-        return debians.Debian(bare, *packages, previous.resolve())
+        return debians.Debian(number, bare, *packages, previous.resolve())
 
     def of_dist(*stories: Callable[[pathlib.Path, pathlib.Path], None]) -> list[tuple[str, str | None, Story]]:
         return [(story.__name__, story.__doc__, functools.partial(story, dist)) for story in stories if is_wanted(story.__name__)]
+
+    def of_scripts(story: Callable[[pathlib.Path, pathlib.Path], None]) -> list[tuple[str, str | None, Story]]:
+        name = f"dependencies.{story.__name__}"
+        if not is_wanted(name):
+            return []
+        bare = roots.bare_root(debian_release(), arguments.cache.resolve() / "roots")
+        roots.fetch_dependencies(bare, list(dependencies.SERVERS))
+        return [(name, story.__doc__, functools.partial(story, bare))]
 
     outside = of_dist(contents.lintian, contents.manual, contents.monitoring, contents.clients)
     if arguments.again and is_wanted("same_bytes"):
         outside.append(("same_bytes", contents.same_bytes.__doc__, lambda _: contents.same_bytes(dist, arguments.again)))
     try:
-        inside = of_dist(alone.archive, alone.image) + [
+        outside += of_scripts(dependencies.build_libraries)
+        inside = of_dist(alone.archive, alone.image) + of_scripts(dependencies.servers) + [
             (f"debian{number}.{story.__name__}", story.__doc__, functools.partial(story, debian(number))) for number, story in on_hosts]
         results = [passes(*test) for test in outside]
         hosts.leave_this_machine()

@@ -12,9 +12,10 @@ import files
 import linking
 import manual
 import monitoring
+import ngtcp2
 import notices
 from files import File, Folder, Link, Tree
-from system import ROOT, architecture, debian_release, output, source_of
+from system import ROOT, architecture, output, source_of
 
 PACKAGING = ROOT / "packaging"
 MAINTAINER = os.environ.get("MAINTAINER", "The authors of Patina <patina@patina.invalid>")
@@ -41,18 +42,21 @@ class Edition(NamedTuple):
         return f"{self.program_version}+{time.strftime('%Y%m%d.%H%M%S', time.gmtime(self.time))}-1~deb{self.release}"
 
 
-def make(edition: Edition, build: pathlib.Path, work: pathlib.Path, destination: pathlib.Path) -> None:
+def make(edition: Edition, build: pathlib.Path, cache: pathlib.Path, work: pathlib.Path, destination: pathlib.Path) -> None:
     """Writes both packages. `work` is an empty folder."""
-    # Objects that were compiled for Debian 12's ngtcp2 do not fit that of 13, so they take theirs along.
-    is_foreign = edition.release != debian_release()
+    sources, terms = [source_of("libpg-query-dev")], notices.terms_of("libpg-query-dev")
+    archives: dict[str, pathlib.Path] = {}
+    # Debian 12's ngtcp2 is too old, and a host need not have the backports.
+    if edition.release == 12:
+        quic = ngtcp2.pinned_ngtcp2(cache)
+        sources, terms, archives = [*sources, quic.source], terms + notices.terms_of_pinned(quic), quic.archives
     executable = work / "patina"
-    linking.link_shared(build, executable, inside=linking.NGTCP2 if is_foreign else ())
+    linking.link_shared(build, executable, archives)
 
     program = _program(edition, executable)
     fields = {"Architecture": architecture(), "Depends": f"{_libraries(executable, edition.release)}, passwd, tzdata"}
-    linked = ["libngtcp2-dev", "libpg-query-dev"] if is_foreign else ["libpg-query-dev"]
-    fields["Built-Using"] = ", ".join(f"{source.name} (= {source.version})" for source in map(source_of, linked))
-    program["usr/share/doc/patina/linked-libraries"] = File("".join(map(notices.terms_of, linked)).lstrip().encode())
+    fields["Built-Using"] = ", ".join(f"{source.name} (= {source.version})" for source in sources)
+    program["usr/share/doc/patina/linked-libraries"] = File(terms.lstrip().encode())
     _pack("patina", edition, fields, program, work, destination)
     fields = {"Source": "patina", "Architecture": "all", "Depends": f"patina (= {edition.version}), passwd"}
     _pack("patina-corrosion", edition, fields, _other_name(program), work, destination)

@@ -8,8 +8,6 @@ import re
 
 from system import ROOT, PackagingError, Word, output
 
-# What the objects ask for in the name of QUIC, and the archives that have it.
-NGTCP2 = ("ngtcp2_crypto_gnutls", "ngtcp2")
 # What GnuTLS, and Swift's runtime, need in their turn.
 BELOW_GNUTLS = ("hogweed", "nettle", "gmp", "tasn1")
 BELOW_SWIFT = ("swiftCore", "dispatch", "BlocksRuntime", "stdc++", "m")
@@ -29,9 +27,9 @@ def objects_in(build: pathlib.Path) -> list[pathlib.Path]:
     return sorted(build.joinpath(*pathlib.Path(line.strip("'\"")).parts[-2:]) for line in listed.read_text().splitlines())
 
 
-def link_shared(build: pathlib.Path, executable: pathlib.Path, inside: tuple[str, ...] = ()) -> None:
-    """With the system's shared libraries, but for those that are to be `inside`."""
-    libraries = [f"-l:lib{name}.a" if name in inside else f"-l{name}" for name in _libraries(build)]
+def link_shared(build: pathlib.Path, executable: pathlib.Path, built: dict[str, pathlib.Path]) -> None:
+    """With the system's shared libraries, except those for which `built` has an archive."""
+    libraries = [built.get(name, f"-l{name}") for name in _libraries(build)]
     _link(build, executable, ["-pie", "-Wl,--as-needed"], libraries)
 
 

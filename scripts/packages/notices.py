@@ -2,12 +2,13 @@
 
 import pathlib
 
+import ngtcp2
 import sqlite
 from system import ROOT, Source, download_sources, output, source_of
 
 # The Debian packages whose archives are linked into the executable that runs alone.
 LESSER_GPL = ("libc6-dev", "libgnutls28-dev", "nettle-dev", "libgmp-dev", "libtasn1-6-dev")
-PERMISSIVE = ("libngtcp2-dev", "libnghttp2-dev", "libzstd-dev", "libpg-query-dev", "libstdc++6")
+PERMISSIVE = ("libnghttp2-dev", "libzstd-dev", "libpg-query-dev", "libstdc++6")
 LICENCES = ("Apache-2.0", "LGPL-2.1", "LGPL-3", "GPL-2", "GPL-3")
 
 PREFACE = """\
@@ -31,11 +32,14 @@ def terms_of(package: str) -> str:
     return _part(source_of(package).name, pathlib.Path("/usr/share/doc", package, "copyright"))
 
 
-def of_static_executable(gnutls: Source, pinned: sqlite.Library) -> str:
+def terms_of_pinned(library: ngtcp2.Library | sqlite.Library) -> str:
+    return _part(" ".join(library.source), library.copyright)
+
+
+def of_static_executable(gnutls: Source, *pinned: ngtcp2.Library | sqlite.Library) -> str:
     sources = "\n".join(f"    {source.name} {source.version}" for source in lesser_gpl_sources(gnutls))
     texts = [_part(name, pathlib.Path("/usr/share/common-licenses", name)) for name in LICENCES]
-    of_sqlite = _part(" ".join(pinned.source), pinned.copyright)
-    return "".join([PREFACE.format(sources=sources), *map(terms_of, LESSER_GPL + PERMISSIVE), of_sqlite, *texts])
+    return "".join([PREFACE.format(sources=sources), *map(terms_of, LESSER_GPL + PERMISSIVE), *map(terms_of_pinned, pinned), *texts])
 
 
 def collect_sources(gnutls: Source, folder: pathlib.Path, cache: pathlib.Path) -> None:

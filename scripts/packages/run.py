@@ -24,6 +24,7 @@ import gnutls
 import image
 import linking
 import monitoring
+import ngtcp2
 import notices
 import sqlite
 from system import ROOT, PackagingError, architecture, debian_release, output
@@ -43,7 +44,8 @@ class Maker:
         self._forget("patina_*.deb", "patina-corrosion_*.deb")
         # What is linked with the C library of Debian 13 does not run with that of 12.
         for release in range(debian_release(), 14):
-            debian.make(debian.Edition(self._version, self.time, release), self.build, self._folder(f"debian{release}"), self.destination)
+            edition = debian.Edition(self._version, self.time, release)
+            debian.make(edition, self.build, self.cache, self._folder(f"debian{release}"), self.destination)
 
     def archive(self) -> None:
         name = f"corrosion-{platform.machine()}-unknown-linux-gnu"
@@ -78,16 +80,21 @@ class Maker:
         return gnutls.static_gnutls(self.cache)
 
     @functools.cached_property
+    def _ngtcp2(self) -> ngtcp2.Library:
+        return ngtcp2.pinned_ngtcp2(self.cache)
+
+    @functools.cached_property
     def _sqlite(self) -> sqlite.Library:
         return sqlite.pinned_sqlite(self.cache)
 
     @functools.cached_property
     def _notices(self) -> str:
-        return notices.of_static_executable(self._gnutls.source, self._sqlite)
+        return notices.of_static_executable(self._gnutls.source, self._ngtcp2, self._sqlite)
 
     @functools.cached_property
     def _static(self) -> pathlib.Path:
-        linking.link_static(self.build, self.work / "patina", {"gnutls": self._gnutls.archive, "sqlite3": self._sqlite.archive})
+        built = {"gnutls": self._gnutls.archive, "sqlite3": self._sqlite.archive, **self._ngtcp2.archives}
+        linking.link_static(self.build, self.work / "patina", built)
         return self.work / "patina"
 
     def _folder(self, name: str) -> pathlib.Path:
@@ -119,7 +126,7 @@ def main() -> int:
     parser.add_argument("parts", nargs="*", metavar="PART", default=USUAL_PARTS)
     parser.add_argument("--build", type=pathlib.Path, default=ROOT / ".build/release", help="the folder of the executable and its objects")
     parser.add_argument("--out", type=pathlib.Path, default=ROOT / "dist", help="where the packages go")
-    parser.add_argument("--cache", type=pathlib.Path, default=ROOT / ".build-packages", help="where GnuTLS and SQLite are kept")
+    parser.add_argument("--cache", type=pathlib.Path, default=ROOT / ".build-packages", help="where the built libraries are kept")
     arguments = parser.parse_args()
     for part in arguments.parts:
         if part not in [*USUAL_PARTS, "sources"]:

@@ -13,12 +13,9 @@ import shutil
 import sys
 from typing import NamedTuple
 
-from system import ROOT, PackagingError, Source, download_sources, output, source_of
+import pins
+from system import ROOT, PackagingError, Source, output, source_of
 
-PINNED = Source("sqlite3", "3.53.4-2")
-# SHA-256 of the source package's .dsc file, which has the checksums of its other files.
-CHECKSUM = "777dcd95dd918525202b89b02f9f1f1e3e1d80e2d39cdec2841b38268069c21d"
-SUITE = "unstable"
 FLAGS = "-O2 -fno-strict-aliasing -fPIC -fstack-protector-strong -D_FORTIFY_SOURCE=2 -ffunction-sections -fdata-sections"
 
 
@@ -32,37 +29,18 @@ class Library(NamedTuple):
 
 def pinned_sqlite(cache: pathlib.Path) -> Library:
     """Built once for each pin and compiler, which takes a minute or two."""
-    recipe = [PINNED, CHECKSUM, source_of("gcc"), FLAGS]
+    recipe = [*pins.SQLITE, source_of("gcc"), FLAGS]
     folder = cache / f"sqlite-{hashlib.sha256(repr(recipe).encode()).hexdigest()[:12]}"
-    library = Library(folder / "libsqlite3.a", folder / "shared/libsqlite3.so.0", folder / "copyright", PINNED)
+    library = Library(folder / "libsqlite3.a", folder / "shared/libsqlite3.so.0", folder / "copyright", pins.SQLITE.source)
     # The copyright file is written last, so an interrupted build starts again.
     if not library.copyright.exists():
-        print(f"building SQLite {PINNED.version} of Debian {SUITE}, once", file=sys.stderr, flush=True)
+        print(f"building SQLite {library.source.version} of Debian {pins.SUITE}, once", file=sys.stderr, flush=True)
         shutil.rmtree(folder, ignore_errors=True)
-        tree = folder / "tree"
-        output("dpkg-source", "--extract", _download(folder, cache / f"lists-{SUITE}"), tree)
+        tree = pins.unpack(pins.SQLITE, folder, cache)
         _build(tree, library)
         shutil.copy(tree / "debian/copyright", library.copyright)
         shutil.rmtree(tree)
     return library
-
-
-def _download(folder: pathlib.Path, lists: pathlib.Path) -> pathlib.Path:
-    """Returns the .dsc file of the pinned version."""
-    try:
-        download_sources([f"{PINNED.name}={PINNED.version}"], folder, lists, SUITE)
-    except PackagingError:
-        # If the archive cannot be reached, this download fails too and reports that.
-        download_sources([PINNED.name], folder, lists, SUITE)
-    description = next(folder.glob("*.dsc"))
-    version, checksum = description.stem.partition("_")[2], hashlib.sha256(description.read_bytes()).hexdigest()
-    if version != PINNED.version:
-        raise PackagingError(
-            f"Debian {SUITE} no longer has SQLite {PINNED.version}. To move the pin, set these in scripts/packages/sqlite.py and run "
-            f'`make test-packages`:\n    PINNED = Source("{PINNED.name}", "{version}")\n    CHECKSUM = "{checksum}"')
-    if checksum != CHECKSUM:
-        raise PackagingError(f"{description.name} has the SHA-256 checksum {checksum}, but scripts/packages/sqlite.py pins {CHECKSUM}")
-    return description
 
 
 def _debian_options(rules: str) -> tuple[list[str], list[str]]:

@@ -79,7 +79,8 @@ final class TLSSession {
                 return 0
             }
         }
-        gnutls_handshake_set_hook_function(handle, GNUTLS_HANDSHAKE_ANY.rawValue, GNUTLS_HOOK_PRE) { session, type, _, isIncoming, _ in
+        let anyMessage = UInt32.max  // GNUTLS_HANDSHAKE_ANY, a macro that Swift cannot import.
+        gnutls_handshake_set_hook_function(handle, anyMessage, GNUTLS_HOOK_PRE) { session, type, _, isIncoming, _ in
             // At these points the peer's extensions have been parsed, and ngtcp2 has no keys yet that it cannot use without them.
             guard type == (isIncoming != 0 ? GNUTLS_HANDSHAKE_FINISHED : GNUTLS_HANDSHAKE_SERVER_HELLO).rawValue else { return 0 }
             return TLSSession.connection(of: session).map { $0.tls.checkExtensions(of: $0) } ?? GNUTLS_E_INTERNAL_ERROR

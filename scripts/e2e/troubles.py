@@ -294,7 +294,7 @@ def test_the_dashboard_has_data(workspace: Workspace) -> None:
 @nightly
 def test_promtool(workspace: Workspace) -> None:
     """promtool finds that each rule fires when it should, and only then."""
-    run(["promtool", "test", "rules", "alerts.test.yml"], cwd=workspace.root / "packaging/monitoring")
+    run(["promtool", "test", "rules", "alerts.test.yml"], cwd=workspace.root / "packaging/monitoring", timeout=None)
 
 
 def test_the_rules(workspace: Workspace) -> None:

@@ -175,16 +175,17 @@ class Connection:
     # Waiting
 
     def synchronize(self) -> None:
-        """Waits until the agent has read everything sent so far."""
-        self.round_trip()
-        self._receive_all()
-
-    def wait(self, condition: Callable[[], object]) -> None:
-        """Receives until the condition holds. Raises Ended if the agent closes the connection or has nothing more to send.
+        """Waits until the agent has responded to everything sent so far.
 
         The agent reads one socket in order, and writes after each round of reading. So after two round trips on another connection, it
         has sent every immediate response, however busy the machine is.
         """
+        self.round_trip()
+        self.round_trip()
+        self._receive_all()
+
+    def wait(self, condition: Callable[[], object]) -> None:
+        """Receives until the condition holds. Raises Ended if the agent closes the connection or has nothing more to send."""
         self._receive_all()
         round_trips, deadline = 0, 0.0
         while not condition():

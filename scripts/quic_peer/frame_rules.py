@@ -73,7 +73,7 @@ def early_frame_rules() -> Iterator[Rule]:
     # The agent may refuse the frames that ngtcp2 cannot handle in that state.
     tolerated = (CONTINUES, INTERNAL_ERROR, PROTOCOL_VIOLATION)
     for name, payload, roles, expected in (
-        ("HANDSHAKE_DONE", encode(Frame.HANDSHAKE_DONE), SERVER, tolerated),
+        ("HANDSHAKE_DONE", encode(Frame.HANDSHAKE_DONE), SERVER, (*tolerated, SILENT)),
         ("HANDSHAKE_DONE", encode(Frame.HANDSHAKE_DONE), ADMITTED_CLIENTS, PROTOCOL_VIOLATION),
         ("NEW_CONNECTION_ID that retires the first", new_connection_id(1, 1), ADMITTED, tolerated),
         ("NEW_CONNECTION_ID", new_connection_id(1), ADMITTED, CONTINUES),
@@ -82,6 +82,27 @@ def early_frame_rules() -> Iterator[Rule]:
     ):
         yield Rule(f"with Finished: {name}", roles, replace(Part.EARLY_FRAMES, payload), expected)
     yield Rule("with Finished: STREAM", ADMITTED, replace(Part.EARLY_FRAMES, lambda c: stream(c.stream_id(), FILLER, fin=True)), CONTINUES)
+    yield Rule("with Finished: the ServerHello", SERVER, Fault(coalesce=True), CONTINUES)
+    # The agent may be unable to send its Finished, so it stays in that state after it writes.
+    for name, payload in (("HANDSHAKE_DONE", encode(Frame.HANDSHAKE_DONE)), ("a retired connection ID", new_connection_id(1, 1))):
+        for count in range(10, 16):
+            yield Rule(f"full congestion window: {name} after {count} packets", SERVER, congested(count, payload), (*tolerated, SILENT))
+
+
+def fill_congestion_window(connection: Connection, count: int) -> None:
+    """A client pads each acknowledgement of an Initial packet, so these count as bytes in flight."""
+    for _ in range(count):
+        connection.send(Level.INITIAL, PING)
+        connection.synchronize()
+
+
+def congested(count: int, payload: bytes) -> Fault:
+    def act(connection: Connection) -> None:
+        for level, data in ((Level.ONE_RTT, payload), (Level.INITIAL, PING)):
+            connection.synchronize()
+            connection.send(level, data)
+
+    return Fault(coalesce=True) | at(Moment.BEFORE_HELLO, lambda c: fill_congestion_window(c, count)) | at(Moment.AFTER_FINISHED, act)
 
 
 def encoding_rules() -> Iterator[Rule]:

@@ -55,6 +55,8 @@ class Moment(Enum):
     BEFORE_HELLO = auto()
     # The hellos are exchanged, and the peer has sent no Handshake packet yet.
     AFTER_HELLO = auto()
+    # The peer has sent its Finished, and has not waited for the response yet.
+    AFTER_FINISHED = auto()
     ESTABLISHED = auto()
 
 
@@ -72,10 +74,12 @@ class Fault:
     hello_retry: bool = False
     # The packets of each flight are sent in reverse order.
     reverse: bool = False
+    # A server sends everything from its ServerHello to its Finished in one datagram, and acknowledges nothing in it.
+    coalesce: bool = False
 
     def __or__(self, other: "Fault") -> "Fault":
         return Fault(self.edits | other.edits, self.actions | other.actions, self.hello_retry or other.hello_retry,
-                     self.reverse or other.reverse)
+                     self.reverse or other.reverse, self.coalesce or other.coalesce)
 
 
 class Identity:
@@ -127,6 +131,7 @@ class Handshake:
         self._act(Moment.AFTER_HELLO)
         flight = self._authentication(b"client") if Message.CERTIFICATE_REQUEST in received else b""
         self._send_flight(Level.HANDSHAKE, flight + self._finished(secret))
+        self._act(Moment.AFTER_FINISHED)
         connection.wait(lambda: Frame.HANDSHAKE_DONE in connection.seen)
 
     def _as_server(self) -> None:
@@ -140,17 +145,21 @@ class Handshake:
             self._send_flight(Level.INITIAL, self._write(Part.RETRY_HELLO, messages.server_hello(extensions, messages.HELLO_RETRY_RANDOM)))
             hello = self._read(Level.INITIAL)
         extensions = self._edit(Part.SERVER_HELLO_EXTENSIONS, encode_extensions([version, (Extension.KEY_SHARE, KEY_SHARES[group])]))
-        self._send_flight(Level.INITIAL, self._write(Part.HELLO, messages.server_hello(extensions)))
+        packets = self._flight(Level.INITIAL, self._write(Part.HELLO, messages.server_hello(extensions)))
         secret = self._handshake_keys(hello, group)[1]
-        connection.ping(Level.HANDSHAKE)
-        connection.stage = Stage.HELLO_ACCEPTED
+        if not self.fault.coalesce:
+            self._send(packets)
+            connection.ping(Level.HANDSHAKE)
+            connection.stage = Stage.HELLO_ACCEPTED
         self._act(Moment.AFTER_HELLO)
         extensions = self._edit(Part.EXTENSIONS, encode_extensions(self._common_extensions()))
         flight = self._write(Part.ENCRYPTED_EXTENSIONS, message(Message.ENCRYPTED_EXTENSIONS, vector(2, extensions)))
         flight += self._write(Part.CERTIFICATE_REQUEST, messages.CERTIFICATE_REQUEST)
         flight += self._authentication(b"server") + self._finished(secret)
         self._application_keys()
-        self._send_flight(Level.HANDSHAKE, flight)
+        rest = self._flight(Level.HANDSHAKE, flight)
+        self._send([b"".join(packets + rest)] if self.fault.coalesce else rest)
+        self._act(Moment.AFTER_FINISHED)
         self._read_through_finished()
         connection.send(Level.ONE_RTT, encode(Frame.HANDSHAKE_DONE))
 
@@ -184,15 +193,21 @@ class Handshake:
             kinds.append(self._read(Level.HANDSHAKE)[0])
         return kinds
 
-    def _send_flight(self, level: Level, data: bytes) -> None:
+    def _flight(self, level: Level, data: bytes) -> list[bytes]:
         payloads = self.connection.crypto_frames(level, data)
         part = Part.INITIAL_FRAMES if level == Level.INITIAL else Part.HANDSHAKE_FRAMES
-        payloads[0] = self._edit(part, self.connection.acknowledgement(level) + payloads[0])
+        payloads[0] = self._edit(part, (b"" if self.fault.coalesce else self.connection.acknowledgement(level)) + payloads[0])
         datagrams = [self.connection.packet(level, payload) for payload in payloads]
         if level == Level.HANDSHAKE and Part.EARLY_FRAMES in self.fault.edits:
             datagrams[-1] += self.connection.packet(Level.ONE_RTT, self._edit(Part.EARLY_FRAMES, b""))
+        return datagrams
+
+    def _send(self, datagrams: list[bytes]) -> None:
         for datagram in reversed(datagrams) if self.fault.reverse else datagrams:
             self.connection.udp.send(datagram)
+
+    def _send_flight(self, level: Level, data: bytes) -> None:
+        self._send(self._flight(level, data))
 
     def _common_extensions(self) -> Pairs:
         connection = self.connection

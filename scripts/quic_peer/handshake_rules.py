@@ -80,8 +80,10 @@ def parameter_rules() -> Iterator[Rule]:
                    [(0xFFA5 if key == Extension.TRANSPORT_PARAMETERS else key, value) for key, value in messages.parse_extensions(data)])),
                ANY_ALERT)
     yield Rule("parameters: empty", ALL, replace(Part.PARAMETERS, b""), (TRANSPORT_PARAMETER_ERROR, MISSING_EXTENSION))
-    yield Rule("parameters: the extension twice", ALL,
-               edit(Part.EXTENSIONS, lambda data: data + encode_extensions(messages.parse_extensions(data)[-1:])), ANY_ALERT)
+    twice = edit(Part.EXTENSIONS, lambda data: data + encode_extensions(messages.parse_extensions(data)[-1:]))
+    yield Rule("parameters: the extension twice", CLIENTS, twice, ANY_ALERT)
+    # GnuTLS does not look for repeated extensions in EncryptedExtensions.
+    yield Rule("parameters: the extension twice", SERVER, twice, (*ANY_ALERT, CONTINUES))
     yield Rule("parameters: one of them twice", ALL, append(Part.PARAMETERS, encode(Parameter.INITIAL_MAX_DATA, 1, 1)),
                (TRANSPORT_PARAMETER_ERROR, CONTINUES))
     invalid = {
@@ -204,7 +206,7 @@ def message_order_rules() -> Iterator[Rule]:
     for name, data in misplaced.items():
         yield Rule(f"order: {name} instead of the hello", ALL, replace(Part.HELLO, data), ANY_ALERT)
         yield Rule(f"order: {name} after the hello", ALL, append(Part.HELLO, data), refused)
-        yield Rule(f"order: {name} before Finished", ADMITTED, prepend(Part.FINISHED, data), ANY_ALERT)
+        yield Rule(f"order: {name} before Finished", ADMITTED, prepend(Part.FINISHED, data), refused)
         yield Rule(f"order: {name} after Finished", ADMITTED, append(Part.FINISHED, data), refused)
     yield Rule("order: the hello twice", ALL, edit(Part.HELLO, lambda data: data * 2), refused)
     yield Rule("order: one byte after the hello", ALL, append(Part.HELLO, b"\x0b"), refused)

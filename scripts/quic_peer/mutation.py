@@ -7,7 +7,7 @@ import frames
 import messages
 from connection import PAYLOAD_BYTES, Connection, Level
 from faults import assign
-from frame_rules import FILLER
+from frame_rules import FILLER, fill_congestion_window
 from frames import INTEGER_FIELDS, LARGEST, Frame, Pairs, Parameter, encode
 from handshake import Fault, Moment, Part
 from handshake_rules import demand_retry, versions
@@ -37,6 +37,12 @@ class Mutator:
         if self.role == Role.SERVER and self._chance(0.1):
             token = bytes(self.random.choice([1, 20, 100]))
             fault.actions[Moment.BEFORE_HELLO] = lambda connection: demand_retry(connection, token)
+        elif self.role == Role.SERVER and self._chance(0.15):
+            count = self._below(16)
+            fault.actions[Moment.BEFORE_HELLO] = lambda connection: fill_congestion_window(connection, count)
+        fault.coalesce = self.role == Role.SERVER and self._chance(0.5)
+        if self._chance(0.1):
+            fault.actions[Moment.AFTER_FINISHED] = self._traffic
         # An anonymous client never gets beyond the handshake.
         for _ in range(self.random.choice([1, 1, 2] if self.role == Role.ANONYMOUS else [0, 0, 1, 1, 2])):
             fault |= self._handshake_fault(fault.hello_retry)

@@ -50,6 +50,7 @@ def archive(dist: pathlib.Path, work: pathlib.Path) -> None:
         check_equal([(entry.name, entry.isfile(), entry.mode) for entry in content], [("corrosion", True, 0o755)], "the archive's entries")
     root = work / "root"
     (root / "etc").mkdir(parents=True)
+    (root / "proc").mkdir()
     run(["tar", "-xzf", file, "-C", root])
     # The tutorial's commands, from `sim new` to `compare`, in an empty folder.
     tests = pathlib.Path(__file__).resolve().parents[1] / "e2e/run.py"
@@ -62,7 +63,9 @@ def archive(dist: pathlib.Path, work: pathlib.Path) -> None:
     (root / "etc/nsswitch.conf").write_text("hosts: mymachines resolve\npasswd: sss\n")
 
     def inside(folder: str, *arguments: str) -> list[str | pathlib.Path]:
-        return ["unshare", f"--root={root}", f"--wd=/{folder}", f"--setuid={USER}", f"--setgid={USER}", "/corrosion", *arguments]
+        # On a busy machine, Swift's thread pool looks for its threads in /proc, and traps if it cannot find them.
+        place = [f"--root={root}", "--mount-proc", f"--wd=/{folder}"]
+        return ["unshare", *place, f"--setuid={USER}", f"--setgid={USER}", "/corrosion", *arguments]
 
     with contextlib.ExitStack() as stack:
         stack.enter_context(_name_server(b"\x05asked\x04test\x00"))

@@ -17,7 +17,8 @@ from aioquic.quic.events import ConnectionTerminated, HandshakeCompleted, PingAc
 
 SECONDS = 60
 CONNECTION_REFUSED = 2
-# The agent limits the rate of enrollment for each source address.
+# The agent limits the rate of enrollment for each source, and remembers the certificates of up to 65,536 addresses. The clients therefore
+# take turns at a fixed set of addresses, with the port number of the agent.
 SOURCES = 250
 PAUSE_AFTER_REFUSAL = 0.05
 # It reaches the agent's handler, which responds with an error.
@@ -28,7 +29,7 @@ def visit(configuration: QuicConfiguration, port: int, source: str, completes: b
     """Returns false if the agent refused the connection because of a limit."""
     address, connection = ("127.0.0.1", port), QuicConnection(configuration=configuration)
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as udp:
-        udp.bind((source, 0))
+        udp.bind((source, port))
         connection.connect(address, time.monotonic())
         is_member, is_closed = configuration.certificate is not None, False
         while True:
@@ -64,7 +65,7 @@ def main(port: str, count: str, *certificate: str) -> None:
         configuration.load_cert_chain(*certificate)
     for number in range(int(count)):
         deadline = time.monotonic() + SECONDS
-        while not visit(configuration, int(port), f"127.0.0.{1 + number % SOURCES}", completes=number % 2 == 0):
+        while not visit(configuration, int(port), f"127.0.0.{2 + number % SOURCES}", completes=number % 2 == 0):
             if time.monotonic() > deadline:
                 sys.exit(f"the agent refused connection {number} for {SECONDS} s")
             time.sleep(PAUSE_AFTER_REFUSAL)

@@ -136,15 +136,20 @@ test-debug: deps ## Run the unit tests in the debug build, with its assertions
 # Their scripts need Python and git, which `release` does not install.
 test-scale test-upgrade: deps
 
-test-packages: packages test-packaged-sqlite ## Install, upgrade and purge them on hosts with bare Debians; run the archive and the image (PREVIOUS=commit; needs root)
+test-packages: packages test-packaged-sqlite test-packaged-ngtcp2 ## Install, upgrade and purge them on hosts with bare Debians; run the archive and the image (PREVIOUS=commit; needs root)
 	@scripts/install-dependencies.sh --for packages mmdebstrap iproute2 lintian
 	@$(PACKAGE) --out .build-packages/again >/dev/null
 	@python3 scripts/installing/run.py --previous "$(or $(PREVIOUS),f7fdc83)" --again .build-packages/again $(OPTIONS)
 
 # LD_LIBRARY_PATH would also reach the sqlite3 program that the tests start, which refuses a library of another version.
 test-packaged-sqlite: deps deps-packages ## Run the store's tests with the SQLite of the archive and the image
-	PATINA_SUITE=Store $(SWIFT) build $(DEBUGGING) --product patinaPackageTests
-	library=$$(python3 scripts/packages/sqlite.py) && ld.so --library-path "$$library" $(DEBUG_TESTS)
+	$(BUILD) --build-tests
+	library=$$(python3 scripts/packages/sqlite.py) && ld.so --library-path "$$library" $(TESTS) --filter '^StoreTests\.'
+
+test-packaged-ngtcp2: deps deps-packages release ## Run the runtime's tests and the rule-breaking peer with the ngtcp2 of the packages
+	$(BUILD) --build-tests
+	LD_LIBRARY_PATH=$$(python3 scripts/packages/ngtcp2.py) $(TESTS) --no-parallel --filter '^RuntimeTests\.'
+	LD_LIBRARY_PATH=$$(python3 scripts/packages/ngtcp2.py) python3 scripts/e2e/run.py --patina $(RELEASE) quic_rules.
 
 test-postgres-random: deps-nightly release ## Compare 50,000 random statements on the PostgreSQL port with Debian's PostgreSQL (OPTIONS="--seed 2")
 	python3 scripts/e2e/postgres_random.py --patina $(RELEASE) $(OPTIONS)

@@ -50,6 +50,7 @@ tests | nightly)
         strace                                                  # interrupts certificate renewals in the end-to-end tests
         iproute2 mount passwd                                   # make hosts of their own in the end-to-end tests
         bind9-dnsutils haproxy unbound                          # look for services in the end-to-end tests
+        faketime                                                # sets the clock for certificates
         valgrind                                                # counts what rows, events and requests cost
         nginx-light                                             # is configured by templates in the end-to-end tests
         postgresql-client                                       # psql
@@ -61,7 +62,6 @@ if [ "$purpose" = nightly ]; then
     packages+=(
         chromium                                                # looks at report pages
         node-react node-react-dom                               # what the hooks of the TypeScript client are tested with
-        faketime                                                # makes a clock jump
         prometheus                                              # scrapes agents and checks the alert rules
         postgresql                                              # pgbench, and the server that the port is compared with
         default-jdk-headless libpostgresql-jdbc-java            # the JDBC driver

@@ -276,14 +276,16 @@ let package = Package(
 
 // The Makefile's optimised build, which serves the executable and the tests. Packages that depend on this one get none of these flags.
 if Context.environment["PATINA_OPTIMISED"] != nil {
-    // No request, write or simulated event spends its time in these, and they compile faster for size.
+    // No request, write or simulated event spends its time in these, so they are optimised for size.
     let cold: Set = [
         "PatinaTOML", "PatinaHCL", "PatinaCommandLine", "PatinaSchema", "PatinaSimScenario", "PatinaSimReport", "PatinaSim",
         "PatinaPostgresCatalog", "PatinaAgent", "PatinaLive", "patina",
     ]
     for target in package.targets {
         if target.type == .test {
-            target.swiftSettings = strict + [.unsafeFlags(["-Onone"])]
+            // The package manager looks tests up by their absolute paths, so this overrides the Makefile's mapping to relative ones.
+            let paths = "\(Context.packageDirectory)=\(Context.packageDirectory)"
+            target.swiftSettings = strict + [.unsafeFlags(["-Onone", "-file-prefix-map", paths])]
         } else if cold.contains(target.name) {
             target.swiftSettings = strict + [.unsafeFlags(["-Osize"])]
         }

@@ -190,7 +190,7 @@ public enum Certificates {
             return made
         }
         if dialect == .patina, let rejection = ChainRejection(presented: [issued.certificate], trusted: signer.trusted, hasNewNames: true) {
-            throw .malformed(path: signer.file, reason: "peers would reject the new certificate, because \(rejection)")
+            throw .malformed(path: signer.file, reason: "the new certificate would be invalid, because \(rejection)")
         }
         return issued
     }

@@ -95,7 +95,7 @@ extension HostSetup {
         let trusted = CertificateFiles.certificates(of: roots, isDER: false)
         // Signers of earlier releases do not verify what they issue.
         if let rejection = ChainRejection(presented: chain, trusted: trusted) {
-            throw SetupError("peers would reject the certificate that the signer issued, because \(rejection)")
+            throw SetupError("the certificate that the signer issued is invalid, because \(rejection)")
         }
         guard let validity = ChainValidity(presented: chain, trusted: trusted, now: now),
             validity.isTrusted, let leaf = try? X509Certificate(pem: chain[0]), leaf.names(address.host),

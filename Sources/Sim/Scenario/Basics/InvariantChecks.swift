@@ -7,10 +7,10 @@
 #endif
 
 /// How often the simulator checks a node's invariants. The checks change no state, so this has no effect on a trace.
-enum InvariantChecks {
+package enum InvariantChecks {
     /// The number of events from one check to the next, a power of two. Tests set `PATINA_CHECK_INVARIANTS=1`, which checks after every
     /// event as a debug build does.
-    static let stride: UInt64 = {
+    package static let stride: UInt64 = {
         #if DEBUG
             1
         #else

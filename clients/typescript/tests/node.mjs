@@ -43,7 +43,8 @@ const cutOff = failure(agent.url, { wait: 0 });
 await isSent;
 client.close();
 await agent.close();
-match(await cutOff, /^unknown, 1 again: .*ECONNREFUSED/);
+// The retry can reach the listener of the dying agent before it closes.
+match(await cutOff, /^unknown, 1 again: .*ECONN(REFUSED|RESET)/);
 match(await failure(agent.url), /^not run, 1 again: .*ECONNREFUSED/);
 
 ok(import.meta.resolve("@patina/client/react").endsWith("/dist/react.js"));

@@ -152,7 +152,8 @@ class Watched:
             os.link(workspace.patina, network.shared / "patina")
         except OSError:
             shutil.copy(workspace.patina, network.shared / "patina")
-        run([workspace.patina, "tls", "ca", "generate"], cwd=network.shared)
+        # Old enough to have issued a certificate that is about to expire.
+        run(["faketime", "-f", "-400d", workspace.patina, "tls", "ca", "generate"], cwd=network.shared)
         self.members = [Member(self, network.add()) for _ in range(3)]
         # Troubles are caused at the last, and looked at from the first.
         self.first, self.last = self.members[0], self.members[-1]

@@ -75,6 +75,7 @@ class Space:
     crypto_sent: int = 0
     crypto_read: int = 0
     crypto_received: bytes = b""
+    crypto_pieces: list[tuple[int, bytes]] = field(default_factory=list)
     # Packets that arrived before their keys, with the offset of their packet number.
     early: list[tuple[bytes, int]] = field(default_factory=list)
 
@@ -276,8 +277,12 @@ class Connection:
             self.seen[kind] = data
             if kind == Frame.ACK:
                 space.largest_acknowledged = max(space.largest_acknowledged, fields[0])
-            elif kind == Frame.CRYPTO and fields[0] <= len(space.crypto_received):
-                space.crypto_received += data[len(space.crypto_received) - fields[0]:]
+            elif kind == Frame.CRYPTO:
+                # Newer versions of ngtcp2 shuffle the pieces of a ClientHello.
+                space.crypto_pieces.append((fields[0], data))
+                for offset, piece in sorted(space.crypto_pieces):
+                    if offset <= len(space.crypto_received):
+                        space.crypto_received += piece[len(space.crypto_received) - offset:]
             elif kind == Frame.NEW_CONNECTION_ID:
                 self.issued_ids[fields[0]] = data
             elif kind == Frame.CONNECTION_CLOSE and self.closed is None:

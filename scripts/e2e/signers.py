@@ -53,6 +53,7 @@ def test_renewal_and_rotation(workspace: Workspace) -> None:
     refused(birch, "is the last signer", "remove-signer", "ash")
     second = json.loads(ash.cli("ca", "add-signer", "birch", "--ca-key", root_key, "--json").stdout)
     check_equal(second["lifetime_secs"], 3600, "the lifetime of a further signer")
+    wait_until(lambda: len(status(cedar)["signers"]) == 2, 10, "cedar learns of the second signer", pause=0.2)
     cedar.cli("ca", "remove-signer", "ash")
     wait_until(lambda: all(issuer(agent)[1] == second["key"] for agent in agents), 10, "all hosts renew at the other signer", pause=0.2)
     check_equal(list(ash.directory.glob("tls-*/*.key")), [], "the keys of a removed signer")

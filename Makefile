@@ -107,13 +107,15 @@ deps-packages:
 build: deps ## Build everything for debugging
 	$(SWIFT) build $(DEBUGGING)
 
+build-tests: deps ## Build the tests, with the optimised modules of `make release`
+	$(BUILD) --build-tests
+
 screenshots: deps-nightly release ## Regenerate the screenshots in docs/images
 	python3 scripts/screenshots/run.py --patina $(RELEASE)
 
 ##@ Parts of `make test`
 
-unit: deps ## Run the unit tests alone
-	$(BUILD) --build-tests
+unit: build-tests ## Run the unit tests alone
 	$(UNIT_TESTS) $(TESTS)
 
 e2e-debug: deps ## Run end-to-end tests against the debug executable, which builds much faster (ONLY=name picks some)
@@ -142,12 +144,10 @@ test-packages: packages test-packaged-sqlite test-packaged-ngtcp2 ## Install, up
 	@python3 scripts/installing/run.py --previous "$(or $(PREVIOUS),f7fdc83)" --again .build-packages/again $(OPTIONS)
 
 # LD_LIBRARY_PATH would also reach the sqlite3 program that the tests start, which refuses a library of another version.
-test-packaged-sqlite: deps deps-packages ## Run the store's tests with the SQLite of the archive and the image
-	$(BUILD) --build-tests
+test-packaged-sqlite: build-tests deps-packages ## Run the store's tests with the SQLite of the archive and the image
 	library=$$(python3 scripts/packages/sqlite.py) && ld.so --library-path "$$library" $(TESTS) --filter '^StoreTests\.'
 
-test-packaged-ngtcp2: deps deps-packages release ## Run the runtime's tests and the rule-breaking peer with the ngtcp2 of the packages
-	$(BUILD) --build-tests
+test-packaged-ngtcp2: build-tests deps-packages ## Run the runtime's tests and the rule-breaking peer with the ngtcp2 of the packages
 	LD_LIBRARY_PATH=$$(python3 scripts/packages/ngtcp2.py) $(TESTS) --no-parallel --filter '^RuntimeTests\.'
 	LD_LIBRARY_PATH=$$(python3 scripts/packages/ngtcp2.py) python3 scripts/e2e/run.py --patina $(RELEASE) quic_rules.
 
@@ -198,18 +198,20 @@ test-api: deps ## Compare the public declarations with an earlier build's, and b
 	@[ -n "$(PREVIOUS)" ] || { echo 'make test-api: say which commit: PREVIOUS=commit' >&2; exit 1; }
 	@python3 scripts/api/run.py --previous "$(PREVIOUS)" $(OPTIONS)
 
-test-random: deps ## Run 100,000 random schemas and workloads beside plain SQLite (CASES="5000 1": how many, from which), 50,000 random queries that are followed (QUERIES), both for a token with few rights (RIGHTS), and 10,000 power losses
+test-random: build-tests ## Run 100,000 random schemas and workloads beside plain SQLite (CASES="5000 1": how many, from which), 50,000 random queries that are followed (QUERIES), both for a token with few rights (RIGHTS), and 10,000 power losses
 	$(RUN) random-cases $(or $(CASES),100000)
 	$(RUN) random-queries $(or $(QUERIES),50000)
 	$(RUN) random-cases $(or $(RIGHTS),2000) rights
 	$(RUN) random-queries $(or $(QUERIES),50000) rights
-	$(BUILD) --build-tests
 	CRASH_POINTS=$(or $(CRASHES),5000) $(TESTS) --filter 'SimTests\.CrashPointTests'
+
+test-store-seeds: build-tests ## Run more seeds of the store's oracle and convergence tests (SEEDS=10000, CONVERGENCE_SEEDS=1000)
+	PATINA_SEEDS=$(or $(SEEDS),10000) STORE_SEEDS=$(or $(CONVERGENCE_SEEDS),1000) $(TESTS) --filter '^StoreTests\.(Oracle|Convergence)Tests'
 
 test-migrations: deps ## Run 5,000 random histories of schema and data changes on 3 to 5 stores (CASES="100 1": how many, from which)
 	$(RUN) random-cases $(or $(CASES),5000) migrations
 
-test-debian13: ## Run the tests of QUIC and a scenario on real agents with the libraries of Debian 13
+test-debian13: ## Build on Debian 13, and run the tests of QUIC and of PostgreSQL's parser and a live scenario with its libraries
 	@scripts/install-dependencies.sh mmdebstrap
 	@scripts/test-debian13.sh
 
@@ -228,17 +230,14 @@ fuzz-sql: deps ## Call every SQL function and table-valued function with hostile
 	$(BUILD) --product random-cases
 	ulimit -v 2097152 && .build/release/random-cases $(or $(CALLS),1000000) sql
 
-fuzz-dns: deps ## Answer a million mutated DNS packets
-	$(BUILD) --build-tests
+fuzz-dns: build-tests ## Answer a million mutated DNS packets
 	DNS_FUZZ_PACKETS=$(or $(RUNS),1000000) $(TESTS) --filter 'DNSTests\..*fuzz'
 
-fuzz-postgres: deps release ## Send a million mutated frames to the PostgreSQL protocol's state machine, and to an agent that may use 256 MiB
-	$(BUILD) --build-tests
+fuzz-postgres: build-tests ## Send a million mutated frames to the PostgreSQL protocol's state machine, and to an agent that may use 256 MiB
 	POSTGRES_FUZZ_FRAMES=$(or $(RUNS),1000000) $(TESTS) --filter 'PostgresWireTests\.WireFuzzTests'
 	POSTGRES_FUZZ_FRAMES=$(or $(RUNS),1000000) python3 scripts/e2e/run.py --patina $(RELEASE) postgres_server.fuzzed_frames
 
-fuzz-http: deps ## Send a million random and mutated requests, cut at random places, to the HTTP/1.1 and HTTP/2 sessions
-	$(BUILD) --build-tests
+fuzz-http: build-tests ## Send a million random and mutated requests, cut at random places, to the HTTP/1.1 and HTTP/2 sessions
 	WEB_FUZZ_CONNECTIONS=$(or $(RUNS),235000) $(TESTS) --filter 'WebTests\.FuzzTests'
 
 fuzz-openapi: deps release $(SCHEMATHESIS) ## Send requests that are drawn from /v1/openapi.json to an agent (OPTIONS="--examples 1000")
@@ -247,8 +246,7 @@ fuzz-openapi: deps release $(SCHEMATHESIS) ## Send requests that are drawn from 
 $(SCHEMATHESIS): | deps
 	@.venv/bin/python3 -m pip install --quiet --disable-pip-version-check --target $@ $(subst -,==,$(notdir $@))
 
-fuzz-scripts: deps ## Run a million mutated scripts and templates within small limits
-	$(BUILD) --build-tests
+fuzz-scripts: build-tests ## Run a million mutated scripts and templates within small limits
 	RHAI_FUZZ_SCRIPTS=$(or $(RUNS),1000000) $(TESTS) --filter 'RhaiTests\.ScriptFuzzTests'
 
 fuzz-json: deps ## Give parse_json of templates a million seeded inputs, in 256 MiB (INPUTS="1000 5": how many, from which)

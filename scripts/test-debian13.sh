@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# Builds Patina on Debian 13 and runs there what depends on its libraries: the tests of the runtime, QUIC above all, and one scenario on real
-# agents. Debian 13 is a directory (.build-debian13/root) that is made once; Swift is this machine's. Needs root, or sudo, and mmdebstrap.
+# Builds Patina on Debian 13 and runs there what depends on its libraries: the tests of the runtime and of PostgreSQL's parser, and one
+# scenario on real agents. Debian 13 is a directory (.build-debian13/root) that is made once; Swift is this machine's. Needs root, or sudo,
+# and mmdebstrap.
 #
 # With arguments, runs them there as a command instead: scripts/test-debian13.sh swift build
 set -euo pipefail
@@ -46,8 +47,9 @@ fi
 if [ $# -eq 0 ]; then
     # The scenario asks what happens, not how fast: a busy machine may be late.
     set -- bash -euo pipefail -c '
-        swift build --build-tests
-        swift test --skip-build --no-parallel --filter "^RuntimeTests\."
+        export PATINA_SUITE=Runtime,PostgresSQL
+        swift build --build-tests -debug-info-format none -Xswiftc -use-ld=lld
+        swift test --skip-build --no-parallel
         "$(swift build --show-bin-path)/patina" live run scenarios/smoke/restart-three.toml --delay-error 10000'
 fi
 

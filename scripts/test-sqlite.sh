@@ -35,8 +35,8 @@ if [ -z "$(find "$root/made" -mtime -7 2>/dev/null)" ]; then
     "${become[@]}" touch "$root/made"
 fi
 
-swift build --build-tests
-tests=$(swift build --show-bin-path)/patinaPackageTests.xctest
+make --no-print-directory build-tests
+tests=$PWD/.build/release/patinaPackageTests.xctest
 toolchain=$(swift -print-target-info | sed -n 's|.*"runtimeResourcePath": "\(.*\)/lib/swift".*|\1|p')
 
 # Seen by these processes only: nothing is left of the mounts afterwards.

@@ -66,8 +66,7 @@ def parts(settings: Settings, logs: pathlib.Path) -> list[Part]:
         Part("networks", "More seeds of thin, lossy and churning networks",
              [make("test-networks", OPTIONS=f"--seeds {count(20)} --swarm-seeds {count(1_000)} --figure-seeds {count(10)}")]),
         Part("store-seeds", "More seeds of the store's oracle and convergence tests",
-             [["env", f"PATINA_SEEDS={count(10_000)}", f"STORE_SEEDS={count(1_000)}",
-               *make("check", SUITE="Store", FILTER="OracleTests|ConvergenceTests")]]),
+             [make("test-store-seeds", SEEDS=count(10_000), CONVERGENCE_SEEDS=count(1_000))]),
         Part("random", "Random schemas, workloads, subscriptions and power losses",
              [make("test-random", CASES=count(100_000), QUERIES=count(50_000), RIGHTS=count(2_000), CRASHES=count(5_000))]),
         Part("migrations", "Random histories of schema and data changes", [make("test-migrations", CASES=count(5_000))]),
@@ -95,6 +94,6 @@ def parts(settings: Settings, logs: pathlib.Path) -> list[Part]:
         Part("callers", "Programs that install and call `corrosion`", [make("test-callers")], needs_root=True),
         Part("consul-programs", "Traefik, Nomad, HAProxy, nginx and consul against agents", [make("test-consul-programs")],
              needs_root=True, needs_program="micromamba"),
-        Part("debian13", "QUIC with the libraries of Debian 13", [make("test-debian13")], needs_root=True),
+        Part("debian13", "A build with the libraries of Debian 13", [make("test-debian13")], needs_root=True),
         Part("debian-unstable", "The store with the newest SQLite", [make("test-debian-unstable")], needs_root=True),
     ]

@@ -37,6 +37,10 @@ class Subscriber:
 
     def connect(self):
         """Tried again every second while the agent is away."""
+        # An agent admits a limited number of requests at once. Its refusal has no line break, and leaves the connection open.
+        if self.stream and self.stream.headers.get("patina-error-code") == "overloaded":
+            self.stream.close()
+            self.stream = None
         if self.stream or time.monotonic() < self.retry:
             return
         resumes = self.id and self.last

@@ -1,29 +1,43 @@
 #!/usr/bin/env bash
-# The part of install-dependencies.sh that needs root: scripts/install-debian-packages.sh PACKAGE...
+# The part of install-dependencies.sh that needs root: scripts/install-debian-packages.sh [PACKAGE...]
 #
 # The tests start the servers that they need, so a server that this installs is left stopped and disabled.
+# Every run, even one without packages, also cleans up after an interrupted one.
 set -euo pipefail
 export DEBIAN_FRONTEND=noninteractive
 
 SERVICES=(haproxy nginx postgresql prometheus unbound)
+# Lists the new services until they are disabled. It also tells install-dependencies.sh that a run has not cleaned up.
+NEW_SERVICES=/var/lib/patina-deps.pending
+LOCK=/run/patina-deps.lock
 POLICY=/usr/sbin/policy-rc.d
 CLUSTER_SETTINGS=/etc/postgresql-common/createcluster.d/patina.conf
 INSTALL=(install --yes -qq --no-install-recommends --no-remove)
+CONFIGURED='(^|[[:space:]])(installed|triggers-)'
 
-has_service() {
-    local folder
-    for folder in /etc /usr/local/lib /lib; do
-        [ ! -f "$folder/systemd/system/$1.service" ] || return 0
+# Prints a line for each package that contains the service's daemon: its status and, during an upgrade, the version that was configured.
+# A unit file says less, because it is there before the package is configured, and nginx-common keeps it after nginx is removed.
+daemon_status() {
+    dpkg-query --search "/usr/*bin/${1/postgresql/postgres}" 2>/dev/null | sed 's/: .*//' |
+        xargs -r dpkg-query --show --showformat='${db:Status-Status} ${Config-Version}\n' 2>/dev/null || true
+}
+
+is_developers_own() {
+    local unit
+    for unit in {/etc,/usr/local/lib,/lib}"/systemd/system/$1.service"; do
+        # A server that was set up by hand.
+        if [ -f "$unit" ] && ! dpkg-query --search "*$unit" &>/dev/null; then return 0; fi
     done
-    return 1
+    [[ $(daemon_status "$1") =~ $CONFIGURED|[0-9] ]]
 }
 
 # Debian starts a service when it installs it, unless a policy forbids that.
 hold_back_services() {
     local service
     for service in "${SERVICES[@]}"; do
-        has_service "$service" || absent_services+=("$service")
-    done
+        if [[ " ${*%-light} " == *" $service "* ]] && ! is_developers_own "$service"; then echo "$service"; fi
+    done >>"$NEW_SERVICES"
+    if grep -qs "^# Written by Patina's install-debian-packages" "$POLICY"; then rm "$POLICY"; fi
     if [ ! -e "$POLICY" ] && [ ! -L "$POLICY" ]; then
         temporary+=("$POLICY")
         cat >"$POLICY" <<END
@@ -36,23 +50,32 @@ done
 END
         chmod 755 "$POLICY"
     fi
-    temporary+=("$CLUSTER_SETTINGS")
-    mkdir -p "${CLUSTER_SETTINGS%/*}"
-    echo 'create_main_cluster = false' >"$CLUSTER_SETTINGS"
+    # apt also configures the packages that an earlier run only unpacked.
+    if [[ " $* " == *" postgresql "* ]] || grep -qx postgresql "$NEW_SERVICES"; then
+        mkdir -p "${CLUSTER_SETTINGS%/*}"
+        echo 'create_main_cluster = false' >"$CLUSTER_SETTINGS"
+    fi
 }
 
 # Also runs after a failed installation, which may have set up some of the services.
 clean_up() {
-    local service
-    for service in "${absent_services[@]}"; do
-        has_service "$service" || continue
+    local service status pending=()
+    # The policy goes first, because it would also forbid stopping a service.
+    rm -rf "${temporary[@]}" "$CLUSTER_SETTINGS"
+    rmdir "${CLUSTER_SETTINGS%/*}" /etc/postgresql-common 2>/dev/null || true
+    for service in $(sort -u "$NEW_SERVICES"); do
+        status=$(daemon_status "$service")
+        [ -n "$status" ] || continue
         echo "make deps: disabling the new service $service; the tests start their own"
         # The machine's own policy may have let it start.
         invoke-rc.d --quiet "$service" stop || echo "make deps: could not stop $service" >&2
-        update-rc.d "$service" disable || echo "make deps: could not disable $service" >&2
+        # Configuring the package later would enable the service again.
+        if ! update-rc.d "$service" disable || [[ ! $status =~ $CONFIGURED ]]; then
+            echo "make deps: could not disable $service; the next run tries again, unless you delete $NEW_SERVICES" >&2
+            pending+=("$service")
+        fi
     done
-    rm -rf "${temporary[@]}"
-    rmdir "${CLUSTER_SETTINGS%/*}" /etc/postgresql-common 2>/dev/null || true
+    if [ "${#pending[@]}" -eq 0 ]; then rm -f "$NEW_SERVICES"; else printf '%s\n' "${pending[@]}" >"$NEW_SERVICES"; fi
 }
 
 # The source is not added to the machine's: Debian retires backports, and every later `apt-get update` would then fail.
@@ -81,7 +104,7 @@ install_backports() {
     return 1
 }
 
-ordinary=() backports=() absent_services=() temporary=()
+ordinary=() backports=() temporary=()
 release=$(. /etc/os-release && echo "$ID ${VERSION_ID:-}")
 for package; do
     case "$release $package" in
@@ -90,9 +113,14 @@ for package; do
     esac
 done
 
-apt-get update -qq
+# A second run must not clean up while this one installs.
+exec 9>"$LOCK"
+flock 9
 trap clean_up EXIT
-hold_back_services
+# With a trap, bash waits for apt to end before it cleans up.
+trap 'exit 1' HUP INT TERM
+hold_back_services "$@"
+[ $# -eq 0 ] || apt-get update -qq
 # These come first, because the backports need GnuTLS from the ordinary sources.
 [ "${#ordinary[@]}" -eq 0 ] || apt-get "${INSTALL[@]}" "${ordinary[@]}"
 [ "${#backports[@]}" -eq 0 ] || install_backports "${backports[@]}"

@@ -16,6 +16,8 @@ fail() {
 
 # Earlier versions have assertions that a peer can trigger. Debian 12 has this one in its backports.
 OLDEST_NGTCP2=1.11
+# Exists until install-debian-packages.sh has cleaned up.
+NEW_SERVICES=/var/lib/patina-deps.pending
 
 purpose=tests
 if [ "${1:-}" = --for ]; then
@@ -96,8 +98,9 @@ if command -v dpkg-query >/dev/null; then
     for package in "${packages[@]}"; do
         is_installed "$package" || missing+=("$package")
     done
-    if [ "${#missing[@]}" -gt 0 ]; then
-        printf 'make deps: installing these Debian packages and their dependencies: %s\n' "${missing[*]}"
+    if [ "${#missing[@]}" -gt 0 ] || [ -e "$NEW_SERVICES" ]; then
+        [ ! -e "$NEW_SERVICES" ] || echo 'make deps: cleaning up after an unfinished installation'
+        [ "${#missing[@]}" -eq 0 ] || printf 'make deps: installing these Debian packages and their dependencies: %s\n' "${missing[*]}"
         become=()
         if [ "$(id -u)" -ne 0 ]; then
             command -v sudo >/dev/null || fail "need root or sudo to run: scripts/install-debian-packages.sh ${missing[*]}"

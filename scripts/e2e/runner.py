@@ -2,10 +2,12 @@
 
 import os
 import re
+import signal
+import subprocess
 import sys
 import textwrap
 
-from support import Tally, Workspace, check, check_equal, run
+from support import Tally, Workspace, check, check_equal, run, wait_until
 
 
 def run_tests(workspace: Workspace, source: str, *options: str, expect: int) -> str:
@@ -91,6 +93,35 @@ def test_nightly(workspace: Workspace) -> None:
     check_equal(log[:2], ["$ make --no-print-directory test-migrations CASES=500", "only="], "the log")
     run([*command, "migrations"], environment=environment)
     run([*command, "none-such"], expect=2, environment=environment)
+
+
+def test_nightly_skipped_unit_tests(workspace: Workspace) -> None:
+    """The nightly summary lists the tests that Swift Testing skipped."""
+    skipped = ['➜ Test "a" skipped: "no such program"', "➜ Test b() skipped."]
+    lines = "\n".join([*skipped, '✔ Test "rows are skipped" passed after 0.1 seconds.'])
+    command = [sys.executable, workspace.root / "scripts/nightly/run.py", "--logs", workspace.directory, "debug"]
+    output = run(command, environment=stand_in_for_make(workspace, f"echo '{lines}'")).stdout
+    check_equal([line.strip() for line in output.splitlines() if line.startswith("    ")], skipped, "the notes of the summary")
+
+
+def test_nightly_interrupted(workspace: Workspace) -> None:
+    """A signal stops the running part, starts nothing else, and still gives the summary. SIGHUP has no effect under nohup."""
+    started = workspace.directory / "started"
+    script = f'[ "$2" = test-debug ] || {{ echo $$ >{started}.new; mv {started}.new {started}; exec sleep 200; }}'
+    environment = os.environ | stand_in_for_make(workspace, script)
+    command = [sys.executable, workspace.root / "scripts/nightly/run.py", "--logs", workspace.directory, "debug,fuzz-languages,year"]
+    for hangup, signals in (("default", [signal.SIGINT]), ("default", [signal.SIGTERM]), ("default", [signal.SIGHUP]),
+                            ("ignore", [signal.SIGHUP, signal.SIGTERM])):
+        started.unlink(missing_ok=True)
+        process = workspace.spawn(["env", f"--{hangup}-signal=HUP", *command], env=environment, stdout=subprocess.PIPE, text=True)
+        wait_until(started.exists, 60, "the second part runs")
+        for number in signals:
+            process.send_signal(number)
+        output = process.communicate()[0]
+        check(not os.path.exists(f"/proc/{int(started.read_text())}"), f"the part still runs after {signals[-1].name}")
+        check_equal((process.returncode, output.splitlines()[-1]), (1, str(Tally(1, 1, 0))), f"the end of\n{output}")
+        check(f"interrupted by {signals[-1].name}" in output, f"the summary:\n{output}")
+        check("fuzz-json" not in (workspace.directory / "fuzz-languages.log").read_text(), "a further command started")
 
 
 def test_nightly_targets(workspace: Workspace) -> None:

@@ -2,6 +2,7 @@
 """Runs the tests that `make test` leaves out, one part after the other, with a log for each part and one summary at the end.
 
 The last line counts the parts: `N passed, N failed, N skipped`. The exit code is 1 if a part failed.
+Ctrl-C, SIGTERM and SIGHUP stop the running part, which then counts as failed, and no further part starts.
 """
 
 import argparse
@@ -29,6 +30,11 @@ GRACE_SECONDS = 60
 LOG_LINES_SHOWN = 30
 # make passes its own variables on to every command. Those of `make test-nightly` mean something else to the parts' targets.
 MAKE_VARIABLES = {"MAKEFLAGS", "MAKEOVERRIDES", "MFLAGS", "MAKELEVEL", "ONLY", "OPTIONS", "PREVIOUS"}
+# How the end-to-end tests and Swift Testing report a skipped test.
+SKIPPED_TEST = re.compile(r"skipped |\S+ +Test .* skipped(\.$|: )")
+
+# The signals that asked this run to end. An exception instead could arrive while a command starts or stops, and leave it running.
+interruptions: list[signal.Signals] = []
 
 
 class Status(enum.StrEnum):
@@ -47,6 +53,8 @@ class Result:
 
 
 def succeeds(command: Command, log: IO[str]) -> bool:
+    if interruptions:
+        return False
     print(f"$ {shlex.join(command)}", file=log, flush=True)
     environment = {name: value for name, value in os.environ.items() if name not in MAKE_VARIABLES} | {"PYTHONUNBUFFERED": "1"}
     try:
@@ -55,9 +63,12 @@ def succeeds(command: Command, log: IO[str]) -> bool:
         print(error, file=log, flush=True)
         return False
     try:
-        return process.wait(COMMAND_SECONDS) == 0
-    except subprocess.TimeoutExpired:
-        print(f"the command did not end within {COMMAND_SECONDS} s", file=log, flush=True)
+        deadline = time.monotonic() + COMMAND_SECONDS
+        while not interruptions and time.monotonic() < deadline:
+            with contextlib.suppress(subprocess.TimeoutExpired):
+                return process.wait(0.2) == 0
+        if not interruptions:
+            print(f"the command did not end within {COMMAND_SECONDS} s", file=log, flush=True)
         return False
     finally:
         for how in (signal.SIGINT, signal.SIGKILL):
@@ -77,10 +88,12 @@ def run_part(part: Part, logs: pathlib.Path) -> Result:
     with path.open("w") as log:
         failed_build = next((command for command in part.builds if not succeeds(command, log)), None)
         failed = [failed_build] if failed_build else [command for command in part.commands if not succeeds(command, log)]
+    if interruptions:
+        return Result(part, Status.FAILED, time.monotonic() - began, (f"interrupted by {interruptions[0].name}",))
     lines = path.read_text(errors="replace").splitlines()
     if failed:
         print(*(f"    {line}" for line in lines[-LOG_LINES_SHOWN:]), sep="\n", flush=True)
-    notes = [f"failed: {shlex.join(command)}" for command in failed] + [line for line in lines if line.startswith("skipped ")]
+    notes = [f"failed: {shlex.join(command)}" for command in failed] + [line for line in lines if SKIPPED_TEST.match(line)]
     return Result(part, Status.FAILED if failed else Status.PASSED, time.monotonic() - began, tuple(notes))
 
 
@@ -130,9 +143,13 @@ def main() -> int:
         return 0
 
     logs.mkdir(parents=True, exist_ok=True)
-    results = [run_part(part, logs) for part in chosen]
+    for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
+        # Under nohup, the run outlives its terminal.
+        if number != signal.SIGHUP or signal.getsignal(number) != signal.SIG_IGN:
+            signal.signal(number, lambda received, _: interruptions.append(signal.Signals(received)))
+    results = [run_part(part, logs) for part in chosen if not interruptions]
     print(f"\n{summary(results)}")
-    return 1 if any(result.status is Status.FAILED for result in results) else 0
+    return 1 if interruptions or any(result.status is Status.FAILED for result in results) else 0
 
 
 if __name__ == "__main__":

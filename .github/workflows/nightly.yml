@@ -14,7 +14,7 @@ jobs:
     outputs:
       parts: ${{ steps.list.outputs.parts }}
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
       - id: list
         run: |
           parts=$(python3 scripts/nightly/run.py --json)
@@ -41,7 +41,7 @@ jobs:
       options: --privileged --init
     steps:
       - run: apt-get update -qq && apt-get install -y -qq --no-install-recommends bzip2 ca-certificates curl git make
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           # The tests of compatibility build earlier commits.
           fetch-depth: 0
@@ -57,8 +57,40 @@ jobs:
           SEEDS: 2000
         # Every run takes new swarm seeds. The other parts ignore these options.
         run: make test-nightly ONLY="$PART" OPTIONS="--shard $SHARD --swarm-seeds $SEEDS --first-seed $((GITHUB_RUN_NUMBER * SEEDS))"
+      - name: Keep the executable for merging the swarms
+        if: ${{ !cancelled() && matrix.part == 'swarms' && matrix.shard == 1 }}
+        run: cp .build/release/patina runs/nightly
       - if: always()
-        uses: actions/upload-artifact@v4
+        uses: actions/upload-artifact@v7
         with:
           name: ${{ matrix.part }}-${{ matrix.shard }}
           path: runs/nightly
+
+  # A coverage check (`sometimes`) may be met by a seed of any shard, so only the merged report can fail it.
+  merge-swarms:
+    needs: part
+    # The failure of another part must not hide this result.
+    if: ${{ !cancelled() }}
+    runs-on: ubuntu-24.04
+    timeout-minutes: 20
+    container: swift:6.3-bookworm
+    steps:
+      - run: apt-get update -qq && apt-get install -y -qq --no-install-recommends ca-certificates git make
+      - uses: actions/checkout@v7
+      - name: Install the libraries of the executable
+        run: make deps-build
+      - uses: actions/download-artifact@v8
+        with:
+          pattern: swarms-*
+          path: runs
+      - name: patina sim merge
+        shell: bash
+        working-directory: runs
+        run: |
+          # Artifacts do not keep file modes.
+          chmod +x swarms-1/patina
+          status=0
+          for folder in swarms-1/swarms/*/*; do
+            swarms-1/patina sim merge swarms-{1..4}/"${folder#swarms-1/}/swarm.json" || status=1
+          done
+          exit "$status"

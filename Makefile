@@ -71,8 +71,8 @@ e2e: deps release ## Run the end-to-end and client tests (ONLY=name selects some
 	$(BUILD) --product budget
 	python3 scripts/e2e/run.py --patina $(RELEASE) $(OPTIONS) $(ONLY)
 
-# Each part builds what it needs.
-test-nightly: deps-nightly ## Run what `make test` leaves out, which takes hours (ONLY="fuzz year"; OPTIONS=--list or --tenth)
+# Each part installs and builds what else it needs.
+test-nightly: deps ## Run what `make test` leaves out, which takes hours (ONLY="fuzz year"; OPTIONS=--list or --tenth)
 	@python3 scripts/nightly/run.py $(OPTIONS) $(ONLY)
 
 lint: deps ## Check the formatting of Swift files; lint and type-check the Python files that are newer than those checks
@@ -148,8 +148,8 @@ test-packaged-sqlite: build-tests deps-packages ## Run the store's tests with th
 	library=$$(python3 scripts/packages/sqlite.py) && ld.so --library-path "$$library" $(TESTS) --filter '^StoreTests\.'
 
 test-packaged-ngtcp2: build-tests deps-packages ## Run the runtime's tests and the rule-breaking peer with the ngtcp2 of the packages
-	LD_LIBRARY_PATH=$$(python3 scripts/packages/ngtcp2.py) $(TESTS) --no-parallel --filter '^RuntimeTests\.'
-	LD_LIBRARY_PATH=$$(python3 scripts/packages/ngtcp2.py) python3 scripts/e2e/run.py --patina $(RELEASE) quic_rules.
+	library=$$(python3 scripts/packages/ngtcp2.py) && export LD_LIBRARY_PATH="$$library" && \
+		$(TESTS) --no-parallel --filter '^RuntimeTests\.' && python3 scripts/e2e/run.py --patina $(RELEASE) quic_rules.
 
 test-postgres-random: deps-nightly release ## Compare 50,000 random statements on the PostgreSQL port with Debian's PostgreSQL (OPTIONS="--seed 2")
 	python3 scripts/e2e/postgres_random.py --patina $(RELEASE) $(OPTIONS)
@@ -203,10 +203,13 @@ test-random: build-tests ## Run 100,000 random schemas and workloads beside plai
 	$(RUN) random-queries $(or $(QUERIES),50000)
 	$(RUN) random-cases $(or $(RIGHTS),2000) rights
 	$(RUN) random-queries $(or $(QUERIES),50000) rights
-	CRASH_POINTS=$(or $(CRASHES),5000) $(TESTS) --filter 'SimTests\.CrashPointTests'
+	PATINA_CHECK_INVARIANTS=1 CRASH_POINTS=$(or $(CRASHES),5000) $(TESTS) --filter 'SimTests\.CrashPointTests'
 
 test-store-seeds: build-tests ## Run more seeds of the store's oracle and convergence tests (SEEDS=10000, CONVERGENCE_SEEDS=1000)
 	PATINA_SEEDS=$(or $(SEEDS),10000) STORE_SEEDS=$(or $(CONVERGENCE_SEEDS),1000) $(TESTS) --filter '^StoreTests\.(Oracle|Convergence)Tests'
+
+test-exhaustive: build-tests ## Run all short histories of the merge, and measure sync against its bound for every width of a sketch
+	PATINA_EXHAUSTIVE=1 SYNC_SESSIONS=1 $(TESTS) --filter 'SmallScope|SyncCostTests/everyWidth'
 
 test-migrations: deps ## Run 5,000 random histories of schema and data changes on 3 to 5 stores (CASES="100 1": how many, from which)
 	$(RUN) random-cases $(or $(CASES),5000) migrations
@@ -221,6 +224,9 @@ test-debian-unstable: deps ## Run the store's tests with the SQLite of Debian un
 
 ##@ Fuzzers
 
+# Those that are unit tests use the debug build, because only that checks the bounds of unsafe buffers.
+CHECK = $(MAKE) --no-print-directory check
+
 fuzz: deps ## Look with libFuzzer for bytes that end, hang or swell whatever reads them: 10 million for all decoders together (RUNS=1000 ONLY="peers http")
 	PATINA_FUZZ=1 $(SWIFT) build $(PLAIN) -c release --product fuzz --scratch-path .build/fuzz -Xswiftc -enable-testing \
 		-Xswiftc -Xfrontend -Xswiftc -sanitize=fuzzer -Xlinker $(LIBFUZZER) -Xlinker -lstdc++
@@ -230,15 +236,15 @@ fuzz-sql: deps ## Call every SQL function and table-valued function with hostile
 	$(BUILD) --product random-cases
 	ulimit -v 2097152 && .build/release/random-cases $(or $(CALLS),1000000) sql
 
-fuzz-dns: build-tests ## Answer a million mutated DNS packets
-	DNS_FUZZ_PACKETS=$(or $(RUNS),1000000) $(TESTS) --filter 'DNSTests\..*fuzz'
+fuzz-dns: ## Answer a million mutated DNS packets
+	DNS_FUZZ_PACKETS=$(or $(RUNS),1000000) $(CHECK) SUITE=DNS FILTER=fuzz
 
-fuzz-postgres: build-tests ## Send a million mutated frames to the PostgreSQL protocol's state machine, and to an agent that may use 256 MiB
-	POSTGRES_FUZZ_FRAMES=$(or $(RUNS),1000000) $(TESTS) --filter 'PostgresWireTests\.WireFuzzTests'
+fuzz-postgres: deps release ## Send a million mutated frames to the PostgreSQL protocol's state machine, and to an agent that may use 256 MiB
+	POSTGRES_FUZZ_FRAMES=$(or $(RUNS),1000000) $(CHECK) SUITE=PostgresWire FILTER=WireFuzzTests
 	POSTGRES_FUZZ_FRAMES=$(or $(RUNS),1000000) python3 scripts/e2e/run.py --patina $(RELEASE) postgres_server.fuzzed_frames
 
-fuzz-http: build-tests ## Send a million random and mutated requests, cut at random places, to the HTTP/1.1 and HTTP/2 sessions
-	WEB_FUZZ_CONNECTIONS=$(or $(RUNS),235000) $(TESTS) --filter 'WebTests\.FuzzTests'
+fuzz-http: ## Send a million random and mutated requests, cut at random places, to the HTTP/1.1 and HTTP/2 sessions
+	WEB_FUZZ_CONNECTIONS=$(or $(RUNS),235000) $(CHECK) SUITE=Web FILTER='\.FuzzTests'
 
 fuzz-openapi: deps release $(SCHEMATHESIS) ## Send requests that are drawn from /v1/openapi.json to an agent (OPTIONS="--examples 1000")
 	@PYTHONPATH=$(SCHEMATHESIS) .venv/bin/python3 scripts/fuzz/openapi.py --patina $(RELEASE) $(OPTIONS)
@@ -246,8 +252,8 @@ fuzz-openapi: deps release $(SCHEMATHESIS) ## Send requests that are drawn from 
 $(SCHEMATHESIS): | deps
 	@.venv/bin/python3 -m pip install --quiet --disable-pip-version-check --target $@ $(subst -,==,$(notdir $@))
 
-fuzz-scripts: build-tests ## Run a million mutated scripts and templates within small limits
-	RHAI_FUZZ_SCRIPTS=$(or $(RUNS),1000000) $(TESTS) --filter 'RhaiTests\.ScriptFuzzTests'
+fuzz-scripts: ## Run a million mutated scripts and templates within small limits
+	RHAI_FUZZ_SCRIPTS=$(or $(RUNS),1000000) $(CHECK) SUITE=Rhai FILTER=ScriptFuzzTests
 
 fuzz-json: deps ## Give parse_json of templates a million seeded inputs, in 256 MiB (INPUTS="1000 5": how many, from which)
 	$(BUILD) --product random-json

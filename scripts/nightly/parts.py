@@ -58,7 +58,7 @@ def parts(settings: Settings, logs: pathlib.Path) -> list[Part]:
     release = [make("release")]
     previous = settings.previous_patina or settings.previous
     return [
-        Part("e2e", "The end-to-end tests that are marked as nightly", [e2e("--nightly")], release),
+        Part("e2e", "The end-to-end tests that are marked as nightly", [e2e("--nightly")], [make("deps-nightly"), *release]),
         Part("debug", "The unit tests in the debug build, with its assertions", [make("test-debug")]),
         Part("trace-hashes", "The debug and the optimised build give the same trace hashes",
              [e2e("--debug-patina", ".build/debug/patina", "simulation.debug_build")], [*release, make("build")]),
@@ -67,6 +67,7 @@ def parts(settings: Settings, logs: pathlib.Path) -> list[Part]:
              [make("test-networks", OPTIONS=f"--seeds {count(20)} --swarm-seeds {count(1_000)} --figure-seeds {count(10)}")]),
         Part("store-seeds", "More seeds of the store's oracle and convergence tests",
              [make("test-store-seeds", SEEDS=count(10_000), CONVERGENCE_SEEDS=count(1_000))]),
+        Part("exhaustive", "All short histories of the merge, and every width of sync's sketches", [make("test-exhaustive")]),
         Part("random", "Random schemas, workloads, subscriptions and power losses",
              [make("test-random", CASES=count(100_000), QUERIES=count(50_000), RIGHTS=count(2_000), CRASHES=count(5_000))]),
         Part("migrations", "Random histories of schema and data changes", [make("test-migrations", CASES=count(5_000))]),

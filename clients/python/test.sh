@@ -22,7 +22,8 @@ for number in "${!checks[@]}"; do
 done
 
 # Interrupted, and not killed, so that the tests end their agents. The limit is for what hangs, and far above what a slow machine needs.
-timeout --signal=INT --kill-after=60 1800 "$python" -m pytest --quiet -rfEs >"$log" 2>&1
+# Without --foreground, `timeout` makes a process group that Ctrl-C does not reach.
+timeout --foreground --signal=INT --kill-after=60 1800 "$python" -m pytest --quiet -rfEs >"$log" 2>&1
 status=$?
 for number in "${!checks[@]}"; do
     if wait "${running[number]}"; then

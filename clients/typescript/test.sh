@@ -54,7 +54,8 @@ allowed=(--allow-net=127.0.0.1 --allow-run --allow-read --allow-write --allow-en
 
 # Its summary: ok | 22 passed (7 steps) | 0 failed | 1 ignored (4s)
 # The limit is for what hangs, and far above what a slow machine needs.
-if timeout 1800 "$DENO" test --no-check --parallel "${allowed[@]}" "$selection" >"$log" 2>&1; then
+# Without --foreground, `timeout` makes a process group that Ctrl-C does not reach.
+if timeout --foreground 1800 "$DENO" test --no-check --parallel "${allowed[@]}" "$selection" >"$log" 2>&1; then
     failures=0
 else
     cat "$log"

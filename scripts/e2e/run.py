@@ -7,6 +7,7 @@ The last line is `N passed, N failed, N skipped`, and the exit code is 1 if a te
 """
 
 import argparse
+import contextlib
 import dataclasses
 import importlib
 import inspect
@@ -21,9 +22,11 @@ import textwrap
 import time
 import traceback
 from collections.abc import Callable, Iterator
+from functools import partial
 from typing import IO, NoReturn
 
 from support import Failure, Skipped, Tally, Workspace, cores
+from support.processes import fork, interrupt_on_stop_signals, signals_blocked, supervise
 
 # For a test that hangs. Several tests share each core.
 DEFAULT_SECONDS = 240
@@ -39,6 +42,10 @@ CPU_BOUND_NICENESS = 10
 class Test:
     name: str
     function: Callable[[Workspace], object]
+
+    @property
+    def too_slow(self) -> str:
+        return f"the test took longer than its {self.seconds} s"
 
     def has(self, mark: str) -> bool:
         return bool(getattr(self.function, mark, False))
@@ -71,8 +78,8 @@ class Job:
     outcome_file: IO[bytes]
 
 
-class OutOfTime(Exception):
-    pass
+class OutOfTime(BaseException):
+    """Not an Exception, which a test's polling loop may catch."""
 
 
 def find_tests(folder: pathlib.Path, names: list[str]) -> Iterator[Test]:
@@ -95,15 +102,14 @@ def is_selected(test: Test, arguments: argparse.Namespace) -> bool:
     return bool(arguments.names or arguments.list) or not (test.has("nightly") or test.has("only_by_name"))
 
 
-def run_test(test: Test, arguments: argparse.Namespace) -> Outcome:
+def run_test(test: Test, workspace: Workspace) -> Outcome:
     def ring(*_: object) -> NoReturn:
-        raise OutOfTime(f"the test took longer than its {test.seconds} s")
+        raise OutOfTime(test.too_slow)
 
     if test.has("needs_root") and os.geteuid() != 0:
         return Outcome(Tally(skipped=1), "needs root")
     if test.has("cpu_bound"):
         os.nice(CPU_BOUND_NICENESS)
-    workspace = Workspace(arguments.patina, arguments.debug_patina, arguments.keep)
     signal.signal(signal.SIGALRM, ring)
     signal.alarm(test.seconds)
     try:
@@ -113,36 +119,36 @@ def run_test(test: Test, arguments: argparse.Namespace) -> Outcome:
         return Outcome(Tally(skipped=1), str(reason))
     except Failure as failure:
         return Outcome(Tally(failed=1), str(failure))
-    except Exception:
+    except (Exception, OutOfTime, SystemExit):
         ended = [agent for agent in workspace.agents if agent.process and agent.process.poll() is not None]
         logs = "".join(f"exit code {agent.started_process.returncode} {agent.log_end(600)}" for agent in ended)
         return Outcome(Tally(failed=1), traceback.format_exc() + logs)
     finally:
         signal.alarm(0)
-        workspace.close()
 
 
-def start(test: Test, arguments: argparse.Namespace, outcome_file: IO[bytes]) -> int:
-    """Runs a test in a child process, so that its threads, descriptors and crashes cannot affect other tests. Returns the process ID."""
-    if process := os.fork():
-        return process
-    try:
-        pickle.dump(run_test(test, arguments), outcome_file)
+def run_isolated(test: Test, arguments: argparse.Namespace, outcome_file: IO[bytes]) -> int:
+    """Runs a test in a worker process, so that its threads, descriptors and crashes cannot affect other tests. Returns the exit code."""
+    def work() -> int:
+        interrupt_on_stop_signals()
+        pickle.dump(run_test(test, workspace), outcome_file)
         outcome_file.flush()
-    except Exception:
-        traceback.print_exc()
-    finally:
-        # An ordinary exit would wait for the threads that the test left running.
-        os._exit(0)
+        return 0
+
+    with contextlib.closing(Workspace(arguments.patina, arguments.debug_patina, arguments.keep)) as workspace:
+        return supervise(work, test.seconds)
 
 
 def report(job: Job, status: int, cpu_seconds: float) -> Tally:
+    seconds = time.monotonic() - job.began
     with job.outcome_file as file:
         file.seek(0)
-        data = file.read()
-    crashed = Outcome(Tally(failed=1), f"the test's process ended without a result (exit code {os.waitstatus_to_exitcode(status)})")
-    outcome: Outcome = pickle.loads(data) if data else crashed
-    title = f"{job.test.name} ({time.monotonic() - job.began:.1f} s, {cpu_seconds:.1f} s of CPU)"
+        try:
+            outcome: Outcome = pickle.load(file)
+        except (EOFError, pickle.UnpicklingError):
+            cause = f"{job.test.too_slow}, and " if seconds > job.test.seconds else "the test's process "
+            outcome = Outcome(Tally(failed=1), f"{cause}ended without a result (exit code {os.waitstatus_to_exitcode(status)})")
+    title = f"{job.test.name} ({seconds:.1f} s, {cpu_seconds:.1f} s of CPU)"
     if outcome.tally.failed:
         print(f"FAILED  {title}\n{textwrap.indent(outcome.reason.rstrip(), '    ')}")
     elif outcome.tally.passed:
@@ -160,16 +166,20 @@ def run_lanes(lanes: list[Lane], arguments: argparse.Namespace) -> Iterator[tupl
             for lane in lanes:
                 while lane.waiting and sum(job.lane is lane for job in jobs.values()) < lane.jobs:
                     job = Job(lane.waiting.pop(0), lane, time.monotonic(), tempfile.TemporaryFile())
-                    jobs[start(job.test, arguments, job.outcome_file)] = job
+                    with signals_blocked():
+                        jobs[fork(partial(run_isolated, job.test, arguments, job.outcome_file))] = job
             if not jobs:
                 return
             process, status, usage = os.wait4(-1, 0)
             if ended := jobs.pop(process, None):
                 yield ended.test, report(ended, status, usage.ru_utime + usage.ru_stime)
     finally:
-        # After Ctrl-C, the tests need a moment to stop their agents.
         for process in jobs:
-            os.waitpid(process, 0)
+            with contextlib.suppress(ProcessLookupError):
+                os.kill(process, signal.SIGTERM)
+        with contextlib.suppress(ChildProcessError):
+            while jobs:
+                jobs.pop(os.wait()[0], None)
 
 
 def run_all(tests: list[Test], arguments: argparse.Namespace) -> Iterator[tuple[Test, Tally]]:
@@ -195,8 +205,7 @@ def main() -> int:
     arguments = parser.parse_args()
     if arguments.jobs < 1:
         parser.error("--jobs must be at least 1")
-    # As after Ctrl-C, the tests stop their agents.
-    signal.signal(signal.SIGTERM, signal.default_int_handler)
+    interrupt_on_stop_signals()
     # A child process would otherwise repeat or lose what is buffered.
     sys.stdout = open(sys.stdout.fileno(), "w", buffering=1, closefd=False)
 
@@ -220,4 +229,7 @@ def main() -> int:
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    try:
+        sys.exit(main())
+    except KeyboardInterrupt:
+        sys.exit(f"the run was interrupted\n{Tally(failed=1)}")

@@ -1,6 +1,7 @@
 """The runners of the tests: run.py with small sample tests, and the nightly run and .ci/run with a stand-in for make."""
 
 import os
+import pathlib
 import re
 import signal
 import subprocess
@@ -9,11 +10,30 @@ import textwrap
 
 from support import Tally, Workspace, check, check_equal, run, wait_until
 
+# A sample test that calls `leave_traces` has an agent, a directory and a grandchild in a process group of its own.
+TRACES = """
+        def leave_traces(workspace):
+            agent = Agent(workspace, "a").start()
+            shell = workspace.spawn(["timeout", "600", "sh", "-c", "echo $$; exec sleep 600"], stdout=subprocess.PIPE, text=True)
+            pathlib.Path("new").write_text(f"{workspace.directory}\\n/proc/{agent.process.pid}\\n/proc/{shell.stdout.readline()}")
+            os.rename("new", "traces")
+"""
+
+
+def runner_command(workspace: Workspace, source: str) -> list[object]:
+    imports = "import os, pathlib, resource, signal, subprocess, sys, threading, time\nfrom support import *"
+    (workspace.directory / "sample.py").write_text(f"{imports}\n{textwrap.dedent(source)}")
+    return [sys.executable, "-B", workspace.root / "scripts/e2e/run.py", "--patina", workspace.patina, "--folder", workspace.directory]
+
 
 def run_tests(workspace: Workspace, source: str, *options: str, expect: int) -> str:
-    (workspace.directory / "sample.py").write_text(f"import os, time\nfrom support import *\n{textwrap.dedent(source)}")
-    command = [sys.executable, "-B", workspace.root / "scripts/e2e/run.py", "--patina", workspace.patina]
-    return run([*command, "--folder", workspace.directory, *options], cwd=workspace.directory, expect=expect).stdout
+    return run([*runner_command(workspace, source), *options], cwd=workspace.directory, timeout=None, expect=expect).stdout
+
+
+def check_no_traces(workspace: Workspace, when: str) -> None:
+    traces = workspace.directory / "traces"
+    check_equal([path for path in traces.read_text().splitlines() if pathlib.Path(path).exists()], [], f"what is left {when}")
+    traces.unlink()
 
 
 def test_outcomes(workspace: Workspace) -> None:
@@ -32,6 +52,31 @@ def test_outcomes(workspace: Workspace) -> None:
     check_equal(output.splitlines()[-1], str(Tally(16, 6, 3)), f"the last line of\n{output}")
     for words in ("skipped sample.skips: no such program", "a false claim", "ZeroDivisionError", "without a result", "longer than its 1 s"):
         check(words in output, f"the output lacks {words!r}:\n{output}")
+
+
+def test_broken_workers(workspace: Workspace) -> None:
+    """A worker that is killed leaves nothing. One that ignores its time limit, or writes half a result, fails under its name."""
+    output = run_tests(workspace, TRACES + """
+        def test_killed(workspace): leave_traces(workspace); os.kill(os.getpid(), signal.SIGKILL)
+        @time_limit(1)
+        def test_stuck(workspace): signal.alarm(0); time.sleep(600)
+        def test_truncated(workspace): resource.setrlimit(resource.RLIMIT_FSIZE, (20, 20))
+        """, expect=1)
+    check_equal(output.splitlines()[-1], str(Tally(failed=3)), f"the last line of\n{output}")
+    check(re.search(r"(?s)FAILED  sample.stuck .*longer than its 1 s", output), f"the output lacks the time limit:\n{output}")
+    check_no_traces(workspace, "of a killed worker")
+
+
+def test_stop_signals(workspace: Workspace) -> None:
+    """A signal to the runner, or Ctrl-C to its process group, ends the tests and all that they started."""
+    command = runner_command(workspace, TRACES + "        def test_long(workspace): leave_traces(workspace); time.sleep(600)")
+    for send, number in ((os.kill, signal.SIGTERM), (os.kill, signal.SIGHUP), (os.killpg, signal.SIGINT)):
+        runner = workspace.spawn(
+            ["env", "--default-signal", *command], cwd=workspace.directory, stdout=subprocess.DEVNULL, stderr=subprocess.STDOUT)
+        wait_until((workspace.directory / "traces").exists, 90, "the sample test runs")
+        send(runner.pid, number)
+        check_equal(runner.wait(60), 1, f"the exit code after {number.name}")
+        check_no_traces(workspace, f"after {number.name}")
 
 
 def test_selection(workspace: Workspace) -> None:

@@ -20,6 +20,8 @@ RESTART_LIMIT = 3
 class Victim(Agent):
     """An agent with a planted fault."""
 
+    may_crash = True
+
     def __init__(self, workspace: Workspace, fault: str, bootstrap: Sequence[Agent] = (), schema: str = SCHEMA, lines: str = "") -> None:
         super().__init__(workspace, f"victim-{len(workspace.agents)}", bootstrap, schema=schema, lines=lines)
         library = workspace.directory / "crashing.so"

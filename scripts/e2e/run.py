@@ -19,13 +19,14 @@ import signal
 import sys
 import tempfile
 import textwrap
+import threading
 import time
 import traceback
-from collections.abc import Callable, Iterator
+from collections.abc import AsyncGenerator, Callable, Coroutine, Generator, Iterator
 from functools import partial
 from typing import IO, NoReturn
 
-from support import Failure, Skipped, Tally, Workspace, cores
+from support import Failure, Skipped, Tally, Workspace, check, cores
 from support.processes import fork, interrupt_on_stop_signals, signals_blocked, supervise
 
 # For a test that hangs. Several tests share each core.
@@ -86,9 +87,11 @@ def find_tests(folder: pathlib.Path, names: list[str]) -> Iterator[Test]:
     """Imports only the modules with a matching test. Other modules may need packages that this Python lacks."""
     sys.path.insert(0, str(folder))
     for path in sorted(folder.glob("*.py")):
-        for test in re.findall(r"(?m)^def test_(\w+)", path.read_text()):
+        defined = re.findall(r"(?m)^(?:async )?def test_(\w+)", path.read_text())
+        for test in defined:
             name = f"{path.stem}.{test}"
             if not names or any(part in name for part in names):
+                check(defined.count(test) == 1, f"{name} is defined more than once")
                 module = importlib.import_module(path.stem)
                 function = getattr(module, f"test_{test}")
                 for mark in getattr(module, "MARKS", []):
@@ -102,6 +105,27 @@ def is_selected(test: Test, arguments: argparse.Namespace) -> bool:
     return bool(arguments.names or arguments.list) or not (test.has("nightly") or test.has("only_by_name"))
 
 
+def call(test: Test, workspace: Workspace) -> Tally:
+    """Calls the test, and raises Failure for what went wrong without an exception in this thread."""
+    in_threads: list[str] = []
+
+    def record(error: threading.ExceptHookArgs) -> None:
+        # Daemon threads serve and poll, and may lose their connection when the test stops an agent.
+        if isinstance(error.exc_value, Failure | AssertionError) or not (error.thread and error.thread.daemon):
+            in_threads.append("".join(traceback.format_exception(error.exc_value)))
+        else:
+            traceback.print_exception(error.exc_value)
+
+    threading.excepthook = record
+    result = test.function(workspace)
+    check(not isinstance(result, Generator | AsyncGenerator | Coroutine), "the test did not run: it must not be async or a generator")
+    check(result != Tally(), "the suite ran no tests")
+    check(not in_threads, f"a thread of the test failed:\n{''.join(in_threads[:1])}")
+    for agent in workspace.agents:
+        agent.check_no_crash()
+    return result if isinstance(result, Tally) else Tally(passed=1)
+
+
 def run_test(test: Test, workspace: Workspace) -> Outcome:
     def ring(*_: object) -> NoReturn:
         raise OutOfTime(test.too_slow)
@@ -113,8 +137,7 @@ def run_test(test: Test, workspace: Workspace) -> Outcome:
     signal.signal(signal.SIGALRM, ring)
     signal.alarm(test.seconds)
     try:
-        result = test.function(workspace)
-        return Outcome(result if isinstance(result, Tally) else Tally(passed=1))
+        return Outcome(call(test, workspace))
     except Skipped as reason:
         return Outcome(Tally(skipped=1), str(reason))
     except Failure as failure:
@@ -191,6 +214,12 @@ def run_all(tests: list[Test], arguments: argparse.Namespace) -> Iterator[tuple[
     yield from run_lanes([Lane([test for test in tests if test.has("timed")], 1)], arguments)
 
 
+def refuse(reason: str) -> int:
+    print(reason, file=sys.stderr)
+    print(Tally(failed=1))
+    return 1
+
+
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--patina", default=".build/release/patina", help="the executable under test")
@@ -201,7 +230,7 @@ def main() -> int:
     parser.add_argument("--keep", action="store_true", help="keep the directories of the tests")
     parser.add_argument("--list", action="store_true", help="print the names and marks of the tests, and stop")
     parser.add_argument("--folder", type=pathlib.Path, default=pathlib.Path(__file__).resolve().parent, help="the folder of the tests")
-    parser.add_argument("names", nargs="*", help="run only tests whose names contain one of these")
+    parser.add_argument("names", nargs="*", help="run only tests whose names contain one of these; each must match a test")
     arguments = parser.parse_args()
     if arguments.jobs < 1:
         parser.error("--jobs must be at least 1")
@@ -209,7 +238,12 @@ def main() -> int:
     # A child process would otherwise repeat or lose what is buffered.
     sys.stdout = open(sys.stdout.fileno(), "w", buffering=1, closefd=False)
 
-    tests = [test for test in find_tests(arguments.folder, arguments.names) if is_selected(test, arguments)]
+    try:
+        tests = [test for test in find_tests(arguments.folder, arguments.names) if is_selected(test, arguments)]
+    except (Exception, SystemExit):
+        return refuse(f"cannot load the tests:\n{traceback.format_exc()}")
+    if unmatched := [name for name in arguments.names if not any(name in test.name for test in tests)]:
+        return refuse(f"no test matches {', '.join(unmatched)}: --list prints the names")
     if arguments.list:
         for test in tests:
             marks = "".join(f"[{mark}] " for mark in ("nightly", "only_by_name", "timed", "cpu_bound", "needs_root") if test.has(mark))
@@ -217,9 +251,7 @@ def main() -> int:
             print(f"{test.name:45} {marks}{summary}")
         return 0
     if not tests or not pathlib.Path(arguments.patina).exists():
-        print(f"there is no executable {arguments.patina}: run `make release` first" if tests else "no test matches", file=sys.stderr)
-        print(Tally(failed=1))
-        return 1
+        return refuse(f"there is no executable {arguments.patina}: run `make release` first" if tests else "no test is selected")
 
     results = list(run_all(tests, arguments))
     if failed := [test.name for test, tally in results if tally.failed]:
@@ -232,4 +264,4 @@ if __name__ == "__main__":
     try:
         sys.exit(main())
     except KeyboardInterrupt:
-        sys.exit(f"the run was interrupted\n{Tally(failed=1)}")
+        sys.exit(refuse("the run was interrupted"))

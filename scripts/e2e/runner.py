@@ -54,6 +54,36 @@ def test_outcomes(workspace: Workspace) -> None:
         check(words in output, f"the output lacks {words!r}:\n{output}")
 
 
+def test_hidden_failures(workspace: Workspace) -> None:
+    """Failures in threads, crashed agents and tests that do not run all fail. A poller that loses its connection does not."""
+    output = run_tests(workspace, """
+        def in_thread(function, daemon):
+            thread = threading.Thread(target=function, daemon=daemon)
+            thread.start()
+            thread.join()
+        def lose_connection(): raise ConnectionResetError
+        def test_poller(workspace): in_thread(lose_connection, daemon=True)
+        def test_thread(workspace): in_thread(lose_connection, daemon=False)
+        def test_check_in_poller(workspace): in_thread(lambda: check(False, "a lost write"), daemon=True)
+        def test_generator(workspace): yield
+        async def test_coroutine(workspace): pass
+        def test_empty_suite(workspace): return Tally()
+        def test_exits(workspace): sys.exit(0)
+        def test_crash_and_restart(workspace):
+            agent = Agent(workspace, "a")
+            agent.prefix = ["sh", "-c", "ulimit -c 0; kill -ILL $$"]
+            agent.start(wait=False).process.wait()
+            agent.prefix = ["true"]
+            agent.start(wait=False)
+        """, expect=1)
+    check_equal(output.splitlines()[-1], str(Tally(1, 7, 0)), f"the last line of\n{output}")
+    for words in ("ok      sample.poller", "a lost write", "a crashed with SIGILL"):
+        check(words in output, f"the output lacks {words!r}:\n{output}")
+    for source in ("sys.exit(0)", "import none_such", "def test_a(workspace): pass"):
+        output = run_tests(workspace, f"{source}\ndef test_a(workspace): pass", expect=1)
+        check_equal(Tally.of(output), Tally(failed=1), f"the tally of a module that begins with {source!r}")
+
+
 def test_broken_workers(workspace: Workspace) -> None:
     """A worker that is killed leaves nothing. One that ignores its time limit, or writes half a result, fails under its name."""
     output = run_tests(workspace, TRACES + """
@@ -80,7 +110,7 @@ def test_stop_signals(workspace: Workspace) -> None:
 
 
 def test_selection(workspace: Workspace) -> None:
-    """Marks and names select tests, and a selection without tests fails."""
+    """Marks and names select tests, and a name or a selection without tests fails."""
     source = """
         def test_daily(workspace): pass
         @nightly
@@ -91,7 +121,7 @@ def test_selection(workspace: Workspace) -> None:
     for options, expected in (((), ["daily"]), (("--nightly",), ["slow"]), (("sample.s",), ["slow", "special"])):
         lines = run_tests(workspace, source, *options, expect=0).splitlines()
         check_equal(sorted(line.split()[1].removeprefix("sample.") for line in lines[:-1]), expected, f"the tests of {options}")
-    run_tests(workspace, source, "none_such", expect=1)
+    run_tests(workspace, source, "daily", "none_such", expect=1)
     run_tests(workspace, "MARKS = [nightly]\ndef test_slow(workspace): pass", expect=1)
 
 

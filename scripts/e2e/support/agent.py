@@ -37,6 +37,7 @@ CREATE INDEX rows_node ON rows (node);
 """
 # Generous, because several tests share each core.
 START_SECONDS = 60
+CRASH_SIGNALS = {signal.SIGILL, signal.SIGSEGV, signal.SIGABRT, signal.SIGTRAP, signal.SIGBUS}
 
 
 class Authority:
@@ -57,6 +58,9 @@ class Authority:
 
 class Agent:
     """One agent, as a child process with a directory, configuration and log of its own."""
+
+    # For tests that cause crashes on purpose.
+    may_crash = False
 
     def __init__(
         self, workspace: "Workspace", name: str, bootstrap: Iterable["Agent"] = (), authority: Authority | None = None,
@@ -79,6 +83,7 @@ class Agent:
         self.admin = directory / "admin.sock"
         self.configuration = directory / "config.toml"
         self.process: subprocess.Popen[bytes] | None = None
+        self._earlier_processes: list[subprocess.Popen[bytes]] = []
         # The options of the command `agent`.
         self.options: list[str] = []
         self.environment: dict[str, str] = {}
@@ -154,6 +159,8 @@ bootstrap = [{known}]
 
     def start(self, wait: bool = True) -> Self:
         command = [*self.prefix, str(self.patina), "--config", str(self.configuration), "agent", *self.options]
+        if self.process:
+            self._earlier_processes.append(self.process)
         with open(self.log, "ab") as log:
             self.process = subprocess.Popen(
                 command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, cwd=self.directory, start_new_session=True,
@@ -231,6 +238,12 @@ bootstrap = [{known}]
             if line.startswith(f"{kind}:"):
                 return int(line.split()[1]) * 1024
         raise Failure(f"{self.name} has no resident size: it does not run")
+
+    def check_no_crash(self) -> None:
+        """Fails if a crash signal ended the agent, now or before a restart."""
+        for process in filter(None, [*self._earlier_processes, self.process]):
+            if (number := -(process.poll() or 0)) in CRASH_SIGNALS and not self.may_crash:
+                raise Failure(f"{self.name} crashed with {signal.Signals(number).name}\n{self.log_end()}")
 
     def check_alive(self, when: str) -> None:
         check(self.started_process.poll() is None, f"{self.name} died {when}\n{self.log_end()}")

@@ -4,13 +4,13 @@ import base64
 import json
 import os
 import pathlib
-import shutil
 import signal
 import subprocess
 import time
 from typing import Any
 
 from harness import check
+from support import nightly_dependency
 
 # What the browser says when a page is left while it is asked, and how often the next page is asked in its place.
 LEFT = ("navigated or closed", "context was destroyed", "Cannot find context", "Cannot find default execution context")
@@ -19,9 +19,7 @@ TRIES = 20
 
 def chromium():
     """The path of the browser."""
-    found = shutil.which("chromium") or shutil.which("chromium-browser") or shutil.which("google-chrome")
-    check(found, "there is no Chromium: run `scripts/install-dependencies.sh --for nightly`")
-    return found
+    return nightly_dependency("chromium", "chromium-browser", "google-chrome")
 
 
 class Page:

@@ -1,6 +1,6 @@
 """The suites of the client libraries, each of which has a script clients/NAME/test.sh."""
 
-from support import Tally, Workspace, check, check_equal, nightly, run, time_limit
+from support import Tally, Workspace, check, check_equal, nightly, nightly_dependency, run, time_limit
 
 # Above the scripts' own limit, at which they stop their agents.
 MARKS = [time_limit(2_400)]
@@ -31,6 +31,8 @@ def test_typescript(workspace: Workspace) -> Tally:
 @nightly
 def test_browser(workspace: Workspace) -> Tally:
     """The TypeScript client and its React hooks work in Chromium."""
+    nightly_dependency("chromium")
+    nightly_dependency("/usr/share/nodejs/react-dom")
     return run_suite(workspace, "typescript", "--browser")
 
 

@@ -11,6 +11,7 @@ import ssl
 import time
 
 from harness import Authority, check, check_equal, free_ports, run
+from support import Skipped
 
 COMMANDS = [
     [], ["agent"], ["query"], ["exec"], ["cluster"], ["cluster", "members"], ["cluster", "remove"], ["cluster", "removed"],
@@ -168,27 +169,42 @@ SHELLS = {
 
 
 def test_completions(workspace):
-    """A tab completes commands, options and files in every shell that is installed; bash always is."""
+    """A tab completes commands, options and files in bash."""
+    check_completions(workspace, "bash")
+
+
+def test_completions_in_zsh(workspace):
+    """A tab completes commands, options and files in zsh."""
+    check_completions(workspace, "zsh")
+
+
+def test_completions_in_fish(workspace):
+    """A tab completes commands, options and files in fish."""
+    check_completions(workspace, "fish")
+
+
+def check_completions(workspace, shell):
+    if not shutil.which(shell):
+        raise Skipped(f"needs {shell}")
     folder = workspace.directory / "typed"
     folder.mkdir()
     (folder / "some-scenario.toml").touch()
-    for shell in filter(shutil.which, SHELLS):
-        with Terminal(SHELLS[shell], folder, pathlib.Path(workspace.patina).parent) as terminal:
-            if shell == "zsh":
-                terminal.type("autoload -U compinit; compinit -u -D\n")
-            script = "patina --generate-completion-script"
-            terminal.type(f"{script} fish | source\n" if shell == "fish" else f"source <({script} {shell})\n")
-            terminal.type("echo read''y\n", "ready")
-            for typed, completed in (
-                ("patina que\t", "patina query "),
-                ("patina sim sho\t", "patina sim show "),
-                ("patina --api-addr 127.0.0.1:80 clus\t", "patina --api-addr 127.0.0.1:80 cluster "),
-                ("patina sim run --mut\t", "patina sim run --mutant "),
-                ("patina sim run some-s\t", "patina sim run some-scenario.toml "),
-                ("patina --config=some-s\t", "patina --config=some-scenario.toml "),
-            ):
-                terminal.type(typed, completed)
-                terminal.type("\x15")
+    with Terminal(SHELLS[shell], folder, pathlib.Path(workspace.patina).parent) as terminal:
+        if shell == "zsh":
+            terminal.type("autoload -U compinit; compinit -u -D\n")
+        script = "patina --generate-completion-script"
+        terminal.type(f"{script} fish | source\n" if shell == "fish" else f"source <({script} {shell})\n")
+        terminal.type("echo read''y\n", "ready")
+        for typed, completed in (
+            ("patina que\t", "patina query "),
+            ("patina sim sho\t", "patina sim show "),
+            ("patina --api-addr 127.0.0.1:80 clus\t", "patina --api-addr 127.0.0.1:80 cluster "),
+            ("patina sim run --mut\t", "patina sim run --mutant "),
+            ("patina sim run some-s\t", "patina sim run some-scenario.toml "),
+            ("patina --config=some-s\t", "patina --config=some-scenario.toml "),
+        ):
+            terminal.type(typed, completed)
+            terminal.type("\x15")
 
 
 class Terminal:

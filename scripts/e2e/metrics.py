@@ -13,7 +13,21 @@ from collections.abc import Callable
 from first_steps import installed
 from scrapes import Scrape, scrape
 from streams import request
-from support import SCHEMA, Agent, Client, Failure, Workspace, check, check_equal, free_ports, needs_root, nightly, run, wait_until
+from support import (
+    SCHEMA,
+    Agent,
+    Client,
+    Failure,
+    Workspace,
+    check,
+    check_equal,
+    free_ports,
+    needs_root,
+    nightly,
+    nightly_dependency,
+    run,
+    wait_until,
+)
 
 # For each thing that is waited for; it bounds a test that hangs.
 PATIENCE = 60
@@ -87,6 +101,7 @@ def ask_prometheus(port: int, query: str) -> list[dict[str, object]]:
 @nightly
 def test_prometheus(workspace: Workspace) -> None:
     """Debian's Prometheus scrapes two agents, one with a token, and has every metric of the manual; its linter is content with ours."""
+    nightly_dependency("prometheus")
     authority = workspace.authority()
     schema = SCHEMA + 'CREATE TABLE "a""b\\c" (id INTEGER PRIMARY KEY NOT NULL);'
     west = Scraped(workspace, "west", authority=authority, schema=schema)

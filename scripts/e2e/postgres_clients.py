@@ -7,7 +7,7 @@ import subprocess
 from typing import Any
 
 import shared_schema
-from support import Agent, Failure, Workspace, check, check_equal, free_ports, nightly, run, wait_until
+from support import Agent, Failure, Workspace, check, check_equal, free_ports, nightly, nightly_dependency, run, wait_until
 
 PROGRAMS = pathlib.Path(__file__).resolve().with_name("postgres_programs")
 
@@ -110,6 +110,8 @@ def test_psql(workspace: Workspace) -> None:
 @nightly
 def test_pgbench(workspace: Workspace) -> None:
     """pgbench runs its scripts in all three protocols."""
+    # /usr/bin/pgbench is only a wrapper, which comes with psql.
+    nightly_dependency("/usr/lib/postgresql/*/bin/pgbench")
     pair = Pair(workspace)
     # pgbench's own data has 100,000 rows. The measurements load those; here its tables get a few rows, and the scripts pick among them.
     pair.run("pgbench", "--initialize", "--init-steps=dtvp")
@@ -139,8 +141,10 @@ def test_python_drivers(workspace: Workspace) -> None:
 @nightly
 def test_jdbc(workspace: Workspace) -> None:
     """JDBC reads, writes and lists metadata."""
+    nightly_dependency("javac")
+    driver = nightly_dependency("/usr/share/java/postgresql.jar")
     pair = Pair(workspace)
-    pair.run("java", "-XX:TieredStopAtLevel=1", "-cp", "/usr/share/java/postgresql.jar", PROGRAMS / "JdbcClient.java")
+    pair.run("java", "-XX:TieredStopAtLevel=1", "-cp", driver, PROGRAMS / "JdbcClient.java")
     pair.wait_for_rows("SELECT count(*), sum(quantity), max(label) FROM parts", [[11, 145, "part 9"]])
 
 

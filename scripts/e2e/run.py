@@ -26,7 +26,7 @@ from collections.abc import AsyncGenerator, Callable, Coroutine, Generator, Iter
 from functools import partial
 from typing import IO, NoReturn
 
-from support import Failure, Skipped, Tally, Workspace, check, cores
+from support import Failure, NotInstalled, Skipped, Tally, Workspace, check, cores
 from support.processes import fork, interrupt_on_stop_signals, signals_blocked, supervise
 
 # For a test that hangs. Several tests share each core.
@@ -126,7 +126,7 @@ def call(test: Test, workspace: Workspace) -> Tally:
     return result if isinstance(result, Tally) else Tally(passed=1)
 
 
-def run_test(test: Test, workspace: Workspace) -> Outcome:
+def run_test(test: Test, workspace: Workspace, is_nightly: bool) -> Outcome:
     def ring(*_: object) -> NoReturn:
         raise OutOfTime(test.too_slow)
 
@@ -139,7 +139,7 @@ def run_test(test: Test, workspace: Workspace) -> Outcome:
     try:
         return Outcome(call(test, workspace))
     except Skipped as reason:
-        return Outcome(Tally(skipped=1), str(reason))
+        return Outcome(Tally(failed=1) if is_nightly and isinstance(reason, NotInstalled) else Tally(skipped=1), str(reason))
     except Failure as failure:
         return Outcome(Tally(failed=1), str(failure))
     except (Exception, OutOfTime, SystemExit):
@@ -154,7 +154,7 @@ def run_isolated(test: Test, arguments: argparse.Namespace, outcome_file: IO[byt
     """Runs a test in a worker process, so that its threads, descriptors and crashes cannot affect other tests. Returns the exit code."""
     def work() -> int:
         interrupt_on_stop_signals()
-        pickle.dump(run_test(test, workspace), outcome_file)
+        pickle.dump(run_test(test, workspace, arguments.nightly), outcome_file)
         outcome_file.flush()
         return 0
 
@@ -226,7 +226,7 @@ def main() -> int:
     parser.add_argument("--debug-patina", help="a debug build, for simulation.debug_build")
     parser.add_argument("--jobs", type=int, default=min(JOBS_PER_CORE * cores(), JOBS_MAXIMUM),
                         help="how many tests run at a time, beside one that is marked cpu_bound (default: two per core)")
-    parser.add_argument("--nightly", action="store_true", help="run only tests that are marked as nightly")
+    parser.add_argument("--nightly", action="store_true", help="run only tests that are marked as nightly; a missing program fails")
     parser.add_argument("--keep", action="store_true", help="keep the directories of the tests")
     parser.add_argument("--list", action="store_true", help="print the names and marks of the tests, and stop")
     parser.add_argument("--folder", type=pathlib.Path, default=pathlib.Path(__file__).resolve().parent, help="the folder of the tests")

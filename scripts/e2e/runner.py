@@ -133,6 +133,19 @@ def test_root(workspace: Workspace) -> None:
     check_equal(output.splitlines(), ["skipped sample.mounts: needs root", str(Tally(skipped=1))], "the output for another user")
 
 
+def test_nightly_dependencies(workspace: Workspace) -> None:
+    """A test that lacks a nightly dependency is skipped with advice, and fails with --nightly. Other reasons to skip hold there too."""
+    source = """
+        MARKS = [nightly]
+        def test_installed(workspace): nightly_dependency("none-such", "sh"); nightly_dependency("/bi*/sh")
+        def test_missing(workspace): nightly_dependency("none-such", "/none-such/*")
+        def test_other(workspace): raise Skipped("no small disk")
+        """
+    for option, expected in (("sample.", Tally(1, 0, 2)), ("--nightly", Tally(1, 1, 1))):
+        output = run_tests(workspace, source, option, expect=expected.failed)
+        check(Tally.of(output) == expected and "needs none-such: run `make deps-nightly`" in output, f"with {option}:\n{output}")
+
+
 def test_scheduling(workspace: Workspace) -> None:
     """Ordinary tests run side by side, and a timed test runs only after all of them have ended."""
     run_tests(workspace, """

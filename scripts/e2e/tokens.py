@@ -16,6 +16,7 @@ import tomllib
 
 from doors import Curl, Lines
 from harness import Agent, Workspace, check, check_equal, free_ports, run, wait_until
+from support import needs_root
 
 SERVICES = "consul_services,consul_checks,consul_nodes"
 VERSIONS = ("--http1.1", "--http2-prior-knowledge")
@@ -64,18 +65,24 @@ def rest_of(stream: Lines) -> str:
     return "\n".join(iter(stream.next, None))
 
 
+@needs_root
+def test_owner_of_new_file(workspace: Workspace) -> None:
+    """A tokens file that root creates belongs to the owner of the database, so that the agent can read it."""
+    host, owner = TokenAgent(workspace), pwd.getpwnam("nobody").pw_uid
+    host.agent.database.touch()
+    os.chown(host.agent.database, owner, -1)
+    host.create("web", "--read", "rows")
+    check_equal(host.file.stat().st_uid, owner, "the owner of a new file")
+
+
 def test_command(workspace: Workspace) -> None:
     """Tokens are made, listed and revoked, and kept as verifiers that Python's hashlib makes too."""
     plain = Agent(workspace, "plain")
     check("tokens_file" in plain.cli("token", "create", "web", expect=1).stderr, "without a file the key is named")
     host = TokenAgent(workspace)
     check("patina token create" in host.agent.cli("agent", expect=1).stderr, "an agent does not start without its file")
-    if os.geteuid() == 0:
-        os.chown(host.agent.database, pwd.getpwnam("nobody").pw_uid, -1)
     token = host.create("web", "--read", "rows,Shared", "--write", "rows", "--follow", "*")
     check_equal(stat.S_IMODE(host.file.stat().st_mode), 0o600, "the mode of a new file")
-    check_equal(host.file.stat().st_uid, host.agent.database.stat().st_uid, "the owner of a new file")
-    os.chown(host.agent.database, os.geteuid(), -1)
 
     salt = b"patina" + hashlib.sha256(token.encode()).digest()[:18]
     salted = hashlib.pbkdf2_hmac("sha256", token.encode(), salt, 4096)

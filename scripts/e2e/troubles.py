@@ -10,7 +10,7 @@ import threading
 from collections.abc import Iterator
 
 import namespaces
-from support import SCHEMA, Workspace, check, check_equal, needs_root, nightly, run, wait_until
+from support import SCHEMA, Workspace, check, check_equal, needs_root, nightly, nightly_dependency, run, wait_until
 from watched import DATABASE, PATIENCE, Member, Watched, socket_beside, watched
 
 # An agent with a short threshold looks at itself more often.
@@ -294,7 +294,8 @@ def test_the_dashboard_has_data(workspace: Workspace) -> None:
 @nightly
 def test_promtool(workspace: Workspace) -> None:
     """promtool finds that each rule fires when it should, and only then."""
-    run(["promtool", "test", "rules", "alerts.test.yml"], cwd=workspace.root / "packaging/monitoring", timeout=None)
+    promtool = nightly_dependency("promtool")
+    run([promtool, "test", "rules", "alerts.test.yml"], cwd=workspace.root / "packaging/monitoring", timeout=None)
 
 
 def test_the_rules(workspace: Workspace) -> None:

@@ -15,6 +15,7 @@ from typing import Any
 
 from harness import SCHEMA, Client, Failure, Workspace, check, check_equal, run, wait_until
 from namespaces import Daemon, Host, Network
+from support import nightly_dependency
 
 DATABASE = "/var/lib/patina/state.db"
 # For each thing that is waited for; it bounds a test that hangs.
@@ -188,6 +189,7 @@ class Watched:
 
 @contextlib.contextmanager
 def watched(workspace: Workspace) -> Iterator[Watched]:
+    nightly_dependency("prometheus")
     with contextlib.closing(Network(workspace.directory / "hosts", 0)) as network:
         cluster = Watched(workspace, network)
         try:

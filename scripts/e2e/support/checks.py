@@ -1,8 +1,10 @@
 """The outcomes of a test, and the functions that check, wait and run commands."""
 
 import dataclasses
+import glob
 import os
 import re
+import shutil
 import subprocess
 import time
 from collections.abc import Callable, Iterable, Mapping
@@ -17,6 +19,10 @@ class Failure(Exception):
 
 class Skipped(Exception):
     """A test cannot run on this machine. The message gives the reason."""
+
+
+class NotInstalled(Skipped):
+    """A test needs what only `make deps-nightly` installs. With --nightly, that is a failure."""
 
 
 @dataclasses.dataclass(frozen=True)
@@ -47,6 +53,14 @@ def check(condition: object, message: str) -> None:
 
 def check_equal(found: object, expected: object, what: str) -> None:
     check(found == expected, f"{what}: expected {expected!r}, found {found!r}")
+
+
+def nightly_dependency(*candidates: str) -> str:
+    """The path of the first candidate that is installed: a program on the PATH, or the last match of an absolute glob pattern."""
+    for candidate in candidates:
+        if found := max(glob.glob(candidate), default=None) if os.path.isabs(candidate) else shutil.which(candidate):
+            return found
+    raise NotInstalled(f"needs {candidates[0]}: run `make deps-nightly`")
 
 
 def wait_until(condition: Callable[..., Value | None], seconds: float, what: str, pause: float = 0.05) -> Value:

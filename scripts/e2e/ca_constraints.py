@@ -4,9 +4,9 @@ import json
 import pathlib
 import shutil
 import subprocess
-from typing import Any
+from typing import Any, Self
 
-from support import Workspace, check, check_equal, free_ports, run, wait_until
+from support import InitAgent, Workspace, check, check_equal, run, wait_until
 
 NEW_KEY = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes"]
 CA = "basicConstraints=critical,CA:TRUE"
@@ -40,61 +40,53 @@ def check_refused(done: subprocess.CompletedProcess[str], *causes: str) -> None:
     check(all(cause in done.stderr for cause in causes), f"{done.args} does not name {causes}: {done.stderr}")
 
 
-class Host:
-    """A host in a folder of its own."""
+class ConstrainedAgent(InitAgent):
+    """An agent whose root CA the test supplies."""
 
     def __init__(self, workspace: Workspace, name: str) -> None:
-        self.workspace, self.folder = workspace, workspace.directory / name
-        self.port, api = free_ports(2)
-        self.options = ["--host-name", name, "--api-addr", f"127.0.0.1:{api}"]
-        self.command = [str(workspace.patina), "--config", str(self.folder / "config.toml")]
-        self.certificate = self.folder / "server_cert.pem"
+        super().__init__(workspace, name)
+        self.init_options = ["--host-name", name, "--api-addr", f"127.0.0.1:{self.api_port}"]
+        self.certificate = self.directory / "server_cert.pem"
+
+    def answers(self) -> bool:
+        """The HTTP API responds before the admin socket does."""
+        return super().answers() and "agent ready" in self.log_text()
 
     def attempt(self, *arguments: str, text: str = "") -> subprocess.CompletedProcess[str]:
-        return subprocess.run([*self.command, *arguments], input=text, capture_output=True, text=True, timeout=90, check=False)
+        command = [self.patina, "--config", self.configuration, *arguments]
+        return subprocess.run(command, input=text, capture_output=True, text=True, timeout=90, check=False)
 
-    def cli(self, *arguments: str, text: str = "") -> str:
-        done = self.attempt(*arguments, text=text)
-        check(done.returncode == 0, f"{done.args} exited {done.returncode}: {done.stderr}")
-        return done.stdout
-
-    def set_up(self, root: pathlib.Path) -> "Host":
+    def set_up(self, root: pathlib.Path) -> Self:
         """Makes it the only member of a cluster that has this root and no signer."""
-        self.cli("init", "cluster", f"127.0.0.1:{self.port}", *self.options)
-        shutil.rmtree(self.folder / "data" / "tls-state.db")
+        self.cli("init", "cluster", f"127.0.0.1:{self.gossip_port}", *self.init_options)
+        shutil.rmtree(self.directory / "data" / "tls-state.db")
         self.trust(root)
-        run([self.workspace.patina, "tls", "server", "generate", "127.0.0.1", "--force"], cwd=self.folder)
+        run([self.patina, "tls", "server", "generate", "127.0.0.1", "--force"], cwd=self.directory)
         return self
 
     def trust(self, root: pathlib.Path) -> None:
         for name in ("ca_cert.pem", "ca_key.pem"):
-            shutil.copyfile(root / name, self.folder / name)
-
-    def start(self) -> "Host":
-        log = self.folder / "log"
-        with log.open("w") as file:
-            self.process = self.workspace.spawn([*self.command, "agent"], stderr=file)
-        wait_until(lambda: "agent ready" in log.read_text(), 60, f"{self.folder.name} is ready")
-        return self
+            shutil.copyfile(root / name, self.directory / name)
 
     def restart_with(self, root: pathlib.Path) -> None:
-        self.process.terminate()
-        self.process.wait(30)
+        self.terminate(30)
+        # `answers` must not find the line of the previous start.
+        self.log.unlink()
         self.trust(root)
         self.start()
 
     def join(self, token: str, address: str, *names: str) -> subprocess.CompletedProcess[str]:
         named = [word for name in names for word in ("--name", name)]
-        return self.attempt("init", "join", "--address", f"{address}:{self.port}", *self.options, *named, text=token)
+        return self.attempt("init", "join", "--address", f"{address}:{self.gossip_port}", *self.init_options, *named, text=token)
 
     def status(self) -> dict[str, Any]:
-        return json.loads(self.cli("ca", "status", "--json"))
+        return json.loads(self.cli("ca", "status", "--json").stdout)
 
     def files(self) -> list[pathlib.Path]:
-        return [path for path in self.folder.rglob("*") if path.is_file()]
+        return [path for path in self.directory.rglob("*") if path.is_file()]
 
 
-def check_replicates(first: Host, second: Host) -> None:
+def check_replicates(first: ConstrainedAgent, second: ConstrainedAgent) -> None:
     """The second host becomes a member: it learns of the signer, which takes a handshake and replication."""
     second.start()
     wait_until(lambda: [each["state"] for each in second.status()["signers"]] == ["alive"], 30, "the new host sees the signer", pause=0.2)
@@ -105,9 +97,9 @@ def test_join_with_address_constraints(workspace: Workspace) -> None:
     """A signer refuses an address that its root forbids, names the constraint, and leaves a single-use token unused."""
     excluded = ("excluded;IP:127.0.0.32/255.255.255.240", "excluded;IP:fd00:0:0:0:0:0:0:0/ffff:0:0:0:0:0:0:0")
     root = make_ca(workspace.directory / "root", constraints(NETWORK, *excluded))
-    first, second = Host(workspace, "first").set_up(root).start(), Host(workspace, "second")
+    first, second = ConstrainedAgent(workspace, "first").set_up(root).start(), ConstrainedAgent(workspace, "second")
     first.cli("ca", "add-signer")
-    token = first.cli("join-token", "create", "--single-use")
+    token = first.cli("join-token", "create", "--single-use").stdout
     for address, names, causes in (
         ("127.0.0.200", (), ("forbid 127.0.0.200", "permit only 127.0.0.0/26", '"root"')),
         ("127.0.0.33", (), ("forbid 127.0.0.33", "exclude 127.0.0.32/28")),
@@ -128,9 +120,9 @@ def test_signer_with_dns_constraints(workspace: Workspace) -> None:
     """A root that permits the member name can have signers, and can be rotated."""
     subtrees = ("permitted;DNS:patina.internal", "permitted;DNS:corp.example", "excluded;DNS:secret.corp.example")
     root = make_ca(workspace.directory / "root", constraints(*subtrees))
-    first, second = Host(workspace, "first").set_up(root).start(), Host(workspace, "second")
+    first, second = ConstrainedAgent(workspace, "first").set_up(root).start(), ConstrainedAgent(workspace, "second")
     first.cli("ca", "add-signer")
-    token = first.cli("join-token", "create")
+    token = first.cli("join-token", "create").stdout
     check_refused(second.join(token, "127.0.0.1", "db.example"), "forbid db.example", "permit only patina.internal, corp.example")
     check_refused(second.join(token, "127.0.0.1", "a.SECRET.corp.example"), "exclude secret.corp.example")
     check_equal(second.join(token, "127.0.0.1", "db.corp.example").returncode, 0, "the exit code of a join with a permitted name")
@@ -138,15 +130,15 @@ def test_signer_with_dns_constraints(workspace: Workspace) -> None:
     check_replicates(first, second)
 
     # Without the root key, the signer's intermediate CA vouches for the new root.
-    (first.folder / "ca_key.pem").unlink()
-    rotation = json.loads(first.cli("ca", "rotate", "--json", "--timeout", "60"))
+    (first.directory / "ca_key.pem").unlink()
+    rotation = json.loads(first.cli("ca", "rotate", "--json", "--timeout", "60").stdout)
     check_equal([each["root"] for each in second.status()["certificates"]], [rotation["root"]], "the root after a rotation")
 
 
 def test_unfit_roots(workspace: Workspace) -> None:
     """`ca add-signer` names what prevents a root from having signers, and stores nothing."""
     root = make_ca(workspace.directory / "root")
-    host = Host(workspace, "host").set_up(root).start()
+    host = ConstrainedAgent(workspace, "host").set_up(root).start()
     for extension, causes in (
         (constraints("permitted;DNS:corp.example"), (f"forbid {MEMBER_NAME}", "permit only corp.example")),
         (constraints("excluded;DNS:internal"), (f"forbid {MEMBER_NAME}", "exclude internal")),
@@ -156,10 +148,10 @@ def test_unfit_roots(workspace: Workspace) -> None:
     ):
         host.restart_with(make_ca(root, extension))
         check_refused(host.attempt("ca", "add-signer"), *causes)
-        check_equal((host.status()["signers"], list(host.folder.rglob("signer-*"))), ([], []), "signers and their keys")
+        check_equal((host.status()["signers"], list(host.directory.rglob("signer-*"))), ([], []), "signers and their keys")
     host.restart_with(make_ca(root, f"{CA},pathlen:1", constraints(f"permitted;DNS:{MEMBER_NAME}")))
     host.cli("ca", "add-signer")
-    renewed = host.folder / "data" / "tls-state.db" / "server_cert.pem"
+    renewed = host.directory / "data" / "tls-state.db" / "server_cert.pem"
     wait_until(renewed.exists, 30, "the host renews its certificate")
     check(openssl_accepts(renewed, root), "OpenSSL rejects the renewed chain")
 
@@ -167,9 +159,9 @@ def test_unfit_roots(workspace: Workspace) -> None:
 def test_renewal(workspace: Workspace) -> None:
     """When a reissued root forbids a host's name, the signer says so instead of renewing its certificate."""
     root = make_ca(workspace.directory / "root")
-    host = Host(workspace, "host").set_up(root).start()
+    host = ConstrainedAgent(workspace, "host").set_up(root).start()
     host.cli("ca", "add-signer")
-    renewed = host.folder / "data" / "tls-state.db" / "server_cert.pem"
+    renewed = host.directory / "data" / "tls-state.db" / "server_cert.pem"
     wait_until(renewed.exists, 30, "the host renews its certificate")
     before = renewed.read_text()
     host.restart_with(make_ca(root, constraints("permitted;IP:10.0.0.0/255.0.0.0")))
@@ -182,12 +174,12 @@ def test_renewal(workspace: Workspace) -> None:
 def test_invitation_from_intermediate_ca(workspace: Workspace) -> None:
     """`init renew` verifies an invitation's whole chain against the host's own root before it replaces anything."""
     root = make_ca(workspace.directory / "root", constraints(NETWORK))
-    host, inviter = Host(workspace, "host").set_up(root), Host(workspace, "inviter").set_up(root)
+    host, inviter = ConstrainedAgent(workspace, "host").set_up(root), ConstrainedAgent(workspace, "inviter").set_up(root)
     before = host.certificate.read_text()
 
     def renew(*names: str, extensions: tuple[str, ...] = ()) -> subprocess.CompletedProcess[str]:
         inviter.trust(make_ca(workspace.directory / "intermediate", *extensions, issuer=root))
-        return host.attempt("init", "renew", text=inviter.cli("init", "invite", f"127.0.0.1:{host.port}", *names))
+        return host.attempt("init", "renew", text=inviter.cli("init", "invite", f"127.0.0.1:{host.gossip_port}", *names).stdout)
 
     check_refused(renew("--name", "10.1.2.3"), '"root" forbid 10.1.2.3')
     check_refused(renew(extensions=("extendedKeyUsage=serverAuth",)), '"intermediate" lacks clientAuth')

@@ -236,6 +236,6 @@ def test_ci_counts(workspace: Workspace) -> None:
         """
     for text, code, expected in ((output, 2, Tally(30, 3, 4)), ("5 passed, 0 failed, 1 skipped", 0, Tally(5, 0, 1)),
                                  ("error: no build", 2, Tally(failed=1)), ("", 0, Tally(failed=1))):
-        environment = stand_in_for_make(workspace, f"echo '{textwrap.dedent(text)}'; exit {code}")
+        environment = stand_in_for_make(workspace, f"[ $1 = test ] || exit 0; echo '{textwrap.dedent(text)}'; exit {code}")
         done = run(["bash", workspace.root / ".ci/run"], expect=None, environment=environment)
         check_equal((done.stdout.splitlines()[-1], done.returncode != 0), (str(expected), expected.failed > 0), f"the result of {text!r}")

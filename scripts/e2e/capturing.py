@@ -134,6 +134,8 @@ test_twelve_agents.only_by_name, test_twelve_agents.seconds = True, 300
 @cpu_bound
 def test_thousand_hosts(workspace: Workspace) -> None:
     """A simulated cluster of 1,000 hosts with 40 regions and 60 written tables gives a file under 20 KB, which runs."""
+    # With this many hosts, a check after every event takes half as long again.
+    os.environ["PATINA_CHECK_INVARIANTS"] = "0"
     source, out = workspace.directory / "large.toml", workspace.directory / "cluster.toml"
     regions = ", ".join(f'{{ name = "region-{n}", lat = {n * 3 - 60}, lon = {n * 37 % 360 - 180} }}' for n in range(40))
     tables = "".join(f"CREATE TABLE table_{n} (id INTEGER NOT NULL PRIMARY KEY, value TEXT NOT NULL DEFAULT '');\n" for n in range(60))

@@ -134,6 +134,8 @@ def run_test(test: Test, workspace: Workspace, is_nightly: bool) -> Outcome:
         return Outcome(Tally(skipped=1), "needs root")
     if test.has("cpu_bound"):
         os.nice(CPU_BOUND_NICENESS)
+    # The simulator checks its invariants after every event, as a debug build does.
+    os.environ.setdefault("PATINA_CHECK_INVARIANTS", "1")
     signal.signal(signal.SIGALRM, ring)
     signal.alarm(test.seconds)
     try:

@@ -146,6 +146,12 @@ def test_nightly_dependencies(workspace: Workspace) -> None:
         check(Tally.of(output) == expected and "needs none-such: run `make deps-nightly`" in output, f"with {option}:\n{output}")
 
 
+def test_invariant_checks(workspace: Workspace) -> None:
+    """The programs of a test get the variable that makes the simulator check its invariants after every event."""
+    os.environ.pop("PATINA_CHECK_INVARIANTS")
+    run_tests(workspace, """def test_a(workspace): run(["sh", "-c", '[ "$PATINA_CHECK_INVARIANTS" = 1 ]'])""", expect=0)
+
+
 def test_scheduling(workspace: Workspace) -> None:
     """Ordinary tests run side by side, and a timed test runs only after all of them have ended."""
     run_tests(workspace, """

@@ -1,14 +1,14 @@
 """The suites of the client libraries, each of which has a script clients/NAME/test.sh."""
 
-from support import Tally, Workspace, check, check_equal, nightly, nightly_dependency, run, time_limit
+from support import Tally, Workspace, check, check_equal, cores, nightly, nightly_dependency, run, time_limit
 
 # Above the scripts' own limit, at which they stop their agents.
 MARKS = [time_limit(2_400)]
 
 
 def run_suite(workspace: Workspace, library: str, *options: str) -> Tally:
-    # Other tests share the cores.
-    environment = {"PATINA": str(workspace.patina), "DENO_JOBS": "2"}
+    # One job per core although these tests mostly wait, because other tests share the cores.
+    environment = {"PATINA": str(workspace.patina), "DENO_JOBS": str(cores())}
     done = run([workspace.root / "clients" / library / "test.sh", *options], timeout=None, expect=None, environment=environment)
     tally = Tally.of(done.stdout)
     check(done.returncode == 0 and tally.passed and not tally.failed, done.stdout + done.stderr)

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Looks with libFuzzer for bytes that end, hang or swell whatever reads what strangers write: the targets of Tests/Fuzz.
 
-Two targets run at a time. Inputs that reach new code are kept in runs/fuzz, and the next run begins with them; those in Tests/Fuzz/Corpus
+One target runs per core. Inputs that reach new code are kept in runs/fuzz, and the next run begins with them; those in Tests/Fuzz/Corpus
 come with the repository. An input that ends a target is kept too, and the line is printed that plays it again.
 """
 
@@ -12,6 +12,10 @@ import pathlib
 import re
 import subprocess
 import sys
+
+sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "e2e"))
+
+from support import cores
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 FOUND = ROOT / "runs" / "fuzz"
@@ -67,7 +71,7 @@ def main():
 
     names = sorted(arguments.names or known, key=lambda name: -SLOWER.get(name, 1))
     total = failed = 0
-    with concurrent.futures.ThreadPoolExecutor(2) as pool:
+    with concurrent.futures.ThreadPoolExecutor(cores()) as pool:
         tasks = {pool.submit(fuzz, program, name, max(1, arguments.runs // SLOWER.get(name, 1))): name for name in names}
         for task in concurrent.futures.as_completed(tasks):
             inputs, growth, problem = task.result()

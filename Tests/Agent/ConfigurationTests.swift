@@ -151,6 +151,8 @@ struct ConfigurationTests {
         // Beside what the process needs for itself.
         let all = budget.cacheKiB << 10 + budget.requestBytes + 64 * budget.readerCacheKiB << 10 + 2 * budget.resultBytes
         #expect(all <= available.bytes / 4 * 3)
+        let limits = budget.bounding(.init())
+        #expect(limits.pendingBytes + limits.cachedBytes + limits.offeredBytes + limits.heldBytes <= available.bytes / 4)
         #expect(budget.warning == nil)
         let given = Self.minimal.replacing("[db]", with: "[db]\ncache_size_kib = -1048576")
         let warning = MemoryBudget(try parse(given), available).warning

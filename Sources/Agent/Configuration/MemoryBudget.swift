@@ -56,6 +56,7 @@ struct MemoryBudget: Hashable, Sendable {
         var limits = limits
         limits.pendingBytes = min(limits.pendingBytes, waitingBytes)
         limits.cachedBytes = min(limits.cachedBytes, waitingBytes / 2)
+        limits.offeredBytes = min(limits.offeredBytes, waitingBytes)
         limits.heldBytes = min(limits.heldBytes, waitingBytes)
         return limits
     }

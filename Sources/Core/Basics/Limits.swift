@@ -21,6 +21,8 @@ public struct Limits: Hashable, Sendable {
     /// The maximum number and total size of the chunks that are cached to answer grafts.
     public var cachedChunks = 4_096
     public var cachedBytes = 32 * 1_024 * 1_024
+    /// The maximum total size of the chunks of large transactions that are kept for peers to pull. Sync delivers the rest.
+    public var offeredBytes = 64 * 1_024 * 1_024
     /// The maximum number of chunk IDs in one announcement.
     public var announcedChunks = 256
     /// The maximum number of announced chunks that the node waits for.

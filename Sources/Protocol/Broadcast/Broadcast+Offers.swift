@@ -5,11 +5,15 @@ struct OfferedChunks: Sendable {
     static let threshold = 128 << 10
 
     /// Its chunks do not expire one by one, because a slow receiver needs the oldest last.
-    var cache = PayloadCache(chunkLimit: ChunkPulls.chunkLimit, byteLimit: ChunkPulls.byteLimit, lifetime: .seconds(86_400))
+    var cache: PayloadCache
     /// When all chunks are dropped, unless one is added or served before.
     var expiry: Instant?
     /// When a peer last pulled from one of this node's own chunks.
     var ownServedAt = Instant.zero
+
+    init(_ limits: Limits) {
+        cache = PayloadCache(chunkLimit: ChunkPulls.chunkLimit, byteLimit: limits.offeredBytes, lifetime: .seconds(86_400))
+    }
 }
 
 /// Large transactions (`docs/internals/broadcast.md`). Wherever their chunks would be pushed to a member that has the feature *offers*,
@@ -24,7 +28,7 @@ extension Broadcast {
         var (count, bytes) = (0, 0)
         for payload in payloads.prefix(ChunkPulls.chunkLimit) {
             bytes += payload.bytes.count
-            guard bytes <= ChunkPulls.byteLimit else { break }
+            guard bytes <= limits.offeredBytes else { break }
             _ = offered.cache.insert(payload.id, bytes: payload.bytes, hops: payload.hops, isPushed: false, now: now)
             count += 1
         }
@@ -163,7 +167,7 @@ extension Broadcast {
     }
 
     mutating func expireOffers(now: Instant, into outputs: inout [Output]) {
-        if let expiry = offered.expiry, expiry <= now { offered = OfferedChunks() }
+        if let expiry = offered.expiry, expiry <= now { offered = OfferedChunks(limits) }
         guard pulls.isActive else { return }
         let abandoned = pulls.expire(now: now)
         if abandoned > 0 { outputs.append(.measure(.leftToSync(chunks: abandoned))) }

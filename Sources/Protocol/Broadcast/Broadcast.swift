@@ -71,7 +71,7 @@ public struct Broadcast {
     var missing: MissingChunks
     /// True if this node offers large transactions instead of pushing them. The baselines always push.
     let usesOffers: Bool
-    var offered = OfferedChunks()
+    var offered: OfferedChunks
     var pulls = ChunkPulls()
     /// The chunk IDs for the next announcement.
     var announcing: [(id: ChunkID, audience: Audience)] = []
@@ -116,6 +116,7 @@ public struct Broadcast {
         usesOffers =
             configuration.attributes.features.contains(.offers) && configuration.broadcast.kind == .trees
             && configuration.broadcast.shape != .learnt
+        offered = OfferedChunks(configuration.limits)
         self.random = random
         home = MemberTraits(configuration.attributes).region
         chaos = Chaos(configuration.chaos, random: random)
@@ -168,6 +169,7 @@ public struct Broadcast {
 
     func checkInvariants() {
         cache.checkInvariants()
+        offered.cache.checkInvariants()
         missing.checkInvariants()
         relays.checkInvariants()
         pulls.checkInvariants()

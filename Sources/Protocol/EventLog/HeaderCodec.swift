@@ -220,7 +220,7 @@ extension Limits {
             \.datagramBytes, \.chunkBytes, \.messageBytes, \.valueBytes, \.members, \.savedMembers, \.relayedProbes, \.pendingChunks,
             \.pendingBytes, \.cachedChunks, \.cachedBytes, \.announcedChunks, \.missingChunks, \.servedSessions, \.ownSessions,
             \.syncRequestBytes, \.syncRequestRanges, \.waitingVersions, \.waitingBytes, \.applyBatchChunks, \.heldChunks,
-            \.heldBytes,
+            \.heldBytes, \.offeredBytes,
         ]
     }
 }

@@ -35,6 +35,22 @@ import Testing
         #expect(cluster.members.allSatisfy { $0.node.broadcast.offered.cache.count == 0 && $0.node.sync.pulled.isEmpty })
     }
 
+    @Test("offers: a node keeps no more than its limit, and sync delivers the rest")
+    func limited() {
+        let cluster = TestCluster(3) { configuration in
+            configuration.attributes = MemberAttributes(features: .offers)
+            configuration.limits.offeredBytes = 250_000
+        }
+        #expect(cluster.run(atMost: .seconds(20), until: \.isJoined) != nil)
+        cluster.run(for: .seconds(3))
+        cluster.transact(0, chunks: 4, bytes: 50_000)
+        cluster.transact(0, chunks: 8, bytes: 50_000)
+        cluster.transact(0, bytes: 300_000)
+        #expect((200_000...250_000).contains(cluster.members[0].node.broadcast.offered.cache.bytes))
+        #expect(cluster.run(atMost: .seconds(60), until: \.isConverged) != nil)
+        #expect(cluster.firstDifference() == nil)
+    }
+
     @Test("offers: a member without the feature gets the chunks pushed")
     func mixed() {
         let cluster = cluster(3, older: [2])

@@ -51,7 +51,7 @@ import Testing
         #expect(Mirror(reflecting: MembershipConfiguration()).children.count == 14 + 7 + 1)
         #expect(Mirror(reflecting: BroadcastConfiguration()).children.count == 2 + 4 + 4 + 1)
         #expect(Mirror(reflecting: SyncConfiguration()).children.count == 8 + 4 + 2)
-        #expect(Mirror(reflecting: Limits()).children.count == 22)
+        #expect(Mirror(reflecting: Limits()).children.count == 23)
     }
 
     @Test("event log: what is written is read", arguments: EventLogHeader.EffectDetail.allCases)

@@ -300,6 +300,13 @@ if Context.environment["PATINA_OPTIMISED"] != nil {
 // `make fuzz` alone asks for the fuzzer: it needs the runtime of libFuzzer, and its sources are partly those of tests.
 if Context.environment["PATINA_FUZZ"] != nil {
     package.targets.removeAll { $0.type == .test }
+    // The fuzzer spends its time in these. It merely links the others, or calls a small part of them, so optimising those is wasted.
+    let fuzzed: Set = [
+        "PatinaCore", "PatinaProtocol", "PatinaTOML", "PatinaJSON", "PatinaSQLite", "PatinaSchema", "PatinaStore", "PatinaWeb", "PatinaDNS",
+    ]
+    for target in package.targets where target.name.hasPrefix("Patina") && !fuzzed.contains(target.name) {
+        target.swiftSettings = strict + [.unsafeFlags(["-Onone"])]
+    }
     package.targets.append(
         .executableTarget(
             name: "fuzz",

@@ -99,7 +99,7 @@ struct HostileSQLTests {
 
     @Test(
         "hostile SQL: a text that is too long for printf makes the same index entry in a merge as for a client",
-        .enabled(if: sqlite3_libversion_number() < 3_053_004))
+        .enabled(if: sqlite3_libversion_number() < 3_053_004, "only for SQLite before 3.53.4"))
     func longFormat() throws {
         let harness = StoreHarness("hostile-format")
         let node = try harness.store(1, schema: Self.table + "); CREATE INDEX i ON t (length(printf(v, 1)))")

@@ -179,7 +179,7 @@ struct OwnFunctionsTests {
 
     @Test(
         "own functions: letters that are repeated without end are refused, wherever the format comes from",
-        .enabled(if: BoundedFunction.boundsLetters),
+        .enabled(if: BoundedFunction.boundsLetters, "SQLite 3.41 and later need no such limit"),
         arguments: [
             "printf('%.2000000000c', 'x')", "format('%.*c', ?1, 'x')", "printf('%d %-*.*lc', 1, 2, ?1, 'x')",
             "printf('%%%s%.' || ?1 || 'c', 'a', 'x')", "printf(replace(hex(zeroblob(1000000)), '00', '%!.99f'), 1.1)",

@@ -24,7 +24,9 @@ struct SQLScannerTests {
 
     private static func shown(_ bytes: some Collection<UInt8>) -> String { String(decoding: bytes, as: UTF8.self) }
 
-    @Test("scanner: tokens have the bounds and the kinds that SQLite's tokenizer gives them", .enabled(if: tokenizer != nil))
+    @Test(
+        "scanner: tokens have the bounds and the kinds that SQLite's tokenizer gives them",
+        .enabled(if: tokenizer != nil, "this SQLite does not export its tokenizer"))
     func besideTokenizer() throws {
         let tokenizer = try #require(Self.tokenizer)
         func tokens(_ text: [UInt8]) -> [(type: Int32, range: Range<Int>)] {

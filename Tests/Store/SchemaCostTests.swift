@@ -10,7 +10,7 @@ import Testing
 struct SchemaCostTests {
     private static let rows = ProcessInfo.processInfo.environment["SCHEMA_ROWS"].flatMap { Int($0) }
 
-    @Test("schema cost: a column added, a column dropped, a table dropped", .enabled(if: rows != nil))
+    @Test("schema cost: a column added, a column dropped, a table dropped", .enabled(if: rows != nil, "SCHEMA_ROWS is not set"))
     func cost() throws {
         let rows = Self.rows ?? 0
         let directory = FileManager.default.temporaryDirectory.appendingPathComponent("patina-cost-\(UUID().uuidString)")

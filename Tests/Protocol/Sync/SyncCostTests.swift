@@ -87,7 +87,7 @@ import Testing
     }
 
     @Test(
-        "sync cost: within its bound on both sides of every width (actors)", .enabled(if: sessions != nil),
+        "sync cost: within its bound on both sides of every width (actors)", .enabled(if: sessions != nil, "SYNC_SESSIONS is not set"),
         arguments: [3_000, 12_000, 30_000, 100_000, 300_000])
     func everyWidth(actors: Int) throws {
         let pair = SyncPair(SyncPair.ledger(actors: actors))
@@ -101,7 +101,7 @@ import Testing
         }
     }
 
-    @Test("sync cost: bytes against actors and those that differ", .enabled(if: sessions != nil))
+    @Test("sync cost: bytes against actors and those that differ", .enabled(if: sessions != nil, "SYNC_SESSIONS is not set"))
     func table() throws {
         let sessions = try #require(Self.sessions)
         print("| actors | differ | bound | mean | most | over the bound | third round trip | buckets, mean |")

@@ -56,7 +56,7 @@ import Testing
 
     @Test(
         "source: peers of another family are called from the bound address",
-        .enabled(if: (try? UDPSocket(bind: ipv6, segmentation: false)) != nil))
+        .enabled(if: (try? UDPSocket(bind: ipv6, segmentation: false)) != nil, "this machine has no IPv6 loopback"))
     func otherFamily() async throws {
         let caller = try await TestPeer.start { $0.source = Self.ipv6 }
         let called = try await TestPeer.start()

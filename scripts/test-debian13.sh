@@ -30,14 +30,14 @@ packages=(
 
 # The root is made again when the list of its packages has changed.
 if [ "$(cat "$work/packages.txt" 2>/dev/null)" != "${packages[*]}" ]; then
-    # The archive and the proxies that this machine uses.
+    # The archive and the proxies that this machine uses. A snapshot of the archive needs its setting for expired indexes too.
     archive=$(apt-get indextargets --format '$(ORIGIN) $(RELEASE) $(REPO_URI)' 'Created-By: Packages' |
         awk '$1 == "Debian" && $2 !~ /-/ { print $3; exit }')
     [ -n "$archive" ] || fail 'apt knows no archive of Debian on this machine'
     printf 'make test-debian13: making %s\n' "$root"
     rm -rf --one-file-system "$work"
     mkdir -p "$work"
-    apt-config dump --no-empty --format '%f "%v";%n' Acquire::http Acquire::https >"$work/apt.conf"
+    apt-config dump --no-empty --format '%f "%v";%n' Acquire::http Acquire::https Acquire::Check-Valid-Until >"$work/apt.conf"
     mmdebstrap --quiet --variant=minbase --aptopt="$work/apt.conf" \
         --include="$(IFS=,; printf '%s' "${packages[*]}")" trixie "$root" "$archive"
     mkdir -p "$root/patina" "$root/toolchain/usr"
@@ -48,9 +48,11 @@ if [ $# -eq 0 ]; then
     # The scenario asks what happens, not how fast: a busy machine may be late.
     set -- bash -euo pipefail -c '
         export PATINA_SUITE=Runtime,PostgresSQL
-        swift build --build-tests -debug-info-format none -Xswiftc -use-ld=lld
-        swift test --skip-build --no-parallel
-        "$(swift build --show-bin-path)/patina" live run scenarios/smoke/restart-three.toml --delay-error 10000'
+        # Whole modules without optimisation are the quickest to build from scratch.
+        swift build --build-tests -c release -debug-info-format none -Xswiftc -Onone -Xswiftc -enable-testing -Xswiftc -use-ld=lld
+        built=$SWIFTPM_BUILD_DIR/release
+        "$built/patinaPackageTests.xctest" --testing-library swift-testing --no-parallel
+        "$built/patina" live run scenarios/smoke/restart-three.toml --delay-error 10000'
 fi
 
 # The mounts are seen by these processes only: nothing is left of them afterwards.

@@ -22,14 +22,14 @@ fi
 
 root=.build-sqlite/$release
 if [ -z "$(find "$root/made" -mtime -7 2>/dev/null)" ]; then
-    # The archive and the proxies that this machine uses.
+    # The archive and the proxies that this machine uses. A snapshot of the archive needs its setting for expired indexes too.
     archive=$(apt-get indextargets --format '$(ORIGIN) $(RELEASE) $(REPO_URI)' 'Created-By: Packages' |
         awk '$1 == "Debian" && $2 !~ /-/ { print $3; exit }')
     [ -n "$archive" ] || fail 'apt knows no archive of Debian on this machine: apt-get update'
     printf 'test-sqlite %s: making %s\n' "$release" "$root"
     "${become[@]}" rm -rf --one-file-system "$root"
     mkdir -p .build-sqlite
-    apt-config dump --no-empty --format '%f "%v";%n' Acquire::http Acquire::https >.build-sqlite/apt.conf
+    apt-config dump --no-empty --format '%f "%v";%n' Acquire::http Acquire::https Acquire::Check-Valid-Until >.build-sqlite/apt.conf
     "${become[@]}" mmdebstrap --quiet --variant=minbase --aptopt=.build-sqlite/apt.conf \
         --include=libsqlite3-0,sqlite3,libstdc++6,tzdata "$release" "$root" "$archive" || fail 'the release cannot be had (see above)'
     "${become[@]}" touch "$root/made"

@@ -21,7 +21,8 @@ def bare_root(release: int, cache: pathlib.Path) -> pathlib.Path:
     output("rm", "-rf", "--one-file-system", root)
     # The archive and the proxies that this machine uses.
     proxies = cache / "apt.conf"
-    proxies.write_text(output("apt-config", "dump", "--no-empty", "--format", '%f "%v";%n', "Acquire::http", "Acquire::https"))
+    settings = ["Acquire::http", "Acquire::https", "Acquire::Check-Valid-Until"]
+    proxies.write_text(output("apt-config", "dump", "--no-empty", "--format", '%f "%v";%n', *settings))
     address = next(address for address, suite in archives() if "-" not in suite)
     output(
         "mmdebstrap", "--quiet", "--variant=minbase", "--include=systemd", "--skip=cleanup/apt/lists", f"--aptopt={proxies}",

@@ -150,7 +150,8 @@ final class ForeignWriterTests {
         let dump = try sqlite3("db", ".dump\n")
         #expect(dump.status == 0 && dump.errors.isEmpty && dump.output.hasSuffix("COMMIT;\n"))
         for line in ["INSERT INTO t VALUES('a',1,1);", "INSERT INTO r VALUES(1,X'01','r');", "INSERT INTO k VALUES('k',1);"] {
-            #expect(dump.output.contains(line + "\n"), "\(line)")
+            // Newer versions write a blob as x'01'.
+            #expect(dump.output.lowercased().contains(line.lowercased() + "\n"), "\(line)")
         }
     }
 

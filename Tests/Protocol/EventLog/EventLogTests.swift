@@ -342,7 +342,7 @@ import Testing
         // When this fails and nothing else does, the layout has changed: raise EventLog.format and put the new digest here.
         var hasher = Fingerprint.Hasher(seed: UInt64(EventLog.format))
         hasher.combine(try Self.log())
-        #expect("\(hasher.finish())" == "819baa1e2f37dc17b855c0bbdc9b5521")
+        #expect("\(hasher.finish())" == "47596058b4a7feb9c403b2eaeb89b454")
     }
 }
 

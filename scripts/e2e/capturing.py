@@ -27,9 +27,12 @@ SECRET = "hunter2"
 ROUND_TRIPS = {("ams", "ams"): 8, ("iad", "iad"): 8, ("syd", "syd"): 8, ("ams", "iad"): 80, ("ams", "syd"): 240, ("iad", "syd"): 190}
 # Table, region, operation, transactions per second.
 WRITES = [("orders", "ams", "insert", 20), ("orders", "iad", "update", 15), ("sessions", "syd", "insert", 15)]
+# A delivery takes 4, 40, 95 or 120 ms. Of those of WRITES, 53% take up to 40 ms, so a little noise doubles the median. Of these, 44% take
+# up to 40 ms and 72% up to 95 ms.
+STEADY_WRITES = [("orders", "ams", "insert", 12), ("orders", "iad", "update", 13), ("sessions", "syd", "insert", 30)]
 
 
-def twelve_hosts(seconds: int, drain: int = 5) -> str:
+def twelve_hosts(seconds: int, drain: int = 5, writes: list[tuple[str, str, str, int]] = WRITES) -> str:
     """A scenario of 12 hosts in three regions, for real agents."""
     text = f"""
 format = 1
@@ -58,7 +61,7 @@ within = "{drain}s"
     for (one, other), milliseconds in ROUND_TRIPS.items():
         text += f'[[link]]\nfrom = "region:{one}"\nto = "region:{other}"\ndirection = "both"\n'
         text += f'latency = "{milliseconds * 475}us..{milliseconds * 525}us"\n'
-    for table, region, operation, rate in WRITES:
+    for table, region, operation, rate in writes:
         text += f'[[workload]]\nkind = "upsert"\ntable = "{table}"\nat = "region:{region}"\nrate = "{rate}/s"\nrow = "200B"\n'
         text += f'keys = {{ dist = "{"new" if operation == "insert" else "existing"}" }}\n'
     return text
@@ -104,7 +107,7 @@ def one_way(latency: str | dict[str, str]) -> float:
 def test_twelve_agents(workspace: Workspace) -> None:
     """The scenario of 12 agents behind delayed links has their round trips and write rates, runs, and can be compared with them."""
     source, out = workspace.directory / "twelve.toml", workspace.directory / "cluster.toml"
-    source.write_text(twelve_hosts(50))
+    source.write_text(twelve_hosts(50, writes=STEADY_WRITES))
     live = workspace.spawn([workspace.patina, "live", "run", source], env=live_environment(workspace.directory), stdout=subprocess.DEVNULL)
     facts = capture_live(workspace.patina, workspace.directory, out, 30)
     live.terminate()
@@ -116,7 +119,7 @@ def test_twelve_agents(workspace: Workspace) -> None:
     for pair, expected in ROUND_TRIPS.items():
         check_close(links[pair], expected, f"the round trip of {pair}")
     rates = {(each["table"], each["at"][7:], each["keys"]["dist"]): each["rate"] for each in scenario["workload"]}
-    for table, region, operation, expected in WRITES:
+    for table, region, operation, expected in STEADY_WRITES:
         rate = rates[table, region, "new" if operation == "insert" else "existing"]
         check_close(float(rate.removesuffix("/s")), expected, f"the rate of {operation}s to {table} in {region}")
     check_equal(scenario["node"]["disk"]["synchronous"], "full", "the durability")

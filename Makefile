@@ -71,7 +71,7 @@ e2e: deps release ## Run the end-to-end and client tests (ONLY=name selects some
 	$(BUILD) --product budget
 	python3 scripts/e2e/run.py --patina $(RELEASE) $(OPTIONS) $(ONLY)
 
-# Each part installs and builds what else it needs.
+# The runner first installs the further packages that need sudo. Each part builds what it needs.
 test-nightly: deps ## Run what `make test` leaves out, which takes hours (ONLY="fuzz year"; OPTIONS=--list or --tenth)
 	@python3 scripts/nightly/run.py $(OPTIONS) $(ONLY)
 

@@ -189,6 +189,19 @@ def test_nightly(workspace: Workspace) -> None:
     run([*command, "none-such"], expect=2, environment=environment)
 
 
+def test_nightly_terminal(workspace: Workspace) -> None:
+    """Packages are installed first, where sudo can ask for a password. A prompt in a part fails, because nobody would answer it."""
+    calls = workspace.directory / "calls"
+    environment = stand_in_for_make(workspace, f'echo "$2 $(true </dev/tty && echo terminal || echo none)" >>{calls}')
+    in_terminal = [sys.executable, "-c", "import pty, sys; sys.exit(pty.spawn(sys.argv[1:]) != 0)"]
+    command = [*in_terminal, sys.executable, workspace.root / "scripts/nightly/run.py", "--logs", workspace.directory]
+    with_packages = ["deps-nightly terminal", "test-debug none", "deps-nightly none", "test-postgres-random none"]
+    for names, expected in (("debug", ["test-debug none"]), ("debug,postgres-random", with_packages)):
+        run([*command, names], environment=environment)
+        check_equal(calls.read_text().splitlines(), expected, f"the calls of make for {names}")
+        calls.unlink()
+
+
 def test_nightly_skipped_unit_tests(workspace: Workspace) -> None:
     """The nightly summary lists the tests that Swift Testing skipped."""
     skipped = ['➜ Test "a" skipped: "no such program"', "➜ Test b() skipped."]

@@ -39,6 +39,10 @@ def make(target: str, **variables: object) -> Command:
     return ["make", "--no-print-directory", target, *(f"{name}={value}" for name, value in variables.items())]
 
 
+# A part that runs without root and needs more packages than `make deps` installs must have this among its builds.
+INSTALL = make("deps-nightly")
+
+
 def e2e(*arguments: str, **environment: object) -> Command:
     variables = [f"{name}={value}" for name, value in environment.items()]
     return ["env", *variables, "python3", "scripts/e2e/run.py", "--patina", RELEASE, *arguments]
@@ -58,7 +62,7 @@ def parts(settings: Settings, logs: pathlib.Path) -> list[Part]:
     release = [make("release")]
     previous = settings.previous_patina or settings.previous
     return [
-        Part("e2e", "The end-to-end tests that are marked as nightly", [e2e("--nightly")], [make("deps-nightly"), *release]),
+        Part("e2e", "The end-to-end tests that are marked as nightly", [e2e("--nightly")], [INSTALL, *release]),
         Part("debug", "The unit tests in the debug build, with its assertions", [make("test-debug")]),
         Part("trace-hashes", "The debug and the optimised build give the same trace hashes",
              [e2e("--debug-patina", ".build/debug/patina", "simulation.debug_build")], [*release, make("build")]),
@@ -72,7 +76,7 @@ def parts(settings: Settings, logs: pathlib.Path) -> list[Part]:
              [make("test-random", CASES=count(100_000), QUERIES=count(50_000), RIGHTS=count(2_000), CRASHES=count(5_000))]),
         Part("migrations", "Random histories of schema and data changes", [make("test-migrations", CASES=count(5_000))]),
         Part("postgres-random", "Random statements, compared with PostgreSQL",
-             [make("test-postgres-random", OPTIONS=f"--count {count(50_000)}")]),
+             [make("test-postgres-random", OPTIONS=f"--count {count(50_000)}")], [INSTALL]),
         Part("sqlalchemy", "SQLAlchemy's suite for dialects", [make("test-sqlalchemy")]),
         Part("connections", "Many hostile QUIC and TCP connections",
              [e2e("quic_rules.mutations", QUIC_MUTATIONS=count(20_000)), e2e("leaks.", PATINA_LEAK_CONNECTIONS=count(20_000))], release),

@@ -21,7 +21,7 @@ import sys
 import time
 from typing import IO
 
-from parts import ROOT, Command, Part, Settings, parts
+from parts import INSTALL, ROOT, Command, Part, Settings, parts
 
 # For a command that hangs. It allows for a full build on a slow machine.
 COMMAND_SECONDS = 3 * 3_600
@@ -52,13 +52,18 @@ class Result:
     notes: tuple[str, ...] = ()
 
 
+def environment() -> dict[str, str]:
+    return {name: value for name, value in os.environ.items() if name not in MAKE_VARIABLES} | {"PYTHONUNBUFFERED": "1"}
+
+
 def succeeds(command: Command, log: IO[str]) -> bool:
     if interruptions:
         return False
     print(f"$ {shlex.join(command)}", file=log, flush=True)
-    environment = {name: value for name, value in os.environ.items() if name not in MAKE_VARIABLES} | {"PYTHONUNBUFFERED": "1"}
     try:
-        process = subprocess.Popen(command, cwd=ROOT, env=environment, stdin=subprocess.DEVNULL, stdout=log, stderr=log, process_group=0)
+        # Without a terminal, a password prompt fails at once. In a background process group, it would stop the command.
+        process = subprocess.Popen(
+            command, cwd=ROOT, env=environment(), stdin=subprocess.DEVNULL, stdout=log, stderr=log, start_new_session=True)
     except OSError as error:
         print(error, file=log, flush=True)
         return False
@@ -147,6 +152,9 @@ def main() -> int:
         # Under nohup, the run outlives its terminal.
         if number != signal.SIGHUP or signal.getsignal(number) != signal.SIG_IGN:
             signal.signal(number, lambda received, _: interruptions.append(signal.Signals(received)))
+    if any(INSTALL in part.builds for part in chosen):
+        # Only here can sudo ask for a password. If this fails, the parts that need the packages try again and report the failure.
+        subprocess.run(INSTALL, cwd=ROOT, env=environment(), check=False)
     results = [run_part(part, logs) for part in chosen if not interruptions]
     print(f"\n{summary(results)}")
     return 1 if interruptions or any(result.status is Status.FAILED for result in results) else 0

@@ -43,6 +43,8 @@ hold_back_services() {
         cat >"$POLICY" <<END
 #!/bin/sh
 # Written by Patina's install-debian-packages.sh. It has no effect once that has ended, and may then be deleted.
+# invoke-rc.d puts the action in parentheses if the service is disabled, and would start it after exit code 0.
+case " \$* " in *" ("*) exit 101 ;; esac
 grep -qs install-debian-packages /proc/$$/cmdline || exit 0
 for word; do
     case \${word%%[.@-]*} in $(IFS='|' && echo "${SERVICES[*]}")) exit 101 ;; esac

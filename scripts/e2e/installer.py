@@ -133,6 +133,16 @@ def test_own_services(workspace: Workspace) -> None:
         machine.check_clean("nginx", "postgresql")
 
 
+def test_disabled_services(workspace: Workspace) -> None:
+    """The policy does not start a disabled service, for which invoke-rc.d puts the action in parentheses. Nor does a leftover policy."""
+    machine = Machine(workspace)
+    ask = f'for action in start "(start)" "(restart)"; do {POLICY} --quiet cron "$action" 2 && echo 0 || echo $?; done'
+    machine.write("bin/apt-get", MOCK.replace('echo "$*" >>apt.log', f"{ask} >answers"))
+    machine.install("haproxy", "kill")
+    check_equal(machine.shell("cat answers").split(), ["0", "101", "101"], "the answers during the installation")
+    check_equal(machine.shell(ask).split(), ["0", "101", "101"], "the answers of the leftover policy")
+
+
 def test_leftover_unit(workspace: Workspace) -> None:
     """A unit file does not make a service the developer's own if its daemon was removed or only unpacked."""
     machine = Machine(workspace)

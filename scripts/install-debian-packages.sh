@@ -61,6 +61,9 @@ END
 
 # Also runs after a failed installation, which may have set up some of the services.
 clean_up() {
+    # Neither a closed output pipe nor a signal may end this before the services are disabled.
+    set +e
+    trap '' PIPE HUP INT TERM
     local service status pending=()
     # The policy goes first, because it would also forbid stopping a service.
     rm -rf "${temporary[@]}" "$CLUSTER_SETTINGS"

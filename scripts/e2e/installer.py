@@ -179,6 +179,21 @@ def test_terminated(workspace: Workspace) -> None:
     machine.check_clean()
 
 
+def test_closed_output(workspace: Workspace) -> None:
+    """The installer stops and disables new services even if nothing reads its output any longer, as after `| head -1`."""
+    machine = Machine(workspace)
+    machine.write(POLICY, PERMISSIVE_POLICY)
+    reader, writer = os.pipe()
+    os.close(reader)
+    command = [machine.root / "scripts/install-debian-packages.sh", "haproxy", "nginx-light"]
+    code = workspace.spawn(command, env=os.environ | machine.environment, stdout=writer, stderr=writer).wait()
+    os.close(writer)
+    machine.shell(f"rm {POLICY}")
+    check_equal(machine.services("started"), ["haproxy", "nginx"], "the services that the machine's policy let start")
+    machine.check_clean()
+    check_equal(code, 0, "the exit code")
+
+
 def test_concurrent_runs(workspace: Workspace) -> None:
     """A second run does not remove the policy of a run that is still installing."""
     machine = Machine(workspace)

@@ -89,7 +89,11 @@ has_ngtcp2() {
 is_installed() {
     case $1 in
     libngtcp2-*) has_ngtcp2 ;;
-    *) [ "$(dpkg-query --show --showformat='${db:Status-Status}' "$1" 2>/dev/null)" = installed ] ;;
+    *)
+        # A package has a line for each architecture that dpkg knows it for.
+        dpkg-query --show --showformat='${Architecture} ${db:Status-Status}\n' "$1" 2>/dev/null |
+            grep -xE "(all|$(dpkg --print-architecture)) installed" >/dev/null
+        ;;
     esac
 }
 

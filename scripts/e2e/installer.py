@@ -110,6 +110,20 @@ def test_fresh_machine(workspace: Workspace) -> None:
     check_equal(machine.shell("scripts/install-dependencies.sh --for build haproxy"), "", "the output with nothing to do")
 
 
+def test_architectures(workspace: Workspace) -> None:
+    """A package counts as installed if it is installed for the native architecture, whatever its state for another one."""
+    machine = Machine(workspace)
+    native = machine.shell("dpkg --print-architecture").strip()
+    foreign = "armhf" if native == "i386" else "i386"
+    for state, is_missing in (("installed", False), ("unpacked", True)):
+        machine.write("records/libsqlite3-dev", "".join(
+            f"Package: libsqlite3-dev\nStatus: install ok {status}\nVersion: 2\nArchitecture: {architecture}\nMulti-Arch: same\n"
+            "Maintainer: a\nDescription: a\n\n" for architecture, status in ((native, state), (foreign, "installed"))))
+        machine.shell("cat records/* >dpkg/status")
+        machine.install("")
+        check_equal(machine.has("apt.log"), is_missing, f"whether apt ran when the native package was {state}")
+
+
 def test_backports(workspace: Workspace) -> None:
     """On Debian 12, ngtcp2 comes from the backports, after the other packages."""
     machine = Machine(workspace)

@@ -116,13 +116,23 @@ def call(test: Test, workspace: Workspace) -> Tally:
         else:
             traceback.print_exception(error.exc_value)
 
+    def check_threads_and_agents() -> None:
+        # A thread may still fail, or start another one. The test's time limit ends the wait.
+        while running := [thread for thread in threading.enumerate() if not thread.daemon and thread is not threading.current_thread()]:
+            running[0].join()
+        check(not in_threads, f"a thread of the test failed:\n{''.join(in_threads[:1])}")
+        for agent in workspace.agents:
+            agent.check_no_crash()
+
     threading.excepthook = record
-    result = test.function(workspace)
+    try:
+        result = test.function(workspace)
+    except Skipped:
+        check_threads_and_agents()
+        raise
     check(not isinstance(result, Generator | AsyncGenerator | Coroutine), "the test did not run: it must not be async or a generator")
     check(result != Tally(), "the suite ran no tests")
-    check(not in_threads, f"a thread of the test failed:\n{''.join(in_threads[:1])}")
-    for agent in workspace.agents:
-        agent.check_no_crash()
+    check_threads_and_agents()
     return result if isinstance(result, Tally) else Tally(passed=1)
 
 

@@ -84,6 +84,26 @@ def test_hidden_failures(workspace: Workspace) -> None:
         check_equal(Tally.of(output), Tally(failed=1), f"the tally of a module that begins with {source!r}")
 
 
+def test_late_failures(workspace: Workspace) -> None:
+    """A thread that fails after the test has returned fails the test. Skipping hides neither a failed thread nor a crashed agent."""
+    output = run_tests(workspace, """
+        def fail_soon(): threading.Timer(0.5, lambda: check(False, "a lost write")).start()
+        def test_late_thread(workspace): fail_soon()
+        def test_thread_and_skip(workspace): fail_soon(); raise Skipped("no reason")
+        def test_crash_and_skip(workspace):
+            agent = Agent(workspace, "a")
+            agent.prefix = ["sh", "-c", "ulimit -c 0; kill -ILL $$"]
+            agent.start(wait=False).process.wait()
+            raise Skipped("no reason")
+        @time_limit(1)
+        def test_endless_thread(workspace): threading.Timer(600, print).start()
+        def test_endless_poller(workspace): threading.Thread(target=time.sleep, args=(600,), daemon=True).start()
+        """, expect=1)
+    check_equal(output.splitlines()[-1], str(Tally(1, 4, 0)), f"the last line of\n{output}")
+    for words in ("ok      sample.endless_poller", "a lost write", "a crashed with SIGILL", "longer than its 1 s"):
+        check(words in output, f"the output lacks {words!r}:\n{output}")
+
+
 def test_broken_workers(workspace: Workspace) -> None:
     """A worker that is killed leaves nothing. One that ignores its time limit, or writes half a result, fails under its name."""
     output = run_tests(workspace, TRACES + """

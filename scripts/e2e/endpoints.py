@@ -3,7 +3,6 @@
 import http.client
 import json
 import shutil
-import signal
 import socket
 import ssl
 import stat
@@ -219,8 +218,7 @@ def test_unix_socket(workspace):
     agent.configuration.write_text(text)
     begin(agent)
     check_equal(stat.S_IMODE(path.stat().st_mode), 0o660, "mode of the socket")
-    agent.process.send_signal(signal.SIGKILL)
-    agent.process.wait(10)
+    agent.kill()
     check(path.exists(), "a killed agent leaves its socket")
     agent.log.unlink()
     begin(agent)

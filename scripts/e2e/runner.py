@@ -104,6 +104,24 @@ def test_late_failures(workspace: Workspace) -> None:
         check(words in output, f"the output lacks {words!r}:\n{output}")
 
 
+def test_killed_agents(workspace: Workspace) -> None:
+    """A SIGKILL that the test did not send with `Agent.kill`, such as one from the OOM killer, fails the test."""
+    output = run_tests(workspace, """
+        def idle(workspace):
+            agent = Agent(workspace, "a")
+            agent.prefix = ["sh", "-c", "exec sleep 600"]
+            return agent.start(wait=False)
+        def kill_from_outside(agent): os.kill(agent.process.pid, signal.SIGKILL); agent.process.wait()
+        def test_on_purpose(workspace): agent = idle(workspace); agent.kill(); agent.start(wait=False).kill(); agent.kill()
+        def test_from_outside(workspace): kill_from_outside(idle(workspace))
+        def test_after_restart(workspace): agent = idle(workspace); agent.kill(); kill_from_outside(agent.start(wait=False))
+        def test_already_dead(workspace): agent = idle(workspace); kill_from_outside(agent); agent.kill()
+        """, expect=1)
+    check_equal(output.splitlines()[-1], str(Tally(1, 3, 0)), f"the last line of\n{output}")
+    for words in ("ok      sample.on_purpose", "a got a SIGKILL that the test did not send"):
+        check(words in output, f"the output lacks {words!r}:\n{output}")
+
+
 def test_broken_workers(workspace: Workspace) -> None:
     """A worker that is killed leaves nothing. One that ignores its time limit, or writes half a result, fails under its name."""
     output = run_tests(workspace, TRACES + """

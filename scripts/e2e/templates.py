@@ -6,7 +6,6 @@ import http.server
 import json
 import os
 import re
-import signal
 import struct
 import subprocess
 import threading
@@ -354,8 +353,10 @@ def test_restarts(workspace):
     workspace.spawn([workspace.patina, "--config", agents[0].configuration, "template", f"{source}:{destination}"], stderr=subprocess.DEVNULL)
     wait_until(destination.exists, 10, "a file")
     for round in range(1, 4):
-        agents[0].process.send_signal(signal.SIGKILL if round % 2 else signal.SIGTERM)
-        agents[0].process.wait(10)
+        if round % 2:
+            agents[0].kill()
+        else:
+            agents[0].terminate()
         agents[1].client().execute(f"INSERT INTO rows (id) VALUES ({round})")
         agents[0].start()
         wanted = "".join(f"{row} " for row in range(1, round + 1))

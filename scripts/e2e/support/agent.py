@@ -84,6 +84,7 @@ class Agent:
         self.configuration = directory / "config.toml"
         self.process: subprocess.Popen[bytes] | None = None
         self._earlier_processes: list[subprocess.Popen[bytes]] = []
+        self._killed_processes: list[subprocess.Popen[bytes]] = []
         # The options of the command `agent`.
         self.options: list[str] = []
         self.environment: dict[str, str] = {}
@@ -185,7 +186,9 @@ bootstrap = [{known}]
         return Client(self.api_port, timeout)
 
     def kill(self) -> None:
-        """Ends the agent with SIGKILL."""
+        """Ends the agent with SIGKILL. A SIGKILL that is sent in any other way counts as a crash."""
+        if self.started_process.poll() is None:
+            self._killed_processes.append(self.started_process)
         self.started_process.send_signal(signal.SIGKILL)
         self.started_process.wait(10)
 
@@ -240,10 +243,14 @@ bootstrap = [{known}]
         raise Failure(f"{self.name} has no resident size: it does not run")
 
     def check_no_crash(self) -> None:
-        """Fails if a crash signal ended the agent, now or before a restart."""
+        """Fails if a crash signal or an unexpected SIGKILL ended the agent, now or before a restart."""
+        if self.may_crash:
+            return
         for process in filter(None, [*self._earlier_processes, self.process]):
-            if (number := -(process.poll() or 0)) in CRASH_SIGNALS and not self.may_crash:
+            if (number := -(process.poll() or 0)) in CRASH_SIGNALS:
                 raise Failure(f"{self.name} crashed with {signal.Signals(number).name}\n{self.log_end()}")
+            if number == signal.SIGKILL and process not in self._killed_processes:
+                raise Failure(f"{self.name} got a SIGKILL that the test did not send, perhaps from the OOM killer\n{self.log_end()}")
 
     def check_alive(self, when: str) -> None:
         check(self.started_process.poll() is None, f"{self.name} died {when}\n{self.log_end()}")

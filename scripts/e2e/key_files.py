@@ -8,7 +8,7 @@ import subprocess
 import urllib.request
 from collections.abc import Callable
 
-from harness import Agent, Workspace, check, check_equal, run, wait_until
+from support import Agent, Workspace, check, check_equal, needs_root, run, wait_until
 
 CERTIFICATE, KEY, CA = "server_cert.pem", "server_key.pem", "ca_cert.pem"
 RENAMES = "rename,renameat,renameat2"
@@ -53,8 +53,6 @@ def blocks(label: str, text: str) -> list[str]:
 
 def two_files(member: Member) -> None:
     member.key.chmod(0o640)
-    if os.geteuid() == 0:
-        os.chown(member.key, 4321, 1234)
 
 
 def symbolic_links(member: Member) -> None:
@@ -132,6 +130,20 @@ def test_layouts(workspace: Workspace) -> None:
                 expected = before[name].decode().replace(old[0], new[0]).replace(old[1], new[1])
                 check(content.decode() == expected, f"{arrange.__name__}: {name} is not what it should be")
         member.check_starts()
+
+
+@needs_root
+def test_owner(workspace: Workspace) -> None:
+    """`init renew` keeps the owner and group of a key that belongs to another user."""
+    member = Member(workspace, "member")
+    two_files(member)
+    os.chown(member.key, 4321, 1234)
+    old_key, layout = member.key.read_text(), member.layout()
+    done = member.renew(member.invitation())
+    check_equal(done.returncode, 0, f"the exit code ({done.stderr})")
+    check(member.key.read_text() != old_key, "the key was not replaced")
+    check_equal(member.layout(), layout, "links, modes and owners")
+    member.check_starts()
 
 
 def test_interruptions(workspace: Workspace) -> None:

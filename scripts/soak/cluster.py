@@ -129,6 +129,8 @@ class Soak:
         self.disk_megabytes = int(DISK_MEGABYTES + minutes * DISK_MEGABYTES_A_MINUTE)
         self.path = Path()
         self.has_disk = has_faults and os.geteuid() == 0
+        if has_faults and not self.has_disk:
+            print("skipped the full-disk fault: needs root", flush=True)
         self.agents, self.copies, self.samples, self.events = [], [], [], []
         for number in range(AGENTS):
             lines = f'external_addr = "127.0.0.1:{self.path.port}"' if number == NARROW else ""
@@ -156,11 +158,14 @@ class Soak:
         """Puts the database, and nothing else, on a small disk."""
         disk = agent.directory / "disk"
         disk.mkdir()
-        done = subprocess.run(["mount", "-t", "tmpfs", "-o", f"size={self.disk_megabytes}m", "tmpfs", str(disk)], check=False)
+        done = subprocess.run(["mount", "-t", "tmpfs", "-o", f"size={self.disk_megabytes}m", "tmpfs", str(disk)], check=False,
+                              capture_output=True, text=True)
         self.has_disk = done.returncode == 0
         if self.has_disk:
             agent.configuration.write_text(agent.configuration.read_text().replace(str(agent.database), str(disk / "patina.db")))
             agent.database = disk / "patina.db"
+        else:
+            print(f"skipped the full-disk fault: cannot mount a tmpfs: {' '.join(done.stderr.split())}", flush=True)
 
     def is_elsewhere(self, writer):
         """True once a peer has the newest row that the writer's agent has acknowledged."""
@@ -217,7 +222,7 @@ class Soak:
 
     def fill(self, _):
         if not self.has_disk:
-            return "no small disk: not root"
+            return "no small disk to fill"
         filler = self.agents[SMALL_DISK].directory / "disk" / "filler"
         with self.health.causing(self.agents[SMALL_DISK], DISK, FULL, BEHIND):
             with contextlib.suppress(OSError), open(filler, "wb") as file:

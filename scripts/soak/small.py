@@ -104,12 +104,12 @@ def confine(agent: Agent, megabytes: int, descriptors: int) -> bool:
     elif group := own_group(megabytes):
         words, is_bounded = ["sh", "-c", 'echo $$ >"$0/cgroup.procs" && exec "$@"', str(group)], True
     else:
-        print("    no control group can be made: the agent's memory is looked at instead", flush=True)
+        print("skipped the memory limit: cannot create a control group, so the agent's memory is only monitored", flush=True)
     root = ["unshare", "--mount", "sh", "-c", READ_ONLY, str(agent.directory)]
     if works(*root):
         words += root
     else:
-        print("    no mount can be made: the root stays writable", flush=True)
+        print("skipped the read-only root: cannot create a mount namespace or mount in it", flush=True)
     agent.prefix = [*words, "prlimit", f"--nofile={descriptors}:{descriptors}"]
     return is_bounded
 

@@ -34,6 +34,8 @@ final class PeerCompression {
     private var hasSampled = false
     /// During a training, the dictionary that the new one has to beat.
     private var incumbent: DictionaryName?
+    /// The peer that the best dictionary came from.
+    private var bestSource: Address?
     private(set) var messages = CompressedMessages()
     private var sendingLimit: RateLimit
 
@@ -177,7 +179,13 @@ final class PeerCompression {
         case .lack: return peers.noteLack(of: word.sender)
         }
         if let own = cache.own, own.name.fingerprint == word.name.fingerprint { peers.note(word.sender, has: own.dictionary.number) }
-        if cache.best?.name != before { samples.rest(now: now) }
+        guard let best = cache.best, best.name != before else { return }
+        samples.rest(now: now)
+        // A node that does not compress makes no offers otherwise, so the peer would keep the dictionary that has just lost.
+        if !isEnabled, let previous = bestSource, previous != address {
+            transmit(DictionaryMessage(kind: .offer, sender: actor, name: best.name), to: previous)
+        }
+        bestSource = address
     }
 
     // MARK: Training

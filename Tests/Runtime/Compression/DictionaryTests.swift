@@ -55,12 +55,14 @@ import Testing
         #expect(ends[0].trainings.map(\.actors) == [ends.map(\.record.actor)])
     }
 
-    @Test("dictionaries: two that were trained at once become one, also across a node that does not compress")
-    func twoBecomeOne() {
+    @Test("dictionaries: two that were trained at once become one, also across a node that does not compress", arguments: [0, 1])
+    func twoBecomeOne(order: Int) {
         let (writers, between) = ([CompressionEnd(1), CompressionEnd(2)], CompressionEnd(3, isEnabled: false))
         CompressionEnd.introduce(writers + [between])
-        for (place, writer) in writers.enumerated() { writer.compression.trained(TestDictionaries.variant(UInt8(place)), now: .zero) }
-        // Their fingerprints decide which is the greater, and so whether the first is notified at once.
+        // Which fingerprint is the greater depends on the version of zstd, so both orders are tried.
+        for (place, writer) in writers.enumerated() {
+            writer.compression.trained(TestDictionaries.variant(UInt8(place ^ order)), now: .zero)
+        }
         var last: [[UInt8]?] = []
         for (count, row) in rows.prefix(4).enumerated() {
             last = writers.map { number(in: $0.send(row, to: between, now: .zero + .seconds(2 * count))) }

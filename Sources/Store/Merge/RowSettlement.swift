@@ -24,12 +24,13 @@ struct RowSettlement {
             for offset in all { waiting[offset] = reason }
             // If even the defaults are rejected, the row stays unchanged.
             _ = try put(all, clock, clock.cells.map { table.columns[$0.column].defaultValue ?? .null })
-            var isCheckpointing = true
-            while isCheckpointing {
-                isCheckpointing = false
+            // A constraint may span columns, so one accepted value can make the table accept another that it had rejected.
+            var madeProgress = true
+            while madeProgress {
+                madeProgress = false
                 for offset in all where waiting[offset] != nil {
                     waiting[offset] = try put([offset], clock, written)
-                    if waiting[offset] == nil { isCheckpointing = true }
+                    if waiting[offset] == nil { madeProgress = true }
                 }
             }
         }

@@ -15,7 +15,7 @@ extension Store {
         do throws(StoreError) {
             return try merge(group, without: excluded, &batch)
         } catch {
-            guard case .groupNotWhole = batch.outcome else { throw error }
+            guard batch.suggestedRetry == .withIndependentChunks else { throw error }
         }
         let independent = VersionGroup(chunks: group.independentChunks, empties: [])
         let retried = Set(independent.chunks.map(\.id))
@@ -29,7 +29,7 @@ extension Store {
         do throws(StoreError) {
             return try commit(&batch, group, without: others)
         } catch {
-            guard case .constraintFailed = batch.outcome else { throw error }
+            guard batch.suggestedRetry == .withSavepoints else { throw error }
             // A chunk violates a local constraint. Retry with a savepoint around each version, so that the others are kept.
             batch = ApplyBatch(backlog, usesSavepoints: true)
             return try commit(&batch, group, without: others)

@@ -13,7 +13,7 @@ extension ApplyBatch {
     /// Merges a complete version chunk by chunk, with only one chunk in memory. Returns false, without any change, when the chunks must be
     /// assembled first.
     /// - Parameter last: any of the chunks, for the version's metadata.
-    mutating func finish(_ pieces: VersionPieces, like last: Chunk, hadPartial: Bool) throws(MergeFailure) -> Bool {
+    mutating func mergeChunkByChunk(_ pieces: VersionPieces, like last: Chunk, hadPartial: Bool) throws(MergeFailure) -> Bool {
         guard try pieces.areSeparate(for: replica.catalog) else { return false }
         let (site, version) = (pieces.site, last.id.version)
         var hasRow = false

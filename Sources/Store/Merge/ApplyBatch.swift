@@ -4,14 +4,21 @@ import PatinaCore
 /// Merges or buffers a batch of remote chunks inside the open transaction, and updates the ledger in memory as it goes. If the transaction
 /// fails, the store reloads that state.
 struct ApplyBatch {
-    enum Outcome { case open, constraintFailed, groupNotWhole }
+    /// How a new batch can succeed where this one had to be rolled back.
+    enum Retry {
+        /// A version failed after some of its rows may have been written. Savepoints undo that version and keep the others.
+        case withSavepoints
+        /// A refused version may have overwritten others of its group, so only the chunks that depend on no other version are safe.
+        case withIndependentChunks
+    }
 
     let replica: ReplicaState
     let backlog: MergeBacklog
     let usesSavepoints: Bool
     var changes: [LedgerChange] = []
     private(set) var refused: [RefusedChunk] = []
-    private(set) var outcome = Outcome.open
+    /// Set when the batch aborts its transaction. Nil after any other error, such as a failure of the storage.
+    private(set) var suggestedRetry: Retry?
     /// The versions that became complete, by site.
     private(set) var completed: [(site: Int, versions: IntervalSet)] = []
     /// Each of them has a row in `__patina_versions`.
@@ -21,6 +28,15 @@ struct ApplyBatch {
         replica = backlog.replica
         self.backlog = backlog
         self.usesSavepoints = usesSavepoints
+    }
+
+    /// Records how to retry, and returns the error to throw so that the transaction is rolled back.
+    ///
+    /// Callers decide by `suggestedRetry`, never by the error. The error has the reason for those that do not retry, such as the
+    /// installation of a snapshot.
+    private mutating func abort(_ reason: String, retry: Retry) -> StoreError {
+        suggestedRetry = retry
+        return .statementRefused(message: reason, sql: "")
     }
 
     /// The fast path for a version whose chunks all arrive together: it merges them without buffering. Returns false, without any change,
@@ -39,7 +55,7 @@ struct ApplyBatch {
         do throws(MergeFailure) {
             if isLarge {
                 let site = try inStore { () throws(StoreError) in try replica.sites.makeOrdinal(of: last.id.actor, replica.connection) }
-                if try finish(VersionPieces(pieces, buffered: [], site: site, backlog), like: last, hadPartial: false) {
+                if try mergeChunkByChunk(VersionPieces(pieces, buffered: [], site: site, backlog), like: last, hadPartial: false) {
                     return true
                 }
             }
@@ -48,25 +64,22 @@ struct ApplyBatch {
             if inserted == nil, updated == nil, !assemble(pieces, &assembled) { return false }
             let site = try inStore { () throws(StoreError) in try replica.sites.makeOrdinal(of: last.id.actor, replica.connection) }
             if let inserted {
-                try finish(inserted, pieces, last, site)
+                try mergeInserted(inserted, pieces, last, site)
             } else if let updated {
                 var merger = merger(for: last.timestamp, site: site, version: last.id.version)
                 try UpdateMerger.merge(updated, updated.rows.indices, with: &merger)
-                try finish(merger, last, site, rows: updated.rows.count)
+                try recordMerged(merger, last, site, rows: updated.rows.count)
             } else {
-                try finish(&assembled, last, site, hadPartial: false)
+                try mergeAssembled(&assembled, last, site, hadPartial: false)
             }
             return true
         } catch {
             switch error {
             case .store(let error): throw error
-            case .unknown(let reason):
-                outcome = .constraintFailed
-                throw .statementRefused(message: reason.description, sql: "")
+            case .unknown(let reason): throw abort(reason.description, retry: .withSavepoints)
             case .refused(let reason), .constraint(let reason, _), .deferred(let reason, _):
                 // Rows were already written, so the batch starts over with savepoints, chunk by chunk.
-                outcome = .constraintFailed
-                throw .statementRefused(message: reason, sql: "")
+                throw abort(reason, retry: .withSavepoints)
             }
         }
     }
@@ -112,10 +125,7 @@ struct ApplyBatch {
             case .refused(let reason): refused.append(RefusedChunk(id: chunk.id, reason: reason))
             case .deferred(let reason, let cause): refused.append(RefusedChunk(id: chunk.id, reason: reason, cause: cause))
             case .constraint(let reason, let cause):
-                guard usesSavepoints else {
-                    outcome = .constraintFailed
-                    throw .statementRefused(message: reason, sql: "")
-                }
+                guard usesSavepoints else { throw abort(reason, retry: .withSavepoints) }
                 refused.append(RefusedChunk(id: chunk.id, reason: reason, cause: cause))
             case .store(let error): throw error
             }
@@ -133,8 +143,7 @@ struct ApplyBatch {
     /// Throws, which rolls the transaction back, when the group must not be committed without its refused chunks.
     mutating func checkWhole(_ group: VersionGroup, without excluded: [RefusedChunk]) throws(StoreError) {
         guard !group.isWhole(despite: refused + excluded) else { return }
-        outcome = .groupNotWhole
-        throw .statementRefused(message: "a refused version may have overwritten other versions of its group", sql: "")
+        throw abort("a refused version may have overwritten other versions of its group", retry: .withIndependentChunks)
     }
 
     mutating func apply(_ empty: EmptyVersions) throws(StoreError) {
@@ -191,7 +200,7 @@ struct ApplyBatch {
         var unknown = try assembled.addKnown(changeset, of: id, catalog: replica.catalog, isWhole: claimed == nil)
         let site = try inStore { () throws(StoreError) in try replica.sites.makeOrdinal(of: id.actor, replica.connection) }
         if unknown == nil, received.contains(0...id.lastSequence), partial != nil, !(id.isComplete && claimed == nil) {
-            if claimed == nil, try finishBuffered(chunk, site) { return }
+            if claimed == nil, try mergeLargeBuffered(chunk, site) { return }
             let buffered = try inStore { () throws(StoreError) in
                 try Bookkeeping.readBuffered(replica.connection, site: site, actor: id.actor, id.version...id.version, withBodies: true)
             }
@@ -201,16 +210,16 @@ struct ApplyBatch {
             }
         }
         if let unknown {
-            try hold(chunk, claimed, site, waitsFor: unknown)
+            try buffer(chunk, claimed, site, waitsFor: unknown)
             return
         }
         guard received.contains(0...id.lastSequence) else {
             let isSeparate = claimed == nil && PieceRows(changeset, of: id, replica.catalog) != nil
             replica.separatePieces.note(id, site: site, replica.catalog, isSeparate: isSeparate)
-            try hold(chunk, claimed, site, waitsFor: claimed == nil ? nil : .schemaMismatch("cells that the peer has dropped"))
+            try buffer(chunk, claimed, site, waitsFor: claimed == nil ? nil : .schemaMismatch("cells that the peer has dropped"))
             return
         }
-        try finish(&assembled, chunk, site, hadPartial: partial != nil)
+        try mergeAssembled(&assembled, chunk, site, hadPartial: partial != nil)
     }
 
     /// The fast path for a chunk that only inserts rows, which can be buffered without decoding. Returns false when it needs the general
@@ -220,14 +229,14 @@ struct ApplyBatch {
         var received = known
         received.insert(chunk.id.sequences)
         let site = try inStore { () throws(StoreError) in try replica.sites.makeOrdinal(of: chunk.id.actor, replica.connection) }
-        if received.contains(0...chunk.id.lastSequence) { return try finishBuffered(chunk, site) }
+        if received.contains(0...chunk.id.lastSequence) { return try mergeLargeBuffered(chunk, site) }
         replica.separatePieces.note(chunk.id, site: site, replica.catalog, isSeparate: inserted.areInOrder)
-        try hold(chunk, nil, site, waitsFor: nil)
+        try buffer(chunk, nil, site, waitsFor: nil)
         return true
     }
 
     /// Merges a large version whose other chunks are buffered, one chunk at a time, if that is possible.
-    private mutating func finishBuffered(_ chunk: Chunk, _ site: Int) throws(MergeFailure) -> Bool {
+    private mutating func mergeLargeBuffered(_ chunk: Chunk, _ site: Int) throws(MergeFailure) -> Bool {
         let buffered = try inStore { () throws(StoreError) in
             try Bookkeeping.readBuffered(
                 replica.connection, site: site, actor: chunk.id.actor, chunk.id.version...chunk.id.version, withBodies: false)
@@ -235,15 +244,15 @@ struct ApplyBatch {
         let bytes = buffered.reduce(chunk.body.count) { $0 + $1.bytes }
         guard Self.isLarge(pieces: buffered.count, bytes: bytes), buffered.allSatisfy({ $0.claimed == nil }) else { return false }
         let pieces = VersionPieces([chunk], buffered: buffered.map(\.chunk.id), site: site, backlog)
-        return try finish(pieces, like: chunk, hadPartial: true)
+        return try mergeChunkByChunk(pieces, like: chunk, hadPartial: true)
     }
 
     /// Merges a fully assembled version.
-    mutating func finish(_ assembled: inout AssembledVersion, _ chunk: Chunk, _ site: Int, hadPartial: Bool) throws(MergeFailure) {
+    mutating func mergeAssembled(_ assembled: inout AssembledVersion, _ chunk: Chunk, _ site: Int, hadPartial: Bool) throws(MergeFailure) {
         let version = chunk.id.version
         var hasRow = false
         try withSavepoint { (batch: inout ApplyBatch) throws(MergeFailure) in
-            hasRow = try batch.merge(&assembled, chunk, site, hadPartial: hadPartial)
+            hasRow = try batch.writeRows(&assembled, chunk, site, hadPartial: hadPartial)
         }
         try inStore { () throws(StoreError) in
             if hadPartial { try backlog.removeDeferred(site, version...version) }
@@ -254,7 +263,9 @@ struct ApplyBatch {
     }
 
     /// Merges a version of inserted rows without decoding it, unless one of the rows already exists.
-    private mutating func finish(_ inserted: InsertedRows, _ pieces: ArraySlice<Chunk>, _ last: Chunk, _ site: Int) throws(MergeFailure) {
+    private mutating func mergeInserted(_ inserted: InsertedRows, _ pieces: ArraySlice<Chunk>, _ last: Chunk, _ site: Int)
+        throws(MergeFailure)
+    {
         var merger = merger(for: last.timestamp, site: site, version: last.id.version)
         let done = try merger.insert(inserted, inserted.rows.indices)
         if done < inserted.rows.count {
@@ -264,11 +275,11 @@ struct ApplyBatch {
             let rest = assembled.rows.count == inserted.rows.count ? assembled.rows[done...] : assembled.rows[...]
             for row in rest { try merger.merge(row.change, into: row.table, key: row.key, existence: row.existence) }
         }
-        try finish(merger, last, site, rows: inserted.rows.count)
+        try recordMerged(merger, last, site, rows: inserted.rows.count)
     }
 
     /// Completes a version whose rows have all been merged.
-    private mutating func finish(_ merger: RowMerger, _ last: Chunk, _ site: Int, rows: Int) throws(MergeFailure) {
+    private mutating func recordMerged(_ merger: RowMerger, _ last: Chunk, _ site: Int, rows: Int) throws(MergeFailure) {
         if !merger.keys.isEmpty { try writeVersion(merger, last, site, rows: rows) }
         complete(last.id.actor, site, last.id.version...last.id.version, hasRow: !merger.keys.isEmpty)
         replica.clock.observe(last.timestamp, wall: replica.options.wallClock())
@@ -288,7 +299,8 @@ struct ApplyBatch {
     }
 
     /// Buffers a chunk until the rest of its version arrives or the schema fits it.
-    private mutating func hold(_ chunk: Chunk, _ claimed: IntervalSet?, _ site: Int, waitsFor reason: DeferralReason?) throws(MergeFailure)
+    private mutating func buffer(_ chunk: Chunk, _ claimed: IntervalSet?, _ site: Int, waitsFor reason: DeferralReason?)
+        throws(MergeFailure)
     {
         try backlog.countDeferred(chunk, site: site, reason: reason)
         if reason == nil { try backlog.checkPartialLimit(for: chunk, site: site) }
@@ -303,8 +315,8 @@ struct ApplyBatch {
         }
     }
 
-    /// True when the version got a row.
-    private func merge(_ version: inout AssembledVersion, _ chunk: Chunk, _ site: Int, hadPartial: Bool) throws(MergeFailure) -> Bool {
+    /// Merges the rows of a version and deletes its buffered chunks. Returns true when the version got a row in `__patina_versions`.
+    private func writeRows(_ version: inout AssembledVersion, _ chunk: Chunk, _ site: Int, hadPartial: Bool) throws(MergeFailure) -> Bool {
         version.sortForMerge()
         var merger = merger(for: chunk.timestamp, site: site, version: chunk.id.version)
         for row in version.rows { try merger.merge(row.change, into: row.table, key: row.key, existence: row.existence) }

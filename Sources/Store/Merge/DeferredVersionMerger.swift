@@ -125,7 +125,7 @@ extension ApplyBatch {
         guard received.contains(0...last.id.lastSequence) else { return false }
         do throws(MergeFailure) {
             let pieces = VersionPieces([], buffered: buffered.map(\.chunk.id), site: site, backlog)
-            return try finish(pieces, like: last, hadPartial: true)
+            return try mergeChunkByChunk(pieces, like: last, hadPartial: true)
         } catch {
             if case .store(let error) = error { throw error }
             return false
@@ -159,7 +159,7 @@ extension ApplyBatch {
             }
             if let unknown { backlog.deferralReasons.note(unknown) }
             guard unknown == nil, received.contains(0...last.id.lastSequence) else { return }
-            try finish(&assembled, last, site, hadPartial: true)
+            try mergeAssembled(&assembled, last, site, hadPartial: true)
         } catch {
             // The version stays deferred. A failing constraint may be gone after the next schema change.
             if case .store(let error) = error { throw error }

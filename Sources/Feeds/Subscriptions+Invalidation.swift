@@ -49,7 +49,7 @@ extension Subscriptions {
     /// - Parameter end: the deadline for all queries of the turn. Queries after it get the short time slice.
     private func partitions(of subscription: Subscription, by step: Int, until end: Instant) -> [[UInt8]]? {
         let now = now()
-        guard !subscription.affectsWholeResult, subscription.awayUntil <= now, now <= end + limits.turn else { return nil }
+        guard !subscription.affectsWholeResult, !subscription.placement.isOffloaded(at: now), now <= end + limits.turn else { return nil }
         let timeLimit = now > end ? limits.shortTimeSlice : limits.timeSlice
         do throws(StoreError) {
             return try runHere(subscription, bytes: .max, timeLimit: timeLimit) { bound throws(StoreError) in

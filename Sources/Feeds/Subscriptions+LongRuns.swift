@@ -14,9 +14,7 @@ extension Subscriptions {
         defer {
             subscription.cost.add(clock.work(since: began), now: began.wall)
             if clock.hasWorked(longerThan: limits.timeSlice * Self.overrun, since: began) {
-                // A single overrun may be the machine's fault.
-                if subscription.overruns > 0 { subscription.awayUntil = now() + limits.away }
-                subscription.overruns += 1
+                subscription.placement.noteOverrun(offloadingUntil: now() + limits.away)
             }
         }
         return try body(Evaluator.Bound(steps: .max, isOver: { self.clock.hasWorked(longerThan: allowed, since: began) }, bytes: bytes))
@@ -33,7 +31,7 @@ extension Subscriptions {
             layout: subscription.plan.layout, schema: try evaluator.connection.schemaVersion(),
             share: ResultBudget.Share(budget, own: subscription.countedBytes + 1 << 20))
         nextLongRun += 1
-        subscription.isLong = true
+        subscription.placement.noteLongRunStarted()
         subscription.touched = .nothing
         subscription.longRun = .underWay(run.number)
         longRuns.begin(run)
@@ -51,12 +49,11 @@ extension Subscriptions {
         switch result.outcome {
         case .found(let rows, let share):
             subscription.longRun = .arrived(rows, share, took: took)
-            subscription.isLong = took > limits.timeSlice
-            if !subscription.isLong { (subscription.overruns, subscription.awayUntil) = (0, .zero) }
-            subscription.restsUntil = now() + took * limits.restFactor
+            subscription.placement.noteLongRunSucceeded(took: took, timeSlice: limits.timeSlice)
+            subscription.delayedUntil = now() + took * limits.restFactor
         case .schemaChanged:
             subscription.touched = .everything
-            subscription.restsUntil = now() + limits.timeSlice
+            subscription.delayedUntil = now() + limits.timeSlice
         case .failed(.interrupted): failed(subscription, Self.takesTooLong)
         case .failed(let error):
             note(error)
@@ -91,7 +88,7 @@ extension Subscriptions {
         guard error.isPassing, !subscription.clients.isEmpty, subscription.failures < limits.tries else {
             return end(subscription, Self.refusal(error))
         }
-        subscription.restsUntil = now() + .seconds(1 << subscription.failures)
+        subscription.delayedUntil = now() + .seconds(1 << subscription.failures)
         subscription.failures += 1
         subscription.touched = .everything
     }

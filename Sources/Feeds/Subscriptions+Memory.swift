@@ -34,7 +34,7 @@ extension Subscriptions {
         stopLongRun(of: subscription)
         subscription.storedBytes = subscription.result.bytes
         subscription.result = QueryResult()
-        subscription.isStored = true
+        subscription.resultState = .stored
         subscription.touched = .everything
         count(subscription)
     }
@@ -43,8 +43,7 @@ extension Subscriptions {
     func load(_ subscription: Subscription) throws(StoreError) -> Bool {
         if subscription.storedBytes <= spareBytes {
             (subscription.result, subscription.lastChange, subscription.savedChange) = try log.result(of: subscription.number)
-            subscription.isStored = false
-            subscription.hasRun = true
+            subscription.resultState = .maintained
             count(subscription)
             if spareBytes >= 0 { return true }
             store(subscription)

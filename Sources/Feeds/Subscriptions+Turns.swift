@@ -45,7 +45,7 @@ extension Subscriptions {
                 remove(subscription)
             } else if !subscription.isStored, now - idle >= limits.idleTime {
                 // A query that never ran is not in the log, and no client has its id.
-                if subscription.hasRun { store(subscription) } else { remove(subscription) }
+                if subscription.isMaintained { store(subscription) } else { remove(subscription) }
             }
         }
         var recorded = Set(tables.map(\.table))
@@ -183,7 +183,7 @@ extension Subscriptions {
     /// Updates one result and returns whether it changed. Nil if it is not up to date, because it runs on another thread, will be retried
     /// or has ended.
     private func evaluate(_ subscription: Subscription) -> Bool? {
-        let isFirst = !subscription.hasRun && !subscription.isStored
+        let isFirst = subscription.resultState == .notComputed
         let wasStored = subscription.isStored
         let began = now()
         defer { count(subscription) }
@@ -204,7 +204,7 @@ extension Subscriptions {
         if mutant == .takesBagsForSets { found.rows = Self.withoutRepetitions(found.rows) }
         let isKeyed = subscription.plan.partitionTable != nil
         let changes = subscription.result.replace(found.partitions, with: found.rows, isKeyed: isKeyed)
-        subscription.hasRun = true
+        subscription.resultState = .maintained
         subscription.failures = 0
         if wasStored, mutant == .forgetsWhatChangedMeanwhile { return false }
         do throws(StoreError) {
@@ -241,8 +241,8 @@ extension Subscriptions {
         // Even if others have exhausted the budget, this run may grow a little. `shedResults` then decides which result goes.
         let bytes = subscription.countedBytes + max(spareBytes, 1 << 20)
         let began = clock.start()
-        let isAway = subscription.awayUntil > began.wall
-        if case .partitions(let touched) = subscription.touched, plan.partitionTable != nil, !isAway {
+        let isOffloaded = subscription.placement.isOffloaded(at: began.wall)
+        if case .partitions(let touched) = subscription.touched, plan.partitionTable != nil, !isOffloaded {
             // If this fails, a full run follows.
             let found = try? runHere(subscription, bytes: bytes) { bound throws(StoreError) in
                 try evaluator.run(plan, subscription.parameters, partitions: touched, bound)
@@ -256,7 +256,7 @@ extension Subscriptions {
             if subscription.due > began.wall { return nil }
         }
         work.wholeRuns += 1
-        if subscription.isLong || isAway, longRuns != nil {
+        if subscription.placement.isSlow || isOffloaded, longRuns != nil {
             try runLong(subscription)
             return nil
         }
@@ -334,6 +334,6 @@ extension Subscriptions {
 
     private func rest(_ subscription: Subscription, took: Duration) {
         let ran = longRuns == nil ? Self.step * evaluator.work : took
-        if ran > .milliseconds(1) { subscription.restsUntil = now() + ran * limits.restFactor }
+        if ran > .milliseconds(1) { subscription.delayedUntil = now() + ran * limits.restFactor }
     }
 }

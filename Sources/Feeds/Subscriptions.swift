@@ -274,7 +274,7 @@ public final class Subscriptions {
                 parameters: query.parameters, plan: try plan(for: query))
             add(subscription)
             // The result stays in the log until a client returns.
-            subscription.isStored = true
+            subscription.resultState = .stored
             subscription.idleSince = now()
         } catch {
             // Usually the schema has changed. Its clients must subscribe again.

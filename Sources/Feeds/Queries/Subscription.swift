@@ -2,6 +2,9 @@ import PatinaCore
 import PatinaStore
 
 /// One subscribed query and its result, shared by all clients that subscribe to the same query.
+///
+/// Four values say what happens to it next: `resultState` is where the result is, `touched` is which part of it is stale, `longRun` is
+/// whether another thread is computing it, and `placement` is which thread its next run may use.
 final class Subscription {
     let id: SubscriptionID
     /// The subscription's key in the `SubscriptionLog`.
@@ -33,25 +36,52 @@ final class Subscription {
     var snapshot: ResultSnapshot?
     /// The part of the result that must be re-evaluated.
     var touched = Touched.nothing
-    /// The result is only in the log, and may be stale.
-    var isStored = false
+    var resultState = ResultState.notComputed
     /// The memory that the stored result needs when loaded. 0 if unknown, as after a restart.
     var storedBytes = 0
-    var hasRun = false
-    /// A slow query does not run again before this time.
-    var restsUntil = Instant.zero
+    /// The end of the delay after a slow or failed run. See `due`.
+    var delayedUntil = Instant.zero
     /// The state of its full run on another thread.
     var longRun = LongRunState.none
-    /// The last full run was too slow for the shared thread.
-    var isLong = false
+    var placement = Placement()
     /// Finding the affected partitions failed or was too slow, so every change affects the whole result.
     var affectsWholeResult = false
-    /// How often the query far exceeded its time slice. SQLite cannot be interrupted inside a single function call.
-    var overruns = 0
-    /// Until this time, it always runs in full on another thread.
-    var awayUntil = Instant.zero
     /// The number of consecutive runs that failed for lack of resources.
     var failures = 0
+
+    enum ResultState {
+        /// The first run has not finished, so the log has no result either.
+        case notComputed
+        /// The result is in memory and is kept up to date.
+        case maintained
+        /// The result is only in the log, after an eviction or a restart, and may be stale. It is loaded when a client returns.
+        case stored
+    }
+
+    /// Keeps a query that would delay the others off the shared thread.
+    struct Placement {
+        /// The last full run was too slow for the shared thread. Runs for single partitions may still use it.
+        private(set) var isSlow = false
+        /// How often the query far exceeded its time slice. SQLite cannot be interrupted inside a single function call.
+        private var overruns = 0
+        private var offloadedUntil = Instant.zero
+
+        /// True while every run must be a full run on another thread.
+        func isOffloaded(at now: Instant) -> Bool { offloadedUntil > now }
+
+        /// The first overrun is only counted, because it may be the machine's fault.
+        mutating func noteOverrun(offloadingUntil end: @autoclosure () -> Instant) {
+            if overruns > 0 { offloadedUntil = end() }
+            overruns += 1
+        }
+
+        mutating func noteLongRunStarted() { isSlow = true }
+
+        /// A run that would have fitted in the time slice returns the query to the shared thread.
+        mutating func noteLongRunSucceeded(took: Duration, timeSlice: Duration) {
+            if took > timeSlice { isSlow = true } else { self = Placement() }
+        }
+    }
 
     enum LongRunState {
         case none
@@ -75,8 +105,8 @@ final class Subscription {
         self.plan = plan
     }
 
-    /// True while the result is being kept up to date.
-    var isMaintained: Bool { hasRun && !isStored }
+    var isMaintained: Bool { resultState == .maintained }
+    var isStored: Bool { resultState == .stored }
     var isTouched: Bool { if case .nothing = touched { false } else { true } }
     /// A new client can start from the current result.
     var isCurrent: Bool { if case .none = longRun { isMaintained && !isTouched } else { false } }
@@ -84,10 +114,10 @@ final class Subscription {
     var hasArrived: Bool { if case .arrived = longRun { true } else { false } }
     /// The earliest time for the next run. Only full runs and retries are delayed.
     var due: Instant {
-        if case .partitions = touched, plan.partitionTable != nil, failures == 0 { .zero } else { restsUntil }
+        if case .partitions = touched, plan.partitionTable != nil, failures == 0 { .zero } else { delayedUntil }
     }
     /// True if the query must be re-evaluated when it is due. False for a slow query without clients.
-    var isWaiting: Bool { if case .none = longRun { isMaintained && isTouched && !(isLong && clients.isEmpty) } else { false } }
+    var isWaiting: Bool { if case .none = longRun { isMaintained && isTouched && !(placement.isSlow && clients.isEmpty) } else { false } }
 
     var query: Statement { Statement(plan.text, .positional(parameters)) }
 

@@ -51,7 +51,7 @@ struct HealthMonitor {
     init(_ settings: HealthSettings, now: Instant, logger: Logger) {
         self.settings = settings
         self.logger = logger
-        tracker = HealthProblemTracker(calm: settings.period)
+        tracker = HealthProblemTracker(resolveDelay: settings.period)
         (sampledAt, woke, tablesRead) = (now, now, now)
     }
 
@@ -77,7 +77,7 @@ struct HealthMonitor {
         // A host that was down before that is reported at once, so that its alert survives a rolling restart.
         let isOngoing = all.contains { $0.kind == .cutOff && $0.age > awake }
         let due = isEarly && isOngoing ? all.filter { $0.kind != .cutOff || $0.age > awake } : all
-        tracker.enter(due, ignoring: isEarly && !isOngoing ? .cutOff : nil, now: now, wall: sample.wall, logger)
+        tracker.update(with: due, ignoring: isEarly && !isOngoing ? .cutOff : nil, now: now, wall: sample.wall, logger)
         return all.map(\.text)
     }
 

@@ -27,21 +27,22 @@ func instantAt(_ seconds: Int) -> Instant { .zero + .seconds(seconds) }
 
     @Test("health problems: one that comes and goes begins once, and ends when it has stayed away")
     func flapping() {
-        var tracker = HealthProblemTracker(calm: .seconds(5))
+        var tracker = HealthProblemTracker(resolveDelay: .seconds(5))
         for second in 0..<20 {
-            tracker.enter(second % 4 == 0 ? [Symptom(.disk, "full")] : [], now: instantAt(second), wall: 1_000 + Int64(second), logger)
+            tracker.update(
+                with: second % 4 == 0 ? [Symptom(.disk, "full")] : [], now: instantAt(second), wall: 1_000 + Int64(second), logger)
             #expect(tracker.healthProblems == [HealthProblem(.disk, "full", since: 1_000)])
         }
-        tracker.enter([], now: instantAt(22), wall: 0, logger)
+        tracker.update(with: [], now: instantAt(22), wall: 0, logger)
         #expect(tracker.healthProblems == [])
         #expect(logged == ["disk health problem: full", "disk health problem resolved"])
     }
 
     @Test("health problems: numbers are refreshed once a minute, and other text at once")
     func steadiness() {
-        var tracker = HealthProblemTracker(calm: .seconds(5))
+        var tracker = HealthProblemTracker(resolveDelay: .seconds(5))
         let texts = [(0, "9 left"), (30, "10 left"), (60, "7 left"), (61, "6 left"), (62, "none left")].map { second, text in
-            tracker.enter([Symptom(.disk, text, about: "room")], now: instantAt(second), wall: 0, logger)
+            tracker.update(with: [Symptom(.disk, text, about: "room")], now: instantAt(second), wall: 0, logger)
             return tracker.healthProblems.map(\.text)
         }
         #expect(texts == [["9 left"], ["9 left"], ["7 left"], ["7 left"], ["none left"]])
@@ -50,10 +51,10 @@ func instantAt(_ seconds: Int) -> Instant { .zero + .seconds(seconds) }
 
     @Test("health problems: one that is only counted now is not said to be over")
     func displaced() {
-        var tracker = HealthProblemTracker(calm: .zero)
+        var tracker = HealthProblemTracker(resolveDelay: .zero)
         let all = (0..<12).map { Symptom(.cutOff, "host-\($0)") }
-        tracker.enter([all[11]], now: instantAt(0), wall: 0, logger)
-        tracker.enter(Symptom.limited(all, more: "more"), now: instantAt(1), wall: 0, logger)
+        tracker.update(with: [all[11]], now: instantAt(0), wall: 0, logger)
+        tracker.update(with: Symptom.limited(all, more: "more"), now: instantAt(1), wall: 0, logger)
         #expect(tracker.healthProblems.count == Symptom.namedLimit + 1 && tracker.healthProblems.last?.text == "more: 2")
         #expect(!logged.contains("cut_off trouble is over"))
     }

@@ -18,10 +18,8 @@ struct SchemaWritePlan {
 
     /// The record lists the changes to the object that the node had seen, so that concurrent ones can be reported.
     mutating func remove(_ object: SchemaRecordKey.Object, _ records: TableRecords) {
-        put(SchemaRecordKey(records.id, object, .removed)) { [milliseconds] writer in
-            writer.number(milliseconds)
-            writer.list(records[object].entries.map(\.value.stamp).sorted()) { $0.stamp($1) }
-        }
+        let seen = records[object].entries.map(\.value.stamp).sorted()
+        put(SchemaRecordKey(records.id, object, .removed)) { [milliseconds] in $0.removal(at: milliseconds, seen: seen) }
     }
 
     /// Adds the records that turn one version of a table into another.
@@ -30,13 +28,12 @@ struct SchemaWritePlan {
         if let old {
             write(new.id, .table, from: (old.name, old.annotations), to: (new.name, new.annotations))
             if old.primaryKeyName != new.primaryKeyName { put(key(.keyName)) { $0.optional(new.primaryKeyName) } }
-            if old.isHidden != new.isHidden {
+            if !old.isHidden, new.isHidden {
                 // The latest stamp that the node had seen for the table marks later ones as concurrent.
                 let seen = records.objects.flatMap { records[$0].entries.map(\.value.stamp) }.max() ?? .zero
-                put(key(.hidden)) { [milliseconds] writer in
-                    writer.list(new.isHidden ? [milliseconds] : []) { $0.number($1) }
-                    if new.isHidden { writer.stamp(seen) }
-                }
+                put(key(.hidden)) { [milliseconds] in $0.tableDrop(at: milliseconds, latestSeen: seen) }
+            } else if old.isHidden, !new.isHidden {
+                put(key(.hidden)) { $0.tableRestore() }
             }
         } else {
             put(key(.creation)) { $0.table(new) }
@@ -58,12 +55,7 @@ struct SchemaWritePlan {
                 continue
             }
             write(records.id, .column(column.id), from: (before.name, before.annotations), to: (column.name, column.annotations))
-            if (before.type, before.collation) != (column.type, column.collation) {
-                put(key(.type)) { writer in
-                    writer.text(column.type)
-                    writer.optional(column.collation)
-                }
-            }
+            if (before.type, before.collation) != (column.type, column.collation) { put(key(.type)) { $0.typeAndCollation(of: column) } }
             if before.isNotNull != column.isNotNull { put(key(.notNull)) { $0.flag(column.isNotNull) } }
             if before.defaultSQL != column.defaultSQL { put(key(.defaultSQL)) { $0.optional(column.defaultSQL) } }
         }

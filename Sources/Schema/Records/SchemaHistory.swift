@@ -8,6 +8,12 @@ package struct SchemaHistoryEntry: Hashable, Sendable {
         let previous: SchemaRecordValue?
         /// The digest of the new payload.
         let digest: UInt64
+
+        /// The history keeps only the digest of a payload. That is enough here, because every restore writes the same payload.
+        var dropsTable: Bool {
+            key.attribute == .hidden
+                && digest != SchemaRecordValue(stamp: .zero, payload: SchemaPayloadWriter.payload { $0.tableRestore() }).digest
+        }
     }
 
     /// A longer statement or author is cut off.
@@ -34,34 +40,13 @@ package struct SchemaHistoryEntry: Hashable, Sendable {
     }
 
     var record: ClusterRecord {
-        let payload = SchemaPayloadWriter.payload { writer in
-            writer.number(milliseconds)
-            for half in [actor.high, actor.low] { writer.word(half) }
-            for text in [author, statement] { writer.text(text) }
-            writer.optional(table)
-            writer.list(writes) { writer, write in
-                writer.text(write.key.text)
-                writer.bytes(write.previous?.bytes ?? [])
-                writer.word(write.digest)
-            }
-            writer.flag(isRevertible)
-        }
+        let payload = SchemaPayloadWriter.payload { $0.historyEntry(self) }
         return ClusterRecord(kind: .schemaHistory, key: id, value: SchemaRecordValue(stamp: stamp, payload: payload).bytes)
     }
 
     static func decode(_ record: ClusterRecord) -> SchemaHistoryEntry? {
         guard record.kind == .schemaHistory, let value = SchemaRecordValue(record.value), value.stamp.id == record.key else { return nil }
-        return SchemaPayloadReader.read(value.payload) { reader in
-            let (milliseconds, actor) = try (reader.number(), ActorID(high: reader.word(), low: reader.word()))
-            let (author, statement, table) = try (reader.text(), reader.text(), reader.optional())
-            let writes: [Write?] = try reader.list { reader in
-                let (key, previous, digest) = try (reader.text(), reader.bytes(), reader.word())
-                return SchemaRecordKey(key).map { Write(key: $0, previous: SchemaRecordValue(previous), digest: digest) }
-            }
-            return SchemaHistoryEntry(
-                stamp: value.stamp, milliseconds: milliseconds, actor: actor, author: author, statement: statement, table: table,
-                writes: writes.compactMap { $0 }, isRevertible: try reader.flag() && !writes.contains(nil))
-        }
+        return SchemaPayloadReader.read(value.payload) { try $0.historyEntry(stamp: value.stamp) }
     }
 }
 
@@ -140,22 +125,15 @@ extension SchemaDeclarations {
         let attributes = table[write.key.object]
         guard let current = attributes[write.key.attribute] else { return nil }
         if current.stamp != stamp {
-            // Two drops agree although their payloads differ. Only that of a restored table is a single byte.
-            let hides = write.digest != SchemaRecordValue(stamp: stamp, payload: [0]).digest
-            if current.digest == write.digest || (write.key.attribute == .hidden && hides && table.droppedAt != nil) { return nil }
+            // Two drops agree although their payloads differ.
+            if current.digest == write.digest || (write.dropsTable && table.droppedAt != nil) { return nil }
             return "the concurrent change \(current.stamp.id) set \(subject(write.key)) differently"
         }
-        let seenByDrop = table[.table].read(.hidden) { reader in
-            _ = try reader.list { try $0.number() }
-            return try reader.stamp()
-        }
+        let seenByDrop = table[.table].read(.hidden) { try $0.latestSeenByTableDrop() }
         if let seenByDrop, seenByDrop < stamp, ![.hidden, .parent].contains(write.key.attribute), table[.table][.hidden]?.stamp != stamp {
             return "the table was dropped concurrently"
         }
-        let seen = attributes.read(.removed) { reader in
-            _ = try reader.number()
-            return try reader.list { try $0.stamp() }
-        }
+        let seen = attributes.read(.removed) { try $0.seenByRemoval() }
         guard let seen, !seen.contains(stamp), write.key.object != .table else { return nil }
         return "\(label(write.key)) was dropped concurrently"
     }

@@ -30,8 +30,7 @@ public enum AdminCaptureCommand: Hashable, Sendable {
         }
     }
 
-    func answer(by node: (any SurveyAccess)?) async -> [AdminResponse] {
-        guard let node else { return [.failure("this agent cannot capture its cluster", code: .unavailable)] }
+    func answer(by node: any SurveyAccess) async -> [AdminResponse] {
         do throws(StoreError) {
             switch self {
             case .begin(let window): return [.json(.members(("id", .unsigned(try await node.beginSurvey(window: window))))), .success]

@@ -6,9 +6,12 @@ import PatinaServices
 import PatinaStore
 import PatinaWeb
 
+/// What the admin socket needs of a node.
+typealias AdminNode = NodeAccess & SchemaAccess & SurveyAccess
+
 /// Executes the commands of the admin socket. Each yields a sequence of frames, the last of which reports success or failure.
 struct AdminService: Sendable {
-    let backend: any NodeAccess
+    let backend: any AdminNode
     /// Nil if services cannot be registered.
     var registry: ServiceRegistry?
     let log: AgentLog
@@ -73,7 +76,7 @@ struct AdminService: Sendable {
         case .host(let order): return await perform(order)
         case .table(let order): return await order.answer(by: backend)
         case .quarantine(let order): return await order.answer(by: backend)
-        case .capture(let order): return await order.answer(by: backend as? any SurveyAccess)
+        case .capture(let order): return await order.answer(by: backend)
         case .join(let order): return await order.answer(by: backend, joining)
         case .snapshot:
             // `AdminSocket` streams snapshots itself, if it has a database.
@@ -169,7 +172,7 @@ struct AdminService: Sendable {
         do throws(StoreError) {
             let report = try await backend.reloadSchema(files, allowDestructive: allowDestructive)
             notes += report.notes.map { .log(level: "warn", message: $0) }
-            guard (backend as? any SchemaAccess)?.isSchemaShared != true else {
+            guard !backend.isSchemaShared else {
                 return notes + [.info("the schema is shared, so the reload has not changed it"), .success]
             }
             if !files.isEmpty, !report.undeclaredTables.isEmpty {

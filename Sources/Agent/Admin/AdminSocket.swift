@@ -41,7 +41,7 @@ public final class AdminSocket: Sendable {
 
     /// - Parameter databasePath: the database to take snapshots of; nil disables snapshots.
     init(
-        path: String, backend: any NodeAccess, registry: ServiceRegistry? = nil, log: AgentLog, databasePath: String? = nil,
+        path: String, backend: any AdminNode, registry: ServiceRegistry? = nil, log: AgentLog, databasePath: String? = nil,
         schemaPaths: [String],
         allowDestructiveSchema: Bool = false, member: UInt16? = nil, asksForPlumtree: Bool = false,
         certificates: CertificateMonitor? = nil, ca: CertificateService? = nil, joining: JoinService? = nil,

@@ -60,45 +60,44 @@ package enum SchemaRequest: Sendable {
 
     // MARK: In the agent
 
-    static func answer(_ content: JSONValue, at node: any NodeAccess) async -> [AdminResponse] {
+    static func answer(_ content: JSONValue, at node: any NodeAccess & SchemaAccess) async -> [AdminResponse] {
         guard let request = SchemaRequest(content) else {
             return [.failure("the content of \(tag) is invalid: see docs/reference/admin-socket.md", code: .badRequest)]
         }
-        guard let access = node as? any SchemaAccess else { return [.failure("this agent cannot inspect its schema", code: .unavailable)] }
         do throws(StoreError) {
-            return [.json(try await request.document(node, access)), .success]
+            return [.json(try await request.document(node)), .success]
         } catch {
             return [error == .closed ? .shuttingDown : .failure(error.description, code: error.code)]
         }
     }
 
-    private func document(_ node: any NodeAccess, _ access: any SchemaAccess) async throws(StoreError) -> JSONValue {
+    private func document(_ node: any NodeAccess & SchemaAccess) async throws(StoreError) -> JSONValue {
         switch self {
         case .show:
-            let state = try await access.schemaState()
+            let state = try await node.schemaState()
             let tables = state.schema.visibleTables.sorted { folded($0.name) < folded($1.name) }.map { table -> JSONValue in
                 .members(("name", .string(table.name)), ("statements", .strings(table.createStatements(in: state.schema))))
             }
             return .members(("shared", .boolean(state.status.isShared)), ("tables", .array(tables)))
         case .status(let findsViolations):
-            let state = try await access.schemaState()
+            let state = try await node.schemaState()
             var rollout = SchemaRollout(state, hosts: await ClusterStatusCollector(backend: node).hosts())
             if findsViolations { rollout.violations = try await ConstraintViolations.find(state.violationQueries, at: node) }
             return rollout.json
         case .history:
-            return .members(("changes", .array(SchemaRollout(try await Self.sharedState(access), hosts: []).history)))
+            return .members(("changes", .array(SchemaRollout(try await Self.sharedState(node), hosts: []).history)))
         case .plan(let files):
-            return try SchemaApplyPlan(from: try await Self.sharedState(access), to: files).json
+            return try SchemaApplyPlan(from: try await Self.sharedState(node), to: files).json
         case .execute(let statements):
             return Self.describe(try await node.sql(for: .anonymous).transact(statements.map { Statement($0) }, timeout: nil))
         case .revert(let id):
-            _ = try await Self.sharedState(access)
-            return Self.describe(try await access.revertSchemaChange(id))
+            _ = try await Self.sharedState(node)
+            return Self.describe(try await node.revertSchemaChange(id))
         }
     }
 
-    private static func sharedState(_ access: any SchemaAccess) async throws(StoreError) -> SchemaState {
-        let state = try await access.schemaState()
+    private static func sharedState(_ node: any SchemaAccess) async throws(StoreError) -> SchemaState {
+        let state = try await node.schemaState()
         guard !state.status.isShared else { return state }
         let files = "this needs db.schema = \"shared\" on every host; with schema files, edit them and run `patina reload` on each host"
         guard state.isEnabled else { throw StoreError(StoreErrorDetail(.unsupported), files) }

@@ -7,7 +7,7 @@ import PatinaRuntime
 import Synchronization
 
 /// What the certificate service needs of a node.
-protocol EnrollmentNode: NodeAccess {
+package protocol EnrollmentNode: NodeAccess {
     var revocations: RevocationList { get }
     func apply(_ managed: ManagedCredentials) throws(QUICError)
     func serveEnrollment(_ handler: EnrollmentHandler?) async

@@ -3,12 +3,12 @@ import PatinaProtocol
 import PatinaRuntime
 import PatinaStore
 
-/// A node together with the lifecycle operations that only the agent uses. `NodeRuntime` implements it; tests use a stand-in.
-protocol AgentNode: NodeAccess {
+/// Everything that the agent's components need of a node, and the lifecycle operations that only the agent uses. `NodeRuntime` implements
+/// it; tests use a stand-in.
+protocol AgentNode: NodeAccess, SessionSQLProvider, SchemaAccess, SurveyAccess, EnrollmentNode {
     var gossipAddress: Address { get }
     /// Nil when crashes are not recorded.
     var quarantine: Quarantine? { get }
-    var revocations: RevocationList { get }
 
     /// Returns after a round trip through the node's loop.
     func ping() async
@@ -40,7 +40,6 @@ protocol AgentNode: NodeAccess {
 
 extension AgentNode {
     var quarantine: Quarantine? { nil }
-    var revocations: RevocationList { RevocationList() }
     func ping() async {}
     func expectShutdown() {}
     func show(services: (any ServiceInstanceSource)?) {}

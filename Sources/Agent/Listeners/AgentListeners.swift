@@ -49,7 +49,7 @@ struct AgentListeners: Sendable {
         _ node: any AgentNode, _ configuration: AgentConfiguration, file: String?, _ log: AgentLog
     ) async throws -> AgentListeners {
         let tokens = try TokenRegistry.open(configuration)
-        let ca = (node as? any EnrollmentNode).flatMap { CertificateService($0, configuration, logger: log.logger(label: "patina.agent")) }
+        let ca = CertificateService(node, configuration, logger: log.logger(label: "patina.agent"))
         let joining = ca?.serveJoining(configuration)
         let effective = configuration.withEffectiveCertificates
         let identity = try identity(effective.api.tls)

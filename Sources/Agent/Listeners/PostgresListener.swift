@@ -21,12 +21,13 @@ struct PostgresListener: FrontEndListener {
                 context.failedListeners.add(problem)
             }
         }
-        guard !configuration.postgres.listeners.isEmpty, let node = context.node as? any SessionSQLProvider else { return nil }
+        guard !configuration.postgres.listeners.isEmpty else { return nil }
+        let node = context.node
         let server: PostgresServer
         let identities: IdentityService
         do {
             try await node.prepareSessions()
-            identities = try await IdentityService(context.node, configuration, statistics: context.postgresStatistics, logger: logger)
+            identities = try await IdentityService(node, configuration, statistics: context.postgresStatistics, logger: logger)
             server = try PostgresServer(
                 node: node, identities: identities.allocator,
                 memoryBytes: MemoryBudget(configuration).requestBytes,

@@ -42,7 +42,7 @@ package final class PostgresServer: @unchecked Sendable {
     ///   - node: must have been prepared with `prepareSessions`.
     ///   - memoryBytes: the limit for the messages, statements and rows of all sessions.
     package init(
-        node: any SessionSQLProvider, identities: IdentityAllocator, memoryBytes: Int, statistics: PostgresStatistics,
+        node: any SessionSQLProvider & Telemetry, identities: IdentityAllocator, memoryBytes: Int, statistics: PostgresStatistics,
         logger: Logger
     ) throws(SystemError) {
         loop = try EventLoop.start(named: "patina-pg")

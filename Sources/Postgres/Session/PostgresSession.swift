@@ -132,7 +132,7 @@ final class PostgresSession: @unchecked Sendable {
 
     func describe(_ error: any Error) -> PostgresError {
         let described = PostgresError(error, schema: schema.declared)
-        guard described.code == "42P01", (shared.node as? any Telemetry)?.availability.hasSynced == false else { return described }
+        guard described.code == "42P01", !shared.node.availability.hasSynced else { return described }
         // A new host does not know yet which tables exist.
         var unknown = PostgresError("55000", "this host has not synced with its cluster yet, and does not know the relation")
         unknown.hint = "Try again when /v1/ready returns 200, or connect to another host."

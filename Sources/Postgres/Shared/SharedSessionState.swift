@@ -12,7 +12,7 @@ final class SharedSessionState: Sendable {
         let catalog: SchemaCatalog
     }
 
-    let node: any SessionSQLProvider
+    let node: any SessionSQLProvider & Telemetry
     let statistics: PostgresStatistics
     let memory: SessionMemory
     let logger: Logger
@@ -30,7 +30,7 @@ final class SharedSessionState: Sendable {
     private let catalogs = Mutex<[CachedCatalog]>([])
 
     init(
-        node: any SessionSQLProvider, identities: IdentityAllocator, memoryBytes: Int, statistics: PostgresStatistics,
+        node: any SessionSQLProvider & Telemetry, identities: IdentityAllocator, memoryBytes: Int, statistics: PostgresStatistics,
         logger: Logger
     ) {
         (self.node, self.statistics, self.logger) = (node, statistics, logger)

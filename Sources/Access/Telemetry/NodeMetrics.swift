@@ -78,6 +78,7 @@ package struct NodeMetrics: Hashable, Sendable {
     /// Memory used by chunks queued for the store, by chunks cached for peers, and by clients' statements.
     package var pendingBytes = 0
     package var cachedBytes = 0
+    package var offeredBytes = 0
     package var queryBytes = 0
 
     package init() {}

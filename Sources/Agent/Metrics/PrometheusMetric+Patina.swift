@@ -134,11 +134,12 @@ extension PrometheusMetric {
         ) { facts in facts.certificateCAs.map { Series($0.use, is: (Double($0.seconds) / 0.864).rounded() / 100_000) } },
         PrometheusMetric(
             "patina_memory_bytes", by: ["budget"],
-            "memory used by clients' `statements`, subscription `results`, the `merge` queue, and the `broadcast` cache"
+            "memory used by clients' `statements`, subscription `results`, the `merge` queue, the `broadcast` cache, and `offered` chunks"
         ) { facts in
             [
                 Series("statements", is: facts.metrics.queryBytes), Series("results", is: facts.database.resultBytes),
                 Series("merge", is: facts.metrics.pendingBytes), Series("broadcast", is: facts.metrics.cachedBytes),
+                Series("offered", is: facts.metrics.offeredBytes),
             ]
         },
         PrometheusMetric("patina_memory_limit_bytes", by: ["budget"], "the limit of each memory budget; `all` is the agent's total") {

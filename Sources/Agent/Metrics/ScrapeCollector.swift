@@ -24,7 +24,7 @@ final class ScrapeCollector: Sendable {
         let limits = memory.bounding(Limits())
         memoryLimits = [
             ("statements", memory.queryBytes), ("results", memory.resultBytes), ("merge", limits.pendingBytes),
-            ("broadcast", limits.cachedBytes), ("all", memory.available.bytes),
+            ("broadcast", limits.cachedBytes), ("offered", limits.offeredBytes), ("all", memory.available.bytes),
         ]
     }
 

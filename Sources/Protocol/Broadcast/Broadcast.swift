@@ -353,8 +353,10 @@ public struct Broadcast {
         let isBrief = gathers(now: now) && map.legacyMembers == 0 && !relays.hasSilentMember(now: now)
         cache.lifetime = isBrief ? min(configuration.cacheLifetime, Self.gatheredLifetime) : configuration.cacheLifetime
         if isPushed { ringUsedAt = now }
-        // An older release pushes even a large value.
-        if payload.bytes.count > OfferedChunks.threshold { _ = keepForOffers([payload], now: now, into: &outputs) }
+        // An older release pushes even a large value. The node's own chunks are kept by transaction, or the last would evict the first.
+        if payload.bytes.count > OfferedChunks.threshold, payload.id.actor != actor {
+            _ = keepForOffers([payload], now: now, into: &outputs)
+        }
         let isShort = chaos.point(.cacheShort) && cache.dropOldest()
         let evicted = cache.insert(payload.id, bytes: payload.bytes, hops: payload.hops, isPushed: isPushed, now: now)
         if evicted > 0 || isShort { outputs.append(.measure(.dropped(.cachedChunks))) }

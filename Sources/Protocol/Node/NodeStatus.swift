@@ -55,6 +55,9 @@ extension Node {
     /// The findings of the row-by-row comparison with other replicas. Cheap enough to read after every event.
     public var auditStatus: AuditStatus { sync.audit.status }
 
+    /// The size of the large transactions that are kept for peers to pull.
+    package var offeredBytes: Int { broadcast.offered.cache.bytes }
+
     public var status: NodeStatus {
         NodeStatus(
             pendingChunks: applyQueue.count, pendingBytes: applyQueue.bytes, joinedChunks: applyQueue.together,

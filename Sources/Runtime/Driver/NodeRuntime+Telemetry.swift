@@ -66,6 +66,7 @@ extension NodeDriver {
         var result = counted
         (result.waitingChanges, result.waitingChunks) = (waiting.changes, waiting.chunks)
         (result.pendingBytes, result.cachedBytes) = (core.pendingBytes, core.cachedBytes)
+        result.offeredBytes = running?.node.offeredBytes ?? 0
         for actor in ledger.actors {
             guard let partials = ledger[actor]?.partials, !partials.isEmpty else { continue }
             result.bufferedChanges[actor] = partials.values.reduce(0) { $0 &+ $1.received.count }

@@ -198,7 +198,11 @@ extension Node {
         let unreached = members.count > 1 ? [] : self.members.filter { $0.state == .down }.map(\.record) + membership.unheard
         for actor in writers {
             guard members.member(actor) == nil else {
-                removalState.lost.writerIsPresent(actor, &sync.absent)
+                let life = actor == configuration.actor ? configuration.attributes.life : membership.life(of: actor)
+                let found = removalState.lost.review(
+                    present: actor, floor: life?.floor ?? 0, offered: offered[actor] ?? IntervalSet(),
+                    canJudge: isStoring && notified.isCaughtUp, &sync.absent, ledger, now: now)
+                if !found.isEmpty { effects.append(notification: .removal(.versionsLost(actor, found))) }
                 continue
             }
             let (entry, isRemoved) = (ledger[actor] ?? LedgerEntry(), membership.removals.names(actor))

@@ -1,4 +1,5 @@
-/// Finds the missing versions that can no longer arrive: their writer is gone, and no present member offers them.
+/// Finds the missing versions that can no longer arrive: their writer is gone or has lost them, and no present member offers
+/// them.
 ///
 /// They are written off in `AbsentVersions`, so they stop counting as missing. The ledger does not change, and sync still fetches them if a
 /// member that has them returns.
@@ -10,8 +11,8 @@ struct LostVersions: Sendable {
 
     private struct Watch: Sendable {
         var versions: IntervalSet
-        /// The writer's part of the ledger's digest.
-        var digest: UInt64
+        /// Changes when something arrives that may complete the versions.
+        var progress: UInt64
         var since: Instant
     }
 
@@ -32,10 +33,24 @@ struct LostVersions: Sendable {
         Set(absent.uncertainActors(beside: ledger) + absent.writtenOff.keys + stranded.keys + watches.keys).sorted()
     }
 
-    /// The writer is present, and offers whatever is missing.
-    mutating func writerIsPresent(_ actor: ActorID, _ absent: inout AbsentVersions) {
-        (stranded[actor], watches[actor]) = (nil, nil)
-        absent.writeOff(IntervalSet(), of: actor)
+    /// Like `review`, for a writer that is present. It has all that its current process wrote, but it may have returned from a backup
+    /// without the versions that an earlier process left unfinished.
+    ///
+    /// - Parameter floor: the current process uses the numbers above this one.
+    mutating func review(
+        present actor: ActorID, floor: UInt64, offered: IntervalSet, canJudge: Bool, _ absent: inout AbsentVersions,
+        _ ledger: VersionLedger, now: Instant
+    ) -> IntervalSet {
+        stranded[actor] = nil
+        let entry = ledger[actor] ?? LedgerEntry()
+        let unfinished = entry.unfinished.intersection(IntervalSet(0...floor)).subtracting(offered)
+        var lost = unfinished.intersection(absent.writtenOff[actor] ?? IntervalSet())
+        var received: UInt64 = 0
+        for (version, partial) in entry.partials where version <= floor { received &+= partial.received.count }
+        let found = watch(canJudge ? unfinished.subtracting(lost) : IntervalSet(), of: actor, progress: received, now: now)
+        lost.insert(found)
+        absent.writeOff(lost, of: actor)
+        return found
     }
 
     /// Updates the versions that are written off for an absent writer, and returns those that are new among them.
@@ -56,16 +71,20 @@ struct LostVersions: Sendable {
         suspects.insert(known)
         suspects.insert(entry.unfinished)
         suspects = suspects.subtracting(offered).subtracting(lost)
-        var found = IntervalSet()
-        if suspects.isEmpty || !canJudge {
-            watches[actor] = nil
-        } else if let watch = watches[actor], watch.versions == suspects, watch.digest == ledger.digest(of: actor) {
-            if now - watch.since >= Self.timeout { (found, watches[actor]) = (suspects, nil) }
-        } else {
-            watches[actor] = Watch(versions: suspects, digest: ledger.digest(of: actor), since: now)
-        }
+        let found = watch(canJudge ? suspects : IntervalSet(), of: actor, progress: ledger.digest(of: actor), now: now)
         lost.insert(found)
         absent.writeOff(lost, of: actor)
         return found
+    }
+
+    /// Returns the versions once neither they nor `progress` have changed for `timeout`.
+    private mutating func watch(_ versions: IntervalSet, of actor: ActorID, progress: UInt64, now: Instant) -> IntervalSet {
+        guard let watch = watches[actor], watch.versions == versions, watch.progress == progress else {
+            watches[actor] = versions.isEmpty ? nil : Watch(versions: versions, progress: progress, since: now)
+            return IntervalSet()
+        }
+        guard now - watch.since >= Self.timeout else { return IntervalSet() }
+        watches[actor] = nil
+        return versions
     }
 }

@@ -8,6 +8,8 @@ package struct ClusterMemory: Sendable {
     package var members: [(row: MemberChanges.Row, since: Int64)]
     /// The runtime's encoding of the hosts that the node has known.
     package var knownHosts: [UInt8] = []
+    /// Changes when the database is restored or copied.
+    package var lineage: UInt64 = 0
 
     private static let identityKey = "cluster-identity"
 
@@ -18,6 +20,7 @@ package struct ClusterMemory: Sendable {
         let bits = mark == .restored ? nil : try Bookkeeping.readMeta(store.connection, Self.identityKey)
         identity = bits.flatMap { ClusterIdentity(bits: UInt64(bitPattern: $0)) }
         members = try MembersTable.read(store.connection)
+        lineage = try Lineage.read(store.connection)
         let stored = try store.connection.prepareUncached("SELECT value FROM __patina_meta WHERE key = 'known-hosts'")
         while try stored.step() { knownHosts = stored.blob(0) }
     }

@@ -82,7 +82,7 @@ struct LiveAgentTests {
                 let kept = try await rows(client, "SELECT id, text, data FROM notes")
                 #expect(kept == [values])
                 let reply = try await client.execute([Statement("DELETE FROM notes")])
-                #expect(reply.version == 2)
+                #expect(try #require(reply.version) > 1)
             }
         }
     }

@@ -10,8 +10,10 @@ struct IdentityTests {
         let text = Mutex<String?>(nil)
         let isFull = Atomic(false)
 
-        func allocator(_ node: UInt64, isFounder: Bool = false) -> IdentityAllocator {
-            IdentityAllocator(node: ActorID(high: 7, low: node), isFounder: isFounder, saved: text.withLock { $0 }) { [self] new in
+        func allocator(_ node: UInt64, isFounder: Bool = false, lineage: UInt64 = 0, salt: UInt64 = 0) -> IdentityAllocator {
+            IdentityAllocator(
+                node: ActorID(high: 7, low: node), isFounder: isFounder, lineage: lineage, salt: salt, saved: text.withLock { $0 }
+            ) { [self] new in
                 if isFull.load(ordering: .relaxed) { throw PostgresError("53100", "the disk is full") }
                 text.withLock { $0 = new }
             }
@@ -120,6 +122,48 @@ struct IdentityTests {
         for probe in allocator.probes(for: [unused, used]) { allocator.seed(probe, highest: .null) }
         _ = try allocator.next(used)
         #expect(disk.allocator(1).probes(for: [unused, used]).map(\.sequence.key) == ["s"])
+    }
+
+    @Test(arguments: [true, false]) func eachRestoreOfOneBackupGetsItsOwnRange(_ isFounder: Bool) throws {
+        let (original, big) = (Disk().allocator(1, isFounder: isFounder), sequence(.big))
+        var values = [try original.next(big)]
+        // The backup may predate the first claim.
+        for (salt, published) in [(1, original.ownRanges), (2, original.ownRanges), (3, []), (4, [])] as [(UInt64, [IdentityRange])] {
+            let restored = Disk().allocator(1, isFounder: isFounder, lineage: salt, salt: salt)
+            restored.update(published: published)
+            #expect(restored.isOutdated && !restored.retireRanges(at: 70))
+            values.append(try restored.next(big))
+        }
+        #expect(Set(values.map { $0 / IdentityWidth.big.rangeSize }).count == 5)
+    }
+
+    @Test func aRestartAfterARestoreKeepsTheNewRange() throws {
+        let (disk, big) = (Disk(), sequence(.big))
+        _ = try disk.allocator(1).next(big)
+        #expect(!disk.allocator(1).isOutdated)
+        let restored = disk.allocator(1, lineage: 9, salt: 1)
+        #expect(restored.isOutdated && !restored.retireRanges(at: 70))
+        let first = try restored.next(big)
+        let restarted = disk.allocator(1, lineage: 9, salt: 2)
+        #expect(!restarted.isOutdated)
+        #expect((first + 1...first + IdentityAllocator.reservationLimit).contains(try restarted.next(big)))
+        #expect(restarted.ownRanges.map(\.isRetired) == [true, false])
+        #expect(restarted.previousVersions?.retiredAt == 70)
+        #expect(restarted.retireRanges(at: 90) && !restored.retireRanges(at: 70))
+    }
+
+    @Test func twoClonesDoNotRetireEachOthersClaims() throws {
+        let (clones, big) = ([1, 2].map { Disk().allocator(1, lineage: $0, salt: $0) }, sequence(.big))
+        for clone in clones { clone.update(published: []) }
+        var values: Set<Int64> = []
+        for _ in 0..<10 {
+            for (clone, other) in zip(clones, clones.reversed()) {
+                values.insert(try clone.next(big))
+                other.update(published: clone.ownRanges)
+            }
+        }
+        #expect(values.count == 20)
+        #expect(clones.map { $0.ownRanges.count } == [2, 2])
     }
 
     @Test func damagedRangesAreSkipped() {

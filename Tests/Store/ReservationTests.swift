@@ -38,6 +38,39 @@ struct ReservationTests {
         #expect(VersionPlan(facts(generation: 0, head: 0), found: found(generation: 3, versions: 70)).floor == 70)
     }
 
+    @Test(
+        "start mark: a start from any earlier state of the files is above every number used since", arguments: 1...50 as ClosedRange<UInt64>
+    )
+    func rolledBack(seed: UInt64) {
+        var random = Random(seed: seed)
+        var states = [(facts: facts(head: 0), mark: StartMark(floor: 0, wall: Self.wall), reserved: VersionReservation.block)]
+        var (now, highest) = (Self.wall + Self.second, 0 as UInt64)
+        for _ in 0..<40 {
+            if random.below(3) == 0 { states.removeLast(random.below(states.count)) }
+            var state = states[states.count - 1]
+            state.facts.wall = now
+            let floor = StartMark.floor(above: state.reserved, state.facts, previous: state.mark)
+            #expect(floor >= highest && floor >= state.reserved)
+            (state.mark, state.reserved) = (StartMark(floor: floor, wall: now), floor + VersionReservation.block)
+            states.append(state)
+            let seconds = random.below(UInt64(100))
+            now += Int64(seconds) * Self.second
+            if seconds > 0, random.below(2) == 0 {
+                highest = floor + 1 + random.below(seconds * 15_000)
+                (state.facts.head, state.facts.newest, state.reserved) = (highest, now, highest + VersionReservation.block)
+                states.append(state)
+            }
+            now += Self.second
+        }
+    }
+
+    @Test("start mark: a wrong clock skips a random distance, and does not use up the numbers", arguments: [-3_600, 0, 3_000_000_000])
+    func wrongClock(seconds: Int64) {
+        let mark = StartMark(floor: 500, wall: Self.wall - seconds * Self.second)
+        let floors = [5, 6].map { StartMark.floor(above: 900, facts(generation: $0), previous: mark) }
+        #expect(floors[0] != floors[1] && floors.allSatisfy((901..<900 + 1 << 28).contains))
+    }
+
     @Test("reservation: without one that vouches for the database the clock decides")
     func clock() {
         let doubtful: [(VersionPlan.Facts, ReservationFile.Content?)] = [

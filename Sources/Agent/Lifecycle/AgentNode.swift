@@ -9,6 +9,10 @@ protocol AgentNode: NodeAccess, SessionSQLProvider, SchemaAccess, SurveyAccess, 
     var gossipAddress: Address { get }
     /// Nil when crashes are not recorded.
     var quarantine: Quarantine? { get }
+    var past: DatabasePast { get }
+
+    /// Nil unless peers have shown that the database lacked some of this node's versions above `known` when it started.
+    func ownLoss(above known: UInt64) async -> DatabasePast.Loss?
 
     /// Returns after a round trip through the node's loop.
     func ping() async
@@ -40,6 +44,8 @@ protocol AgentNode: NodeAccess, SessionSQLProvider, SchemaAccess, SurveyAccess, 
 
 extension AgentNode {
     var quarantine: Quarantine? { nil }
+    var past: DatabasePast { DatabasePast() }
+    func ownLoss(above known: UInt64) async -> DatabasePast.Loss? { nil }
     func ping() async {}
     func expectShutdown() {}
     func show(services: (any ServiceInstanceSource)?) {}

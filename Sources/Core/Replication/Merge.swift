@@ -203,13 +203,16 @@ public enum Merge {
     /// The minimum jump of an actor's version numbers after its database was cloned or restored, when earlier numbers may have been used
     /// for different transactions.
     package static let leap: UInt64 = 1 << 35
+    /// The least distance at which two versions of one actor may come from processes that did not know of each other's writes. A process
+    /// skips this many numbers if it starts 64 ms after the last write.
+    package static let skip: UInt64 = 1 << 10
 
     /// Breaks a tie between two equal writes: the greater actor wins. Within one actor the first to arrive wins, as in cr-sqlite, unless
-    /// the version numbers have jumped in between, because the old number may then belong to a different transaction.
+    /// numbers may have been skipped in between. The actor has then repeated a write that it lost, and all nodes must keep the same one.
     private static func outranks(
         _ origin: (site: Int, version: UInt64), _ present: (site: Int, version: UInt64), _ sites: [ActorID]
     ) -> Bool {
         guard sites[origin.site] == sites[present.site] else { return sites[origin.site] > sites[present.site] }
-        return origin.version > present.version && origin.version - present.version >= leap
+        return origin.version > present.version && origin.version - present.version >= skip
     }
 }

@@ -1,3 +1,4 @@
+import Glibc
 import PatinaAccess
 import PatinaCore
 import PatinaIO
@@ -147,6 +148,10 @@ extension PostgresSession {
 
     /// Finds the highest values of identity columns whose counters are unknown.
     func seedIdentities() {
+        // This takes a few seconds at most, after a start. A session that holds the writer would keep the node from catching up.
+        while shared.identities.delays(statementsOf: currentScope().catalog), !transaction.holdsWriter, control.interruption == nil {
+            usleep(2_000)
+        }
         for probe in shared.identities.probes(for: currentScope().catalog) {
             let statement = Statement(probe.sql)
             // A table that this transaction has created exists only on the writer.

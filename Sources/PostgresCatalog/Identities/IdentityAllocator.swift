@@ -10,6 +10,17 @@ package struct IdentityProbe: Sendable {
     let sequence: CatalogSequence
 }
 
+/// How many of its own versions a node had when a process started. If it later has more between the two numbers, peers have returned
+/// lost ones.
+package struct VersionCount: Hashable, Sendable {
+    /// The ranges were last retired at this version, so the loss of earlier ones does not matter.
+    package var retiredAt: UInt64
+    package var floor: UInt64
+    package var count: UInt64
+
+    package init(retiredAt: UInt64, floor: UInt64, count: UInt64) { (self.retiredAt, self.floor, self.count) = (retiredAt, floor, count) }
+}
+
 /// Hands out the values of all sequences on one node.
 ///
 /// Counters are saved ahead of their use, so a value is never handed out twice, and a restart leaves a gap.
@@ -39,22 +50,35 @@ package final class IdentityAllocator: Sendable {
         var uses = 0
         /// Changes when a counter is removed or needs a probe, so that probing starts again.
         var generation = 0
+        /// The records of the local database have been read. Own ranges that appear later were claimed by a lost past, or by a copy.
+        var hasReadRecords = false
+        /// This process has handed out values that an earlier start from the same files may have handed out too.
+        var mayHaveRepeated = false
+        var versions: VersionCount?
     }
 
+    /// The saved counters belong to a database that has since been restored or copied, so `retireRanges` must be called.
+    package let isOutdated: Bool
+    /// As the previous process saved it.
+    package let previousVersions: VersionCount?
+    /// False while the node waits for a peer to tell whether its files are the newest. Statements that may need a value wait too.
+    package let isUsable = Atomic(true)
     private let state: Mutex<State>
     private let save: @Sendable (String) throws -> Void
     private let rangesChanged: @Sendable () -> Void
 
     /// - Parameters:
     ///   - isFounder: whether the node has no bootstrap addresses.
+    ///   - lineage: changes when the database is restored or copied.
+    ///   - salt: differs between two starts from the same files.
     ///   - saved: the text that `save` was last given. It is ignored if it belongs to another node.
     ///   - save: stores a text durably before it returns.
     ///   - rangesChanged: called after `ownRanges` changed. It must not call the allocator.
     package init(
-        node: ActorID, isFounder: Bool, saved: String? = nil, save: @escaping @Sendable (String) throws -> Void = { _ in },
-        rangesChanged: @escaping @Sendable () -> Void = {}
+        node: ActorID, isFounder: Bool, lineage: UInt64 = 0, salt: UInt64 = 0, saved: String? = nil,
+        save: @escaping @Sendable (String) throws -> Void = { _ in }, rangesChanged: @escaping @Sendable () -> Void = {}
     ) {
-        var state = State(ranges: IdentityRanges(node: node, isFounder: isFounder))
+        var state = State(ranges: IdentityRanges(node: node, isFounder: isFounder, lineage: lineage, salt: salt))
         let lines = (saved ?? "").split(separator: "\n", omittingEmptySubsequences: false)
         if lines.count >= 2, lines[0] == Self.header(node) {
             state.ranges.own = IdentityRange.decode(String(lines[1]), node: node)
@@ -64,11 +88,18 @@ package final class IdentityAllocator: Sendable {
                 state.counters[String(fields[0])] = Counter(next: next, reserved: next)
             }
         }
+        isOutdated = lines.first { $0.hasPrefix(Self.lineagePrefix) } ?? "\(Self.lineagePrefix)0" != "\(Self.lineagePrefix)\(lineage)"
+        let numbers = lines.first { $0.hasPrefix(Self.versionsPrefix) }?.split(separator: " ").compactMap { UInt64($0) } ?? []
+        previousVersions =
+            numbers.count == 3 && lines.first == Self.header(node)[...]
+            ? VersionCount(retiredAt: numbers[0], floor: numbers[1], count: numbers[2]) : nil
         self.state = Mutex(state)
         (self.save, self.rangesChanged) = (save, rangesChanged)
     }
 
     private static func header(_ node: ActorID) -> String { "patina-identities 1 \(node.hexadecimal)" }
+    /// These lines have more than two fields, so that earlier releases do not take them for counters.
+    private static let (lineagePrefix, versionsPrefix) = ("database lineage ", "own versions ")
 
     package var ownRanges: [IdentityRange] { state.withLock { $0.ranges.own } }
     package var allRanges: [IdentityRange] { state.withLock { $0.ranges.own + $0.ranges.foreign } }
@@ -78,13 +109,36 @@ package final class IdentityAllocator: Sendable {
         let changed = state.withLock { state in
             let (node, before) = (state.ranges.node, state.ranges.own)
             state.ranges.foreign = published.filter { $0.node != node }
-            state.ranges.own += published.filter { range in
-                range.node == node && !before.contains { $0.width == range.width && $0.number == range.number }
-            }
+            state.ranges.adopt(published, usable: !state.hasReadRecords)
+            state.hasReadRecords = true
             state.ranges.retireOverlapping()
             return state.ranges.own != before
         }
         if changed { rangesChanged() }
+    }
+
+    /// Saves what the next process needs to notice a loss that this one has no time to handle.
+    package func keepRanges(with versions: VersionCount) {
+        state.withLock { state in
+            state.versions = versions
+            // After a failure, the first value of this process is saved with it.
+            if !state.ranges.own.isEmpty { try? store(&state) }
+        }
+    }
+
+    /// Gives up all ranges and counters, because values may have been handed out that the counters do not cover.
+    ///
+    /// - Parameter floor: this process uses the version numbers above this one.
+    /// - Returns: whether this process may have repeated such values.
+    package func retireRanges(at floor: UInt64) -> Bool {
+        state.withLock { state in
+            for index in state.ranges.own.indices { state.ranges.own[index].isRetired = true }
+            (state.counters, state.versions) = ([:], VersionCount(retiredAt: floor, floor: floor, count: 0))
+            state.generation += 1
+            // After a failure, the next value is saved with the ranges before it is handed out.
+            try? store(&state)
+            return state.mayHaveRepeated
+        }
     }
 
     /// Tells the allocator which other nodes exist or have existed.
@@ -143,6 +197,9 @@ package final class IdentityAllocator: Sendable {
                 counter.reserved = value + min(count * sequence.increment, max(sequence.increment, Self.reservationLimit))
             }
             try replace(counter, for: sequence, in: &state, saves: needsSave)
+            if !state.mayHaveRepeated {
+                state.mayHaveRepeated = !state.ranges.randomClaims.contains { $0.width == sequence.width && $0.values.contains(value) }
+            }
             return value
         }
     }
@@ -155,7 +212,7 @@ package final class IdentityAllocator: Sendable {
                 "22003", "setval: value \(value) is out of bounds for sequence \"\(sequence.name)\" (1..\(sequence.width.maximum))")
         }
         try state.withLock { state in
-            guard state.ranges.isAlone || state.ranges.owns(value, sequence.width) else {
+            guard state.ranges.isGapless || state.ranges.owns(value, sequence.width) else {
                 state.counters[sequence.key]?.needsProbe = true
                 state.generation += 1
                 return
@@ -179,13 +236,18 @@ package final class IdentityAllocator: Sendable {
         let previous = state.counters[sequence.key]
         Self.put(counter, for: sequence, in: &state)
         guard saves else { return }
-        let counters = state.counters.filter { !$0.value.isProvisional }.map { "\($0.key) \($0.value.reserved)" }.sorted()
-        do {
-            try save(([Self.header(state.ranges.node), IdentityRange.encode(state.ranges.own)] + counters).joined(separator: "\n") + "\n")
-        } catch {
+        do { try store(&state) } catch {
             state.counters[sequence.key] = previous
             throw PostgresError("58030", "could not save the counter of sequence \"\(sequence.name)\": \(error)")
         }
+    }
+
+    private func store(_ state: inout State) throws {
+        var lines = [Self.header(state.ranges.node), IdentityRange.encode(state.ranges.own)]
+        lines += state.counters.filter { !$0.value.isProvisional }.map { "\($0.key) \($0.value.reserved)" }.sorted()
+        if state.ranges.lineage != 0 { lines.append("\(Self.lineagePrefix)\(state.ranges.lineage)") }
+        if let versions = state.versions { lines.append("\(Self.versionsPrefix)\(versions.retiredAt) \(versions.floor) \(versions.count)") }
+        try save(lines.joined(separator: "\n") + "\n")
         if state.savedRanges != state.ranges.own { rangesChanged() }
         state.savedRanges = state.ranges.own
     }

@@ -31,7 +31,7 @@ package struct IdentityRange: Hashable, Sendable {
     package var node: ActorID
     package var width: IdentityWidth
     package var number: Int64
-    /// The node stopped using the range, because another node had claimed it too.
+    /// The node stopped using the range, because another node had claimed it too, or because it no longer knows which values are used.
     package var isRetired = false
 
     package var values: ClosedRange<Int64> { max(1, number * width.rangeSize)...((number + 1) * width.rangeSize - 1) }
@@ -52,6 +52,11 @@ package struct IdentityRange: Hashable, Sendable {
         }
     }
 
+    /// Whether this record of a range says all that `other` does.
+    package func covers(_ other: IdentityRange) -> Bool {
+        width == other.width && number == other.number && (isRetired || !other.isRetired)
+    }
+
     package func overlaps(_ other: IdentityRange) -> Bool { node != other.node && width == other.width && number == other.number }
 }
 
@@ -66,9 +71,22 @@ struct IdentityRanges {
     var own: [IdentityRange] = []
     var foreign: [IdentityRange] = []
     var otherNodes: [ActorID] = []
+    /// Changes when the database is restored or copied; 0 if it never was.
+    var lineage: UInt64 = 0
+    /// Differs between two starts from the same files.
+    var salt: UInt64 = 0
+    /// The ranges that this process has claimed.
+    var newClaims: [IdentityRange] = []
+    /// Those of them that no earlier start from the same files would have chosen.
+    var randomClaims: [IdentityRange] = []
+
+    /// A node that has lost part of its past may have claimed ranges in it. It must not repeat the choices that it made then.
+    private var choosesAtRandom: Bool { lineage != 0 || own.contains(where: \.isRetired) }
 
     /// A node that is a cluster of its own counts from 1 without gaps, as PostgreSQL does.
     var isAlone: Bool { isFounder && otherNodes.isEmpty && foreign.isEmpty }
+
+    var isGapless: Bool { isAlone && !choosesAtRandom }
 
     func usable(_ width: IdentityWidth) -> [IdentityRange] {
         own.filter { $0.width == width && !$0.isRetired }.sorted { $0.number < $1.number }
@@ -83,25 +101,44 @@ struct IdentityRanges {
         guard lowest <= width.maximum else { return nil }
         if owns(lowest, width) { return lowest }
         let (usable, first) = (usable(width), lowest / width.rangeSize)
-        if !isAlone, let later = usable.first(where: { $0.number > first }) { return later.values.lowerBound }
+        if !isGapless, let later = usable.first(where: { $0.number > first }) { return later.values.lowerBound }
         guard own.count(where: { $0.width == width }) < Self.countLimit else { return nil }
 
-        var start = width.preferredRange(of: node)
-        if isAlone || usable.contains(where: { $0.number == first - 1 }) {
+        let chooser = choosesAtRandom ? ActorID(high: node.high, low: node.low ^ salt) : node
+        var start = width.preferredRange(of: chooser)
+        if isGapless || usable.contains(where: { $0.number == first - 1 }) {
             start = first
         } else if start < first {
-            start = first + width.hash(of: node) % (width.rangeCount - first)
+            start = first + width.hash(of: chooser) % (width.rangeCount - first)
         }
         let claimed = Set((own + foreign).filter { $0.width == width }.map(\.number))
         // Another node may have claimed its preferred range without this node having heard of it.
-        let preferred = Set(otherNodes.map(width.preferredRange))
+        // So may this node, in a past that it has lost.
+        let preferred = Set((otherNodes + (choosesAtRandom ? [node] : [])).map(width.preferredRange))
         let candidates = [start..<width.rangeCount, first..<start].joined().lazy.filter { !claimed.contains($0) && ($0 > 0 || start == 0) }
         guard let number = candidates.first(where: { !preferred.contains($0) }) ?? candidates.first(where: { _ in true }) else {
             return nil
         }
         let range = IdentityRange(node: node, width: width, number: number)
         own.append(range)
+        newClaims.append(range)
+        if choosesAtRandom { randomClaims.append(range) }
         return max(lowest, range.values.lowerBound)
+    }
+
+    /// Adds the ranges that the cluster lists for this node.
+    ///
+    /// - Parameter usable: whether the ranges that this node did not know may be used.
+    mutating func adopt(_ published: [IdentityRange], usable: Bool) {
+        for var range in published where range.node == node {
+            if let index = own.firstIndex(where: { $0.width == range.width && $0.number == range.number }) {
+                // A clone lists each new claim of this node as retired. Following it would use up the ranges.
+                if range.isRetired, !newClaims.contains(own[index]) { own[index].isRetired = true }
+            } else {
+                if !usable { range.isRetired = true }
+                own.append(range)
+            }
+        }
     }
 
     /// Of two nodes with the same range, the one with the higher id moves on.

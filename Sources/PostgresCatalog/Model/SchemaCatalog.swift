@@ -129,6 +129,9 @@ extension IdentityAllocator {
     /// The queries to run, and to pass to `seed`, before a statement that may call `nextval`. Usually there are none.
     package func probes(for catalog: SchemaCatalog) -> [IdentityProbe] { catalog.probes(from: self) }
 
+    /// Whether a statement that may call `nextval` must wait.
+    package func delays(statementsOf catalog: SchemaCatalog) -> Bool { !isUsable.load(ordering: .acquiring) && !catalog.sequences.isEmpty }
+
     /// Carries out the RESTART IDENTITY of a TRUNCATE on this node.
     package func restartIdentities(of tables: [String], in catalog: SchemaCatalog) {
         for sequence in catalog.sequences where sequence.owner.map({ tables.contains($0.table) }) ?? false { restart(sequence) }

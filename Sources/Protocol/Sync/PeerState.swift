@@ -58,13 +58,17 @@ extension LedgerEntry {
     /// The maximum number of gaps and of partial versions in one actor's state. If there are more, only the newest part is sent, as if
     /// nothing were known below it. A peer learns of the rest once there are fewer holes.
     private static let holesLimit = 4_096
+    /// How many gaps from restarts are sent in addition. They never close, so a peer would never learn of the versions below them.
+    private static let skipsLimit = 61_440
 
     fileprivate func state(of actor: ActorID) -> ActorState {
         var state = ActorState(actor: actor, head: head, gaps: gaps)
         let listed = partials.suffix(Self.holesLimit)
         if listed.count < partials.count, let oldest = listed.first { state.gaps.insert(1...(oldest.key - 1)) }
         if state.gaps.ranges.count > Self.holesLimit {
-            state.gaps.insert(1...state.gaps.ranges[state.gaps.ranges.count - Self.holesLimit].upperBound)
+            let skips = state.gaps.ranges.count { $0.upperBound - $0.lowerBound >= Merge.skip }
+            let excess = state.gaps.ranges.count - Self.holesLimit - min(skips, Self.skipsLimit)
+            if excess > 0 { state.gaps.insert(1...state.gaps.ranges[excess].upperBound) }
         }
         for (version, partial) in listed where !state.gaps.contains(version) {
             state.partials.append(PartialState(version: version, lastSequence: partial.lastSequence, missing: partial.missing))

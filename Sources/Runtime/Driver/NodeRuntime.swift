@@ -24,6 +24,7 @@ public final class NodeRuntime: Sendable {
         static let transport = Duration.milliseconds(1_000)
         static let readers = Duration.milliseconds(500)
         static let subscriptions = Duration.milliseconds(500)
+        static let absentVersions = Duration.milliseconds(300)
         static let checkpoint = Duration.milliseconds(300)
         static let recording = Duration.milliseconds(300)
         static let store = Duration.milliseconds(1_000)
@@ -33,6 +34,7 @@ public final class NodeRuntime: Sendable {
     public let actor: ActorID
     /// How many times the database has been opened, including this time.
     public let generation: UInt64
+    package let past: DatabasePast
     /// The advertised address.
     public var gossipAddress: Address { driver.address.withLock { $0 } ?? transport.localAddress }
     private let configuration: RuntimeConfiguration
@@ -66,6 +68,10 @@ public final class NodeRuntime: Sendable {
     ) {
         actor = opened.actor
         generation = opened.generation
+        var past = DatabasePast()
+        (past.lineage, past.floor) = (opened.memory.lineage, opened.life.floor)
+        past.versions = opened.ledger[opened.actor]?.complete ?? IntervalSet()
+        self.past = past
         self.configuration = configuration
         self.logger = logger
         self.driver = driver
@@ -112,7 +118,7 @@ public final class NodeRuntime: Sendable {
         var storeOptions = configuration.store
         storeOptions.limits = configuration.limits
         storeOptions.leavesCheckpoints = true
-        (storeOptions.awaitsCatchUp, storeOptions.remembersCluster) = (true, true)
+        (storeOptions.awaitsCatchUp, storeOptions.remembersCluster, storeOptions.skipsNumbersAtStart) = (true, true, true)
         storeOptions.feed = subscriptions.feed
         let opened: WriterThread.Opened
         do {
@@ -293,6 +299,11 @@ public final class NodeRuntime: Sendable {
         return status
     }
 
+    /// Nil unless peers have shown that the database lacked some of this node's versions above `known` when it started.
+    package func ownLoss(above known: UInt64) async -> DatabasePast.Loss? {
+        await ask { [past, actor] in $0.running?.node.ledger[actor].flatMap { past.loss($0, above: known) } } ?? nil
+    }
+
     /// Takes a new generation and joins the cluster again.
     public func rejoin() async { await ask { $0.rejoin() } }
 
@@ -363,6 +374,15 @@ public final class NodeRuntime: Sendable {
         _ = await driver.handedOver.wait(atMost: timeout - quiet + ShutdownTimeout.question)
     }
 
+    /// Otherwise the next process would count the numbers that a peer has just skipped as missing.
+    private func keepAbsentVersions() async {
+        guard let versions = await ask({ $0.running?.node.ledger.mayHaveGaps == true ? $0.running?.node.absentVersions : nil }) ?? nil
+        else { return }
+        let kept = OneShot<Void>()
+        writer.keep(versions) { _ in kept.complete(()) }
+        _ = await kept.wait(atMost: ShutdownTimeout.absentVersions)
+    }
+
     private func end() async {
         let began = stoppingSince.withLock { $0 } ?? .now
         async let censusEnded = census.close(atMost: ShutdownTimeout.readers)
@@ -383,6 +403,7 @@ public final class NodeRuntime: Sendable {
         let transportClosed = try? await driver.loop.submit { transport.shutdown() }
         let isTransportClosed = await transportClosed?.wait(atMost: ShutdownTimeout.transport) != nil
         if !isTransportClosed { logger.warning("shutdown: timed out closing the transport") }
+        await keepAbsentVersions()
         _ = try? await driver.loop.submit { driver.stop() }
         if let recorder, await !recorder.close(atMost: ShutdownTimeout.recording) {
             logger.warning("shutdown: timed out closing the event log")

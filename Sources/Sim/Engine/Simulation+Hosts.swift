@@ -43,6 +43,7 @@ extension Simulation {
         options.tombstoneRetention = mutant == .tombstonesHasty ? .seconds(1) : host.settings.machine.tombstoneRetention
         options.latestWriteWins = host.settings.latestWriteWins
         options.awaitsCatchUp = true
+        options.skipsNumbersAtStart = host.settings.machine.mutant != .filesTrusted
         options.leavesCheckpoints = scenario.hasDisks
         options.home = scenario.hasDisks ? Int64(host.index) : nil
         options.feed = host.clients.isEmpty ? nil : CommitFeed()

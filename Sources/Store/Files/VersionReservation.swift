@@ -80,7 +80,7 @@ struct VersionPlan: Hashable, Sendable {
 
     /// 2025-01-01T00:00:00Z: version numbers from the clock are milliseconds since then.
     static let dateNanoseconds: Int64 = 1_735_689_600_000_000_000
-    /// The assumed maximum rate of versions since a backup.
+    /// The assumed maximum rate of versions since a backup or a disk snapshot.
     static let versionsPerMillisecond: UInt64 = 16
 
     /// A clock that is this far behind the newest version has been set back, or belongs to another host.
@@ -88,7 +88,7 @@ struct VersionPlan: Hashable, Sendable {
 
     /// A floor above every number used so far, under either of two assumptions: the actor has averaged at most 1,000 versions a second
     /// since 2025, or at most 16,000 a second since the newest stored version. If the clock is behind the data, it uses `leap` instead.
-    private static func clockFloor(_ facts: Facts) -> UInt64 {
+    static func clockFloor(_ facts: Facts) -> UInt64 {
         let byAge = UInt64(max(0, facts.wall - dateNanoseconds) / 1_000_000)
         guard let newest = facts.newest else { return min(byAge, Bookkeeping.lastVersion / 2) }
         guard facts.wall >= newest.subtractingReportingOverflow(clockTolerance).partialValue else {
@@ -102,9 +102,14 @@ struct VersionPlan: Hashable, Sendable {
     /// A number so far above `head` that no actor reaches it in weeks. It differs on each call, so two restores of one backup do not
     /// collide.
     static func leap(from head: UInt64, actor: ActorID, generation: UInt64, wall: Int64) -> UInt64 {
+        let distance = Merge.leap + scatter(actor: actor, generation: generation, wall: wall) >> 28
+        return min(head + distance, max(head, Bookkeeping.lastVersion / 2))
+    }
+
+    /// Stands in for a random number, so that simulated runs repeat.
+    static func scatter(actor: ActorID, generation: UInt64, wall: Int64) -> UInt64 {
         var hasher = Fingerprint.Hasher(seed: 0x6C65_6170)
         for word in [actor.high, actor.low, generation, UInt64(bitPattern: wall)] { hasher.combine(word) }
-        let distance = Merge.leap + hasher.finish().low >> 28
-        return min(head + distance, max(head, Bookkeeping.lastVersion / 2))
+        return hasher.finish().low
     }
 }

@@ -129,7 +129,8 @@ struct DatabaseOpener {
             if !isOurs { try create() }
             if options.remembersCluster { try SyncMark.open(connection, isNew: !isOurs) }
             // A backup has no actor of its own until it is opened.
-            if isOurs, try Bookkeeping.readMeta(connection, BackupIdentity.copyKey) != nil {
+            let isBackup = try Bookkeeping.readMeta(connection, BackupIdentity.copyKey) != nil
+            if isBackup {
                 let identity = if let given = options.identity { given } else { try Self.freshIdentity() }
                 try BackupIdentity.give(connection, identity, generation: 0, isRestored: false)
             }
@@ -148,6 +149,11 @@ struct DatabaseOpener {
             let facts = try versionFacts(site: site, generation: generation)
             var plan = if let reservation { VersionPlan(facts, found: reservation.found) } else { VersionPlan(unreserved: facts) }
             plan.exceed(advertised: try Bookkeeping.readAdvertisedGeneration(connection, of: facts.actor))
+            if reservation != nil {
+                if options.skipsNumbersAtStart { plan.skip(facts, previous: try StartMark.read(connection)) }
+                try StartMark(floor: plan.floor, wall: facts.wall).write(connection)
+                if !options.simulated { try Lineage.update(connection, facts, plan, isBackup: isBackup) }
+            }
             let loss = LostLog.find(
                 connection, facts.actor, generation: isOurs ? generation : nil, isRestored: facts.isRestored, reservation?.found?.record)
             let reserved = plan.floor + VersionReservation.block

@@ -32,6 +32,8 @@ public struct StoreOptions: Sendable {
     package var awaitsCatchUp = false
     /// If true, opening keeps the rows of `__patina_members` and maintains the `SyncMark`. The engine must then update those rows.
     package var remembersCluster = false
+    /// If true, opening skips the version numbers that may have been used since the files were written, in case they were rolled back.
+    package var skipsNumbersAtStart = false
     /// Tables in which a row inserted without a key gets SQLite's usual key, the greatest plus 1. Use this only where a single node
     /// inserts, because two nodes would pick the same key. Names compare without regard to case.
     public var localKeys: [String] = []

@@ -71,7 +71,11 @@ struct PauseState {
         guard actors[id.actor] != nil || actors.count < actorLimit else { return }
         var versions = actors[id.actor] ?? IntervalSet()
         versions.insert(id.version)
-        if versions.ranges.count > Self.rangeLimit, let first = versions.min, let last = versions.max { versions.insert(first...last) }
+        if versions.ranges.count > Self.rangeLimit, let first = versions.min, let last = versions.max {
+            // Skipped numbers never arrive, so a range that spans them would wait for the timeout.
+            for gap in versions.gaps(in: first...last).ranges where gap.upperBound - gap.lowerBound < Merge.skip { versions.insert(gap) }
+            if versions.ranges.count > Self.rangeLimit { versions.insert(first...last) }
+        }
         actors[id.actor] = versions
     }
 

@@ -44,7 +44,7 @@ struct MergeTests {
     @Test("merge: who says the same again after a leap of its numbers is remembered by that, in any order", arguments: [1, 2] as [UInt64])
     func sameActor(length: UInt64) {
         let cells: [(column: Int, version: UInt64, value: Value)] = length == 1 ? [(0, 3, .integer(7))] : []
-        let (before, after) = (5 as UInt64, 5 + Merge.leap)
+        let (before, after) = (5 as UInt64, 5 + Merge.skip)
         let both = [before, after].map { incoming(0, $0, length: length, sentinel: true, cells) }
         for order in [both, both.reversed()] {
             var replica = Replica()

@@ -244,6 +244,13 @@ import Testing
         // Less is claimed than is there, never more.
         for version in UInt64(1)...20_000 where !state.gaps.contains(version) { #expect(ledger.isComplete(actor, version)) }
     }
+
+    @Test("ledger: the oldest versions are still offered after ten thousand restarts")
+    func manySkips() {
+        var ledger = VersionLedger()
+        for start in UInt64(0)..<10_000 { ledger.apply(.completed(actor, versions: (start << 16 + 1)...(start << 16 + 3))) }
+        #expect(VersionLedger().needs(comparedTo: ledger.state { _ in true }).first?.versions == ledger[actor]?.complete)
+    }
 }
 
 /// Every sequence number of one actor by itself.

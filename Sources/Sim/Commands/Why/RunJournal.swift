@@ -65,7 +65,7 @@ struct RunJournal {
                 commits.append(
                     Commit(
                         step: steps.count, node: writer.index, writer: writer.identity,
-                        versions: (head + 1)..<(max(head, Self.head(of: writer)) + 1),
+                        versions: Self.versions(of: writer, above: head),
                         transactions: Array(waiting.prefix(taken)), endsProcess: !writer.isUp))
             }
             parents += repeatElement(steps.count, count: Int(simulation.timeline.heap.added) - parents.count)
@@ -84,6 +84,12 @@ struct RunJournal {
     }
 
     private static func head(of host: Host) -> UInt64 { host.ledger?.head(of: host.identity) ?? 0 }
+
+    /// The first commit of a process follows the numbers that it skipped.
+    private static func versions(of host: Host, above previous: UInt64) -> Range<UInt64> {
+        let newest = host.ledger?[host.identity]?.complete.ranges.last ?? 0...0
+        return max(previous + 1, newest.lowerBound)..<(max(previous, newest.upperBound) + 1)
+    }
 
     func commit(at step: Int) -> Commit? { commits.first { $0.step == step } }
 

@@ -49,8 +49,7 @@ package enum DiskFault: Hashable, Sendable {
         case kept
         /// The reservation file is missing: the backup was restored to a new machine.
         case lost
-        /// The reservation file is as old as the database: the whole directory was restored. This is the one case that Patina cannot
-        /// detect.
+        /// The reservation file is as old as the database: all files were rolled back, as by a disk snapshot.
         case old
     }
 }
@@ -186,7 +185,7 @@ extension FaultKind {
                 .select, FaultKey("age", .duration, .duration(.seconds(5)), "the age of the backup"),
                 FaultKey(
                     "reservation", .word(DiskFault.Reservation.allCases.map(\.rawValue)), .word("kept"),
-                    "the version reservation file: `kept`, `lost`, or as `old` as the database, which the node cannot detect"),
+                    "the version reservation file: `kept`, `lost`, or as `old` as the database, like in a disk snapshot"),
                 .loses,
             ], engines: [.sim, .live]
         ) { planning in

@@ -9,6 +9,7 @@ package enum ScenarioMutant: String, Hashable, Sendable, CaseIterable {
     case declarationsIgnored = "declarations-ignored"
     case oldNamesDiscarded = "old-names-discarded"
     case conflictsSettledLocally = "conflicts-settled-locally"
+    case filesTrusted = "files-trusted"
 
     package var summary: String {
         switch self {
@@ -20,6 +21,7 @@ package enum ScenarioMutant: String, Hashable, Sendable, CaseIterable {
         case .declarationsIgnored: "a node stores the declarations of the shared schema, but does not work towards them"
         case .oldNamesDiscarded: "a node discards rows that were written under a former name of their table or column"
         case .conflictsSettledLocally: "every second node lets the other one of two concurrent declarations or writes win"
+        case .filesTrusted: "a node assumes that its files are the newest, and continues with the next version number after a start"
         }
     }
 }

@@ -1,0 +1,37 @@
+import PatinaProtocol
+
+/// What shows whether a node's files were the newest when it started.
+package struct DatabasePast: Sendable {
+    /// The evidence that they were not.
+    package enum Loss: Sendable {
+        /// Peers have returned versions of this node that its database lacked.
+        case recovered
+        /// The same, and an earlier process has already written without them.
+        case writtenOver
+    }
+
+    /// Changes when the database is restored or copied.
+    package var lineage: UInt64 = 0
+    /// The process uses the version numbers above this one. It differs between two starts from the same files.
+    package var floor: UInt64 = 0
+    /// The node's own versions at the start.
+    var versions = IntervalSet()
+
+    package init() {}
+
+    /// How many of its own versions between these numbers the node had at the start.
+    package func versionCount(above lower: UInt64, upTo upper: UInt64) -> UInt64 {
+        lower < upper ? versions.intersection(IntervalSet((lower + 1)...upper)).count : 0
+    }
+
+    /// - Parameters:
+    ///   - entry: the node's own versions now.
+    ///   - known: the loss of versions up to this one has been handled.
+    func loss(_ entry: LedgerEntry, above known: UInt64) -> Loss? {
+        if let first = entry.complete.subtracting(versions).subtracting(IntervalSet(0...known)).min, first <= floor {
+            return first < versions.max ?? 0 ? .writtenOver : .recovered
+        }
+        // After a start with a wrong clock, the lost versions may lie above those of this process, which has no long gaps of its own.
+        return entry.gaps.ranges.contains { $0.upperBound >= max($0.lowerBound, floor) + Merge.skip } ? .recovered : nil
+    }
+}

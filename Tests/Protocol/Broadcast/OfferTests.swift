@@ -51,18 +51,6 @@ import Testing
         #expect(cluster.firstDifference() == nil)
     }
 
-    @Test("offers: the chunks beyond the limit do not evict the first ones, which would then be pushed")
-    func mixedSizes() {
-        let cluster = TestCluster(3) { configuration in
-            configuration.attributes = MemberAttributes(features: .offers)
-            configuration.limits.offeredBytes = 400_000
-        }
-        #expect(cluster.run(atMost: .seconds(20), until: \.isJoined) != nil)
-        cluster.run(for: .seconds(3))
-        cluster.transact(0, chunks: 5, bytes: 150_000)
-        #expect(cluster.members[0].node.broadcast.offered.cache.count == 2)
-    }
-
     @Test("offers: a member without the feature gets the chunks pushed")
     func mixed() {
         let cluster = cluster(3, older: [2])

@@ -119,6 +119,9 @@ def private_network() -> Iterator[None]:
             check(libc.setns(outside.fileno(), CLONE_NEWNET) == 0, f"cannot leave the namespace: {os.strerror(ctypes.get_errno())}")
 
 
+TIMERS = "true_timers.so"
+
+
 class StoredHost:
     """A host of a stored cluster, at its stored ports. Its clock is off by `offset` seconds."""
 
@@ -128,7 +131,8 @@ class StoredHost:
         self.folder = workspace.directory / self.name
         self.configuration, self.log = self.folder / "config.toml", workspace.directory / f"{self.name}.log"
         clock = ["faketime", "-m", "--exclude-monotonic", "-f", f"{offset:+}", "env", "FAKETIME_FORCE_MONOTONIC_FIX=0", "NO_FAKE_STAT=1"]
-        self.command = [*clock, str(workspace.patina), "--config", str(self.configuration)]
+        timers = ["env", f"LD_PRELOAD={workspace.directory / TIMERS}"]
+        self.command = [*timers, *clock, str(workspace.patina), "--config", str(self.configuration)]
         self.process: subprocess.Popen[bytes] | None = None
 
     def cli(self, *arguments: str, text: str = "") -> str:
@@ -192,6 +196,7 @@ def test_cluster(workspace: Workspace) -> None:
         archive.extractall(workspace.directory)
         offset = int(archive.getmember("facts.json").mtime + 60 - time.time())
     facts = json.loads((workspace.directory / "facts.json").read_text())
+    run(["clang", "-shared", "-fPIC", "-O1", "-o", workspace.directory / TIMERS, pathlib.Path(__file__).with_name("true_timers.c")])
     hosts = [StoredHost(workspace, number, offset) for number in (1, 2, 3, 4)]
     for host in hosts[:3]:
         host.edit("@ROOT@", str(workspace.directory))

@@ -18,7 +18,7 @@ extension Backup {
         do { lock = try DatabaseLock(path: database) } catch { throw .running(database: database) }
         return try withExtendedLifetime(lock) { () throws(BackupError) in
             let before = FileOperations.size(database)
-            let given = try chosen(identity, database, exists: before ?? 0 > 0)
+            let given = try chosen(identity, before ?? 0 > 0 ? .file(database) : nil, named: database)
             let partial = database + ".restoring"
             guard !["", importedSuffix, BackupValidation.suffix].contains(where: { FileOperations.isSame(backup, partial + $0) }) else {
                 throw .unusable(
@@ -35,9 +35,9 @@ extension Backup {
                     if case .store(.corrupt(let reason)) = error { throw .unusable(path: backup, reason: reason) }
                     throw error
                 }
-                if let given { try give(given, to: partial) }
+                if let given { try give(given, to: .file(partial)) }
                 if before ?? 0 > 0 {
-                    try replacePages(of: database, by: partial, progressed)
+                    try replacePages(of: .file(database), by: .file(partial), progressed)
                     FileOperations.remove(partial)
                 } else {
                     // A leftover WAL belongs to another database.
@@ -52,6 +52,12 @@ extension Backup {
             }
             return Restoration(bytesBefore: before, bytes: FileOperations.size(database) ?? 0, actor: given?.actor)
         }
+    }
+
+    /// The steps of `restore` that need no file system, for a database on a simulated disk. They change the backup.
+    package static func restore(consuming backup: StoreLocation, to database: StoreLocation, as identity: Identity) throws(BackupError) {
+        if let given = try chosen(identity, database, named: "\(database)") { try give(given, to: backup) }
+        try replacePages(of: database, by: backup) { _ in }
     }
 
     /// Whether a query finds a row in a restored database. False also when the database lacks the table.
@@ -82,16 +88,16 @@ extension Backup {
             _ = try CorrosionImport.run(backup, to: imported, ImportSettings())
             return imported
         }
-        try copy(.file(source), to: path, progressed)
+        try copy(.file(source), to: .file(path), progressed)
     }
 
     private static func chosen(
-        _ identity: Identity, _ database: String, exists: Bool
+        _ identity: Identity, _ database: StoreLocation?, named name: String
     ) throws(BackupError) -> (actor: ActorID, generation: UInt64)? {
         func current() throws(BackupError) -> (actor: ActorID, generation: UInt64)? {
-            guard exists else { return nil }
+            guard let database else { return nil }
             return try inStore { () throws(StoreError) in
-                let connection = try Connection(.file(database), readOnly: true, userStatementLimit: 0)
+                let connection = try Connection(database, readOnly: true, userStatementLimit: 0)
                 defer { connection.close() }
                 return try BackupIdentity.read(connection)
             }
@@ -99,7 +105,7 @@ extension Backup {
         switch identity {
         case .fresh: return nil
         case .ofDatabase:
-            guard let found = try current() else { throw .noIdentity(database: database) }
+            guard let found = try current() else { throw .noIdentity(database: name) }
             return found
         case .actor(let actor):
             // The actor must not return to a generation that its peers have seen. An unreadable database provides none.
@@ -108,21 +114,21 @@ extension Backup {
         }
     }
 
-    private static func give(_ identity: (actor: ActorID, generation: UInt64), to path: String) throws(BackupError) {
+    private static func give(_ identity: (actor: ActorID, generation: UInt64), to backup: StoreLocation) throws(BackupError) {
         try inStore { () throws(StoreError) in
-            let copy = try Connection(.file(path), readOnly: false, userStatementLimit: 0)
+            let copy = try Connection(backup, readOnly: false, userStatementLimit: 0)
             defer { copy.close() }
             try BackupIdentity(connection: copy).give(identity.actor, generation: identity.generation, isRestored: true)
         }
     }
 
     private static func replacePages(
-        of database: String, by path: String, _ progressed: (CopyProgress) -> Void
+        of database: StoreLocation, by backup: StoreLocation, _ progressed: (CopyProgress) -> Void
     ) throws(BackupError) {
         try inStore { () throws(StoreError) in
-            let source = try Connection(.file(path), readOnly: true, userStatementLimit: 0)
+            let source = try Connection(backup, readOnly: true, userStatementLimit: 0)
             defer { source.close() }
-            let destination = try Connection(.file(database), readOnly: false, userStatementLimit: 0)
+            let destination = try Connection(database, readOnly: false, userStatementLimit: 0)
             defer { destination.close() }
             let lock = try FileLock(destination)
             defer { lock?.release() }

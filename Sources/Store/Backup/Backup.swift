@@ -40,7 +40,7 @@ public enum Backup {
         let partial = path + ".partial"
         FileOperations.remove(partial)
         do throws(BackupError) {
-            let actor = try copy(database, to: partial, progressed)
+            let actor = try copy(database, to: .file(partial), progressed)
             try FileOperations.rename(partial, to: path, replacing: false)
             return Report(bytes: FileOperations.size(path) ?? 0, actor: actor)
         } catch {
@@ -51,16 +51,16 @@ public enum Backup {
 
     /// Copies a database to a new file without its identity, its free pages and its WAL. Returns the identity.
     @discardableResult
-    static func copy(
-        _ database: StoreLocation, to path: String, _ progressed: (CopyProgress) -> Void
+    package static func copy(
+        _ database: StoreLocation, to backup: StoreLocation, _ progressed: (CopyProgress) -> Void = { _ in }
     ) throws(BackupError) -> ActorID? {
         try inStore { () throws(StoreError) in
             let source = try Connection(database, readOnly: true, userStatementLimit: 0)
             defer { source.close() }
             sqlite3_busy_timeout(source.handle, busyMilliseconds)
             try source.checkLogPageSize()
-            if case .file(let original) = database { DatabaseFiles.make(path, like: original) }
-            let destination = try Connection(.file(path), readOnly: false, userStatementLimit: 0)
+            if case .file(let original) = database, case .file(let path) = backup { DatabaseFiles.make(path, like: original) }
+            let destination = try Connection(backup, readOnly: false, userStatementLimit: 0)
             defer { destination.close() }
             let actor = try BackupIdentity.read(source)?.actor
             // The file need not be durable until it is renamed.

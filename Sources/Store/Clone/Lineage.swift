@@ -13,11 +13,19 @@ enum Lineage {
         UInt64(bitPattern: try Bookkeeping.readMeta(connection, key) ?? 0)
     }
 
-    /// Call it at each opening.
-    static func update(_ connection: Connection, _ facts: VersionPlan.Facts, _ plan: VersionPlan, isBackup: Bool) throws(StoreError) {
+    static func inode(_ connection: Connection) -> Int64? {
         var status = stat()
-        guard let path = sqlite3_db_filename(connection.handle, "main"), stat(path, &status) == 0 else { return }
-        let (file, previous) = (Int64(truncatingIfNeeded: status.st_ino), try Bookkeeping.readMeta(connection, fileKey))
+        guard let path = sqlite3_db_filename(connection.handle, "main"), stat(path, &status) == 0 else { return nil }
+        return Int64(truncatingIfNeeded: status.st_ino)
+    }
+
+    /// Call it at each opening.
+    ///
+    /// - Parameter file: differs between a file and its copies.
+    static func update(
+        _ connection: Connection, file: Int64, _ facts: VersionPlan.Facts, _ plan: VersionPlan, isBackup: Bool
+    ) throws(StoreError) {
+        let previous = try Bookkeeping.readMeta(connection, fileKey)
         if file != previous { try Bookkeeping.writeMeta(connection, fileKey, file) }
         guard isBackup || plan.isFromClock || file != previous ?? file else { return }
         let lineage = VersionPlan.scatter(actor: facts.actor, generation: plan.generation, wall: facts.wall) | 1

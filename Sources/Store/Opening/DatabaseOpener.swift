@@ -152,7 +152,9 @@ struct DatabaseOpener {
             if reservation != nil {
                 if options.skipsNumbersAtStart { plan.skip(facts, previous: try StartMark.read(connection)) }
                 try StartMark(floor: plan.floor, wall: facts.wall).write(connection)
-                if !options.simulated { try Lineage.update(connection, facts, plan, isBackup: isBackup) }
+                if let file = options.simulated ? options.home : Lineage.inode(connection) {
+                    try Lineage.update(connection, file: file, facts, plan, isBackup: isBackup)
+                }
             }
             let loss = LostLog.find(
                 connection, facts.actor, generation: isOurs ? generation : nil, isRestored: facts.isRestored, reservation?.found?.record)

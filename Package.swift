@@ -47,11 +47,13 @@ let package = Package(
             path: "Sources/Store",
             swiftSettings: strict),
         .target(name: "PatinaFeeds", dependencies: ["PatinaCore", "PatinaStore"], path: "Sources/Feeds", swiftSettings: strict),
+        .target(name: "PatinaHost", dependencies: ["PatinaProtocol", "PatinaStore"], path: "Sources/Host", swiftSettings: strict),
         // The simulator: one library for its users, several modules for the compiler, which takes each as a whole.
         .target(
             name: "PatinaSimMeasures", dependencies: ["PatinaProtocol", "PatinaJSON"], path: "Sources/Sim/Measures", swiftSettings: strict),
         .target(
-            name: "PatinaSimScenario", dependencies: ["PatinaProtocol", "PatinaStore", "PatinaTOML", "PatinaSimMeasures", "CSQLite"],
+            name: "PatinaSimScenario",
+            dependencies: ["PatinaProtocol", "PatinaStore", "PatinaHost", "PatinaTOML", "PatinaSimMeasures", "CSQLite"],
             path: "Sources/Sim/Scenario", swiftSettings: strict),
         .target(
             name: "PatinaSimDisk", dependencies: ["PatinaCore", "PatinaStore", "CSQLite"], path: "Sources/Sim/Disk",
@@ -59,7 +61,8 @@ let package = Package(
         .target(
             name: "PatinaSimEngine",
             dependencies: [
-                "PatinaProtocol", "PatinaStore", "PatinaFeeds", "PatinaSimMeasures", "PatinaSimScenario", "PatinaSimDisk", "CSQLite",
+                "PatinaProtocol", "PatinaStore", "PatinaFeeds", "PatinaHost", "PatinaSimMeasures", "PatinaSimScenario", "PatinaSimDisk",
+                "CSQLite",
             ],
             path: "Sources/Sim/Engine", swiftSettings: strict),
         .target(
@@ -77,13 +80,14 @@ let package = Package(
             name: "PatinaLogging", dependencies: ["PatinaCore", "PatinaIO", "PatinaJSON"], path: "Sources/Logging",
             swiftSettings: strict),
         .target(
-            name: "PatinaAccess", dependencies: ["PatinaProtocol", "PatinaStore", "PatinaFeeds", "PatinaJSON", "CGnuTLS"],
+            name: "PatinaAccess", dependencies: ["PatinaProtocol", "PatinaStore", "PatinaFeeds", "PatinaHost", "PatinaJSON", "CGnuTLS"],
             path: "Sources/Access",
             swiftSettings: strict),
         .target(
             name: "PatinaRuntime",
             dependencies: [
-                "PatinaProtocol", "PatinaStore", "PatinaFeeds", "PatinaAccess", "PatinaIO", "PatinaLogging", "CNgtcp2", "CGnuTLS", "CZstd",
+                "PatinaProtocol", "PatinaStore", "PatinaFeeds", "PatinaHost", "PatinaAccess", "PatinaIO", "PatinaLogging", "CNgtcp2",
+                "CGnuTLS", "CZstd",
             ],
             path: "Sources/Runtime", swiftSettings: strict),
         .target(
@@ -99,14 +103,16 @@ let package = Package(
         .target(
             name: "PatinaServices",
             dependencies: [
-                "PatinaCore", "PatinaStore", "PatinaFeeds", "PatinaTOML", "PatinaHCL", "PatinaJSON", "PatinaAccess", "PatinaIO",
+                "PatinaCore", "PatinaStore", "PatinaFeeds", "PatinaTOML", "PatinaHCL", "PatinaJSON", "PatinaHost", "PatinaAccess",
+                "PatinaIO",
                 "PatinaLogging", "PatinaWeb", "PatinaClient", "CLinux",
             ],
             path: "Sources/Services", swiftSettings: strict),
         .target(
             name: "PatinaConsul",
             dependencies: [
-                "PatinaCore", "PatinaJSON", "PatinaIO", "PatinaLogging", "PatinaWeb", "PatinaClient", "PatinaAccess", "PatinaServices",
+                "PatinaCore", "PatinaJSON", "PatinaIO", "PatinaLogging", "PatinaWeb", "PatinaClient", "PatinaHost", "PatinaAccess",
+                "PatinaServices",
             ],
             path: "Sources/Consul", swiftSettings: strict),
         .target(
@@ -131,7 +137,7 @@ let package = Package(
             path: "Sources/PostgresSQL", swiftSettings: strict),
         .target(
             name: "PatinaPostgresCatalog",
-            dependencies: ["PatinaCore", "PatinaSQLite", "PatinaSchema", "PatinaPostgresTypes", "PatinaPostgresSQL"],
+            dependencies: ["PatinaCore", "PatinaSQLite", "PatinaSchema", "PatinaHost", "PatinaPostgresTypes", "PatinaPostgresSQL"],
             path: "Sources/PostgresCatalog", swiftSettings: strict),
         .target(
             name: "PatinaPostgres",
@@ -144,7 +150,7 @@ let package = Package(
             name: "PatinaAgent",
             dependencies: [
                 "PatinaProtocol", "PatinaStore", "PatinaFeeds", "PatinaTOML", "PatinaJSON", "PatinaIO", "PatinaLogging", "PatinaRuntime",
-                "PatinaAccess", "PatinaWeb", "PatinaClient", "PatinaTemplates", "PatinaServices", "PatinaConsul", "PatinaDNS",
+                "PatinaHost", "PatinaAccess", "PatinaWeb", "PatinaClient", "PatinaTemplates", "PatinaServices", "PatinaConsul", "PatinaDNS",
                 "PatinaHTTP", "PatinaPostgres", "PatinaPostgresCatalog", "CGnuTLS", "CLinux",
             ],
             path: "Sources/Agent", swiftSettings: strict),
@@ -157,7 +163,8 @@ let package = Package(
         .executableTarget(
             name: "patina",
             dependencies: [
-                "PatinaProtocol", "PatinaStore", "PatinaSim", "PatinaJSON", "PatinaIO", "PatinaLogging", "PatinaClient", "PatinaRhai",
+                "PatinaProtocol", "PatinaHost", "PatinaStore", "PatinaSim", "PatinaJSON", "PatinaIO", "PatinaLogging", "PatinaClient",
+                "PatinaRhai",
                 "PatinaTemplates", "PatinaServices", "PatinaConsul", "PatinaRuntime", "PatinaAgent", "PatinaLive", "PatinaCommandLine",
                 "CCommit", "CSQLite", "CGnuTLS", "CNgtcp2", "CNghttp2", "CZstd",
             ],
@@ -200,7 +207,9 @@ let package = Package(
             exclude: ["Vectors"], swiftSettings: strict),
         .testTarget(
             name: "ServicesTests",
-            dependencies: ["PatinaServices", "PatinaJSON", "PatinaProtocol", "PatinaStore", "PatinaIO", "PatinaLogging", "TestSupport"],
+            dependencies: [
+                "PatinaServices", "PatinaHost", "PatinaJSON", "PatinaProtocol", "PatinaStore", "PatinaIO", "PatinaLogging", "TestSupport",
+            ],
             path: "Tests/Services", swiftSettings: strict),
         .testTarget(
             name: "ConsulTests", dependencies: ["PatinaConsul", "PatinaServices", "PatinaJSON"], path: "Tests/Consul", exclude: ["Vectors"],
@@ -216,8 +225,12 @@ let package = Package(
             path: "Tests/PostgresWire", swiftSettings: strict),
         .testTarget(
             name: "PostgresCatalogTests",
-            dependencies: ["PatinaCore", "PatinaSchema", "PatinaPostgresTypes", "PatinaPostgresSQL", "PatinaPostgresCatalog"],
+            dependencies: [
+                "PatinaCore", "PatinaHost", "PatinaSchema", "PatinaPostgresTypes", "PatinaPostgresSQL", "PatinaPostgresCatalog",
+            ],
             path: "Tests/PostgresCatalog", swiftSettings: strict),
+        .testTarget(
+            name: "HostTests", dependencies: ["PatinaHost", "PatinaProtocol", "PatinaStore"], path: "Tests/Host", swiftSettings: strict),
         .testTarget(name: "HCLTests", dependencies: ["PatinaHCL", "PatinaJSON"], path: "Tests/HCL", swiftSettings: strict),
         .testTarget(
             name: "PostgresSQLTests",
@@ -234,12 +247,12 @@ let package = Package(
         .testTarget(
             name: "JSONTests", dependencies: ["PatinaJSON", "PatinaProtocol", "TestSupport"], path: "Tests/JSON", swiftSettings: strict),
         .testTarget(
-            name: "SimTests", dependencies: ["PatinaSim", "PatinaStore", "PatinaJSON", "CSQLite"], path: "Tests/Sim",
+            name: "SimTests", dependencies: ["PatinaSim", "PatinaHost", "PatinaStore", "PatinaJSON", "CSQLite"], path: "Tests/Sim",
             swiftSettings: strict),
         .testTarget(name: "IOTests", dependencies: ["PatinaIO", "PatinaProtocol"], path: "Tests/IO", swiftSettings: strict),
         .testTarget(name: "LoggingTests", dependencies: ["PatinaLogging", "PatinaJSON"], path: "Tests/Logging", swiftSettings: strict),
         .testTarget(
-            name: "RuntimeTests", dependencies: ["PatinaRuntime", "PatinaAccess", "PatinaSim", "PatinaIO", "PatinaLogging"],
+            name: "RuntimeTests", dependencies: ["PatinaRuntime", "PatinaHost", "PatinaAccess", "PatinaSim", "PatinaIO", "PatinaLogging"],
             path: "Tests/Runtime",
             exclude: ["QUIC/aioquic_peer.py"], swiftSettings: strict),
         .testTarget(

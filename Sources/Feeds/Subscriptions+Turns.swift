@@ -8,6 +8,9 @@ extension Subscriptions {
         hasWaitingTables || hasWaitingChangeClients || (nextTurn.map { $0 <= now() } ?? false)
     }
 
+    /// True while a turn or a query that failed with a temporary error waits to be repeated.
+    package var isRetrying: Bool { isPostponed || all.contains { $0.failures > 0 } }
+
     /// When the next turn is due even if nothing is committed.
     public var nextTurn: Instant? {
         var next: Instant? = hasWaitingTables ? now() + .milliseconds(1) : nil
@@ -64,6 +67,7 @@ extension Subscriptions {
     public func postpone(_ commits: [CommittedChanges]) {
         evaluator.connection.closeSnapshot()
         feed.giveBack(commits)
+        isPostponed = true
     }
 
     /// The second part of a turn: updates the results in the open snapshot, which matches these commits, and notifies clients.
@@ -79,6 +83,7 @@ extension Subscriptions {
     /// - Parameter beforeNotifying: called when the results are up to date, unless there is an error.
     package func take(_ commits: [CommittedChanges], beforeNotifying: () -> Void) -> StoreError? {
         var changed = ChangedRows(commits)
+        isPostponed = false
         do throws(StoreError) {
             if !restricted.isEmpty { try admitAgain() }
             if changed.changesSchema || hasOldSchema { try changeSchema() }

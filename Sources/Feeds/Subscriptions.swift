@@ -32,6 +32,8 @@ public final class Subscriptions {
     var nextInTurn: Int64?
     /// The evaluator's temporary tables still belong to the previous schema.
     var hasOldSchema = false
+    /// True if the last turn could not read the database, and left its commits to the next one.
+    var isPostponed = false
     /// Holds the sum of all subscriptions' `countedBytes`.
     let budget: ResultBudget
     var endings: [(query: String, reason: String)] = []

@@ -1,5 +1,6 @@
 import PatinaClient
 import PatinaCommandLine
+import PatinaHost
 import PatinaIO
 import PatinaJSON
 import PatinaProtocol

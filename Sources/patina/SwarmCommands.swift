@@ -18,7 +18,13 @@ struct SimSwarm: ParsableCommand {
             evaluated.
             """)
 
-    @OptionGroup var scenario: ScenarioOptions
+    @Argument(help: ArgumentHelp("A scenario file (TOML), or the name of a built-in scenario such as swarm-five.", valueName: "file"))
+    var file: String?
+
+    @Flag(help: "Instead of a file: combine a random subset of all features for each seed, as the built-in scenario swarm-all does.")
+    var all = false
+
+    @OptionGroup var overrides: OverrideOptions
 
     @Option(
         help: ArgumentHelp(
@@ -59,13 +65,15 @@ struct SimSwarm: ParsableCommand {
 
     func run() throws {
         guard !worker else {
-            return SwarmWorker.serve(overrides: scenario.settings) { line in
+            return SwarmWorker.serve(overrides: overrides.settings) { line in
                 Output.line(line)
                 Output.flush()
             }
         }
-        var command = SwarmCommand(file: scenario.file, count: seeds ?? SwarmCommand.asNamed, jobs: jobs ?? Processors.usable)
-        command.overrides = scenario.settings
+        guard all == (file == nil) else { throw Failure("give either a scenario file or --all", code: 2) }
+        var command = SwarmCommand(
+            file: file ?? BuiltInFile.everything, count: seeds ?? SwarmCommand.asNamed, jobs: jobs ?? Processors.usable)
+        command.overrides = overrides.settings
         command.from = from
         command.shard = (shard.number, shard.count)
         command.keepGoing = keepGoing

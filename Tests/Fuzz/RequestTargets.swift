@@ -1,4 +1,5 @@
 import PatinaCore
+import PatinaHost
 import PatinaJSON
 
 @testable import PatinaAgent

@@ -71,6 +71,10 @@ import Testing
                 }
             lines.append("\(key.name) = \(value)")
         }
+        if FaultKind.agents.contains(where: { $0.name == name }) {
+            lines += ["[node]", "defaults = \"agent\""]
+            lines = lines.map { $0.hasPrefix("beyond = ") ? "beyond = \"keys\"" : $0 }
+        }
         let scenario = try Self.scenario(lines.joined(separator: "\n"))
         if kind.engines.contains(.live) {
             let plan = try LivePlan(scenario, seed: 1)

@@ -3,6 +3,7 @@ import PatinaPostgresTypes
 import Synchronization
 import Testing
 
+@testable import PatinaHost
 @testable import PatinaPostgresCatalog
 
 struct IdentityTests {
@@ -29,7 +30,7 @@ struct IdentityTests {
     @Test func aNodeThatIsAloneCountsWithoutGapsToTheEndOfTheType() throws {
         let (allocator, small) = (Disk().allocator(1, isFounder: true), sequence(.small, start: 31_000))
         #expect(try (31_000...32_767).allSatisfy { try allocator.next(small) == $0 })
-        #expect(#expect(throws: PostgresError.self) { try allocator.next(small) }?.code == "2200H")
+        #expect(#expect(throws: PostgresError.self) { try SessionSequences(allocator).next(small) }?.code == "2200H")
     }
 
     @Test func startAndIncrementApply() throws {
@@ -71,7 +72,7 @@ struct IdentityTests {
         let disk = Disk()
         let allocator = disk.allocator(1, isFounder: true)
         disk.isFull.store(true, ordering: .relaxed)
-        #expect(#expect(throws: PostgresError.self) { try allocator.next(sequence(.big)) }?.code == "58030")
+        #expect(#expect(throws: PostgresError.self) { try SessionSequences(allocator).next(sequence(.big)) }?.code == "58030")
         disk.isFull.store(false, ordering: .relaxed)
         #expect(try allocator.next(sequence(.big)) == 1)
         #expect(try disk.allocator(1, isFounder: true).next(sequence(.big)) > 1)

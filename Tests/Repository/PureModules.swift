@@ -1,6 +1,6 @@
 import Foundation
 
-/// What the pure modules (Protocol, Store, Sim) may not mention, because it would make two runs of one seed differ, or because
+/// What the pure modules (Protocol, Store, Host, Sim) may not mention, because it would make two runs of one seed differ, or because
 /// it waits, and what to use in its place.
 ///
 /// Iteration over `Set` and `Dictionary` is found by a heuristic: names that the file declares with such a type must not stand where
@@ -10,7 +10,7 @@ enum PureModules {
     struct Ban: Sendable {
         let identifier: String
         let instead: String
-        var modules: Set<String> = ["Core", "Protocol", "SQLite", "Schema", "Store", "Feeds", "Sim"]
+        var modules: Set<String> = ["Core", "Protocol", "SQLite", "Schema", "Store", "Feeds", "Host", "Sim"]
     }
 
     /// Identifiers are matched as whole words; a pattern that ends in `(` or `.` matches as it stands.

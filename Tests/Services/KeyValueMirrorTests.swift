@@ -1,3 +1,4 @@
+import PatinaHost
 import PatinaProtocol
 import Synchronization
 import Testing

@@ -4,6 +4,7 @@ import Synchronization
 import TestSupport
 import Testing
 
+@testable import PatinaHost
 @testable import PatinaServices
 
 @Suite("The table of the key-value store")
@@ -105,23 +106,5 @@ struct KeyValueTableTests {
         #expect(try cluster.heal() == ["k=away/0", "raced=a later one/0", "revived=1/0", "undated=mark", "young=mark"])
         try cluster.run(KeyValueTable.purge(now: cluster.pass(31 * Self.day)), at: 2)
         #expect(try cluster.heal() == ["k=away/0", "raced=a later one/0", "revived=1/0"])
-    }
-
-    @Test("keys: a node purges only when it has caught up", arguments: [false, true])
-    func purgeWaits(isCaughtUp: Bool) async throws {
-        let tables = try RegisteredHost.Tables(isEmpty: true)
-        var node = ScriptedBackend()
-        node.isCaughtUp = isCaughtUp
-        node.onTransact = { (statements, _) async throws(StoreError) in try tables.transact(statements) }
-        node.onQuery = { (statement, _) async throws(StoreError) in
-            let rows = try tables.rows(statement)
-            return rows.isEmpty ? ScriptedBackend.rows(columns: []) : ScriptedBackend.rows(columns: [], rows)
-        }
-        // A missing table is no error.
-        try await KeyValuePurge.pass(node, now: 0)
-        _ = try tables.apply([BuiltInTable.keyValues.file])
-        _ = try tables.transact(KeyValueTable.write(nil, to: [0x6B], now: 0))
-        try await KeyValuePurge.pass(node, now: 31 * Self.day)
-        #expect(try tables.texts("SELECT key FROM consul_kv") == (isCaughtUp ? [] : [["k"]]))
     }
 }

@@ -1,3 +1,4 @@
+import PatinaHost
 import PatinaIO
 import PatinaJSON
 import PatinaLogging

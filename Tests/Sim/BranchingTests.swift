@@ -55,7 +55,7 @@ import Testing
         let fixed = try Sample.scenario("link.0.latency=1ms", "workload.0.to=3s")
         let hashes = [1, 2].map { number in
             let simulation = branched(fixed, nil)
-            for host in simulation.hosts { host.process?.node.reseed(Random(seed: UInt64(number * 10 + host.index))) }
+            for host in simulation.hosts { host.process?.core.node.reseed(Random(seed: UInt64(number * 10 + host.index))) }
             return simulation.run().traceHash
         }
         #expect(hashes[0] != hashes[1])

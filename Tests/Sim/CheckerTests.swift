@@ -183,6 +183,9 @@ import Testing
         #expect(returns(3) && returns(4) && !returns(5))
         // Another process of the observer has not heard the farewell.
         #expect(!returns(4, processID: 2))
+        // After `force-leave`, a late packet of the running process may add it again.
+        departures.forgot(alice, at: 1, processID: 1)
+        #expect(returns(3) && !returns(4))
     }
 
     // MARK: The board

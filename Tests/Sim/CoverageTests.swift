@@ -57,7 +57,7 @@ enum NegativeScenarios {
             for check in fails {
                 // No scenario asks for these.
                 #expect(
-                    names.contains(check)
+                    names.contains(check) || HostCheck(rawValue: check) != nil
                         || ["faults strike", "own SQL runs", "removed hosts stay out", "clusters stay apart", "one schema and all rows"]
                             .contains(check),
                     "negative/\(name) has no check \(check)")
@@ -66,6 +66,7 @@ enum NegativeScenarios {
             }
         }
         for invariant in Check.Invariant.allCases { #expect(failing.contains("always \(invariant.rawValue)")) }
+        for check in HostCheck.allCases { #expect(failing.contains(check.rawValue.split(separator: " ").prefix(2).joined(separator: " "))) }
         for goal in Check.Goal.allCases { #expect(failing.contains("eventually \(goal.rawValue)")) }
         for occasion in Check.Occasion.allCases { #expect(failing.contains("never \(occasion.rawValue)")) }
         #expect(failing.isSuperset(of: ["always empty", "eventually empty", "at-rest empty", "own SQL"]))

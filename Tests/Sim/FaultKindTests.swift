@@ -80,7 +80,9 @@ enum FaultSamples {
             timing = "at = \"8s\"\n[[fault]]\nkind = \"crash\"\nselect = \"node:1-2\"\nat = \"2s\"\nfor = \"6500ms\""
         }
         // Only what is larger than the path notices that it is narrow.
-        let overrides = name == "mtu" ? ["workload.0.row=2KiB"] : []
+        var overrides = name == "mtu" ? ["workload.0.row=2KiB"] : []
+        if FaultKind.agents.contains(where: { $0.name == name }) { overrides.append("node.defaults=agent") }
+        if name == "absence" { overrides += ["fault.it.beyond=keys", "fault.it.by=1s", "node.db.key_retention=3s"] }
         let scenario = try FaultSamples.scenario(FaultSamples.lines(kind) + "\n" + timing, overrides: overrides)
         #expect(try Scenario.parse(scenario.canonical, file: "again.toml").canonical == scenario.canonical)
         let report = Simulation(scenario: scenario, seed: 1).run()

@@ -47,7 +47,7 @@ import Testing
         let scenario = try example("flags", adding: Self.partition, schema, "node.swim.period=3s")
         let text = scenario.concise
         #expect(try Scenario.parse(text, file: "a.toml").hash == scenario.hash)
-        #expect(text.contains("[node]\nswim.period = \"3s\"\ndisk.synchronous = \"full\"\n\n"), "\(text)")
+        #expect(text.contains("[node]\ndefaults = \"agent\"\nswim.period = \"3s\"\n\n"), "\(text)")
         #expect(text.contains("sql = \"\"\"\nCREATE TABLE flags (\n") && !text.contains("loss") && !text.contains("keys"), "\(text)")
     }
 

@@ -1,6 +1,7 @@
 """A host starts from files that are not the newest: it uses no version number and no serial key twice, or says that it may have."""
 
 import pathlib
+import re
 import shutil
 
 from postgres_frames import execute
@@ -129,6 +130,24 @@ def test_rolled_back_host_reports_a_collision(workspace: Workspace) -> None:
     second.start()
     wait_until(lambda: COLLISION in status(first), 40, "the host reports the collision")
     check(order(first, "later")[0] >= 2**30, "the host has kept its range")
+
+
+def test_run_without_the_port_does_not_hide_a_rollback(workspace: Workspace) -> None:
+    """The first process after a rollback gets the lost rows back, but has no PostgreSQL port. The next one still leaves the range."""
+    first, second = shop(workspace)
+    files = save(first)
+    lost = order(first.start(), "lost")
+    await_orders([second], 6)
+    roll_back(first, files)
+    configuration = first.configuration.read_text()
+    first.configuration.write_text(re.sub(r"(?m)^\[+api\.pg\]+\n(?:[^\[\n].*\n|\n)*", "", configuration))
+    check("api.pg" not in first.configuration.read_text(), "the port is still configured")
+    Agent.start(first)
+    await_orders([first], 6)
+    first.terminate()
+    first.configuration.write_text(configuration)
+    keys = order(first.start(), "new")
+    check(not set(keys) & set(lost), f"{keys} repeat some of {lost}")
 
 
 def test_restart_does_not_hide_a_collision(workspace: Workspace) -> None:

@@ -193,6 +193,44 @@ def test_debug_build(workspace):
 
 @cpu_bound
 @time_limit(900)
+def test_swarm_of_all_features(workspace):
+    """A few dozen seeds of `--all` pass. They are too few for every probe, which the nightly run requires."""
+    done = run([workspace.patina, "sim", "swarm", "--all", "--seeds", "40", "--json"], cwd=workspace.directory, expect=None, timeout=None)
+    value = json.loads(done.stdout)
+    check_equal((value["runs"], value["failures"]), (40, []), "the runs and their failures")
+    fired = [each["check"] for each in value["coverage"] if each["seeds"]]
+    check(len(fired) * 4 > len(value["coverage"]) * 3, f"only these probes fired: {fired}")
+    for arguments in ([], ["--all", "swarm-five"]):
+        refusal = run([workspace.patina, "sim", "swarm", *arguments], cwd=workspace.directory, expect=2, timeout=60)
+        check("--all" in refusal.stderr, f"the refusal of {arguments}: {refusal.stderr}")
+
+
+# The guards of the host, with the check that notices each one's absence.
+HOST_MUTANTS = {
+    "files-trusted": "never version-reused", "ranges-trusted": "no identity is issued twice", "ready-at-once": "a ready host has the data",
+    "isolation-ignored": "an isolated host doubts", "gate-open": "DDL waits for the cluster", "drops-purged-alone": "no revert is purged",
+    "keys-purged-young": "no put is purged", "revocations-ignored": "revoked tokens stay revoked",
+}
+
+
+@nightly
+@cpu_bound
+@time_limit(3_600)
+def test_swarm_kills_host_mutants(workspace):
+    """Within 300 seeds, and without a scenario that was written for it, `--all` finds each guard that is switched off."""
+    for mutant, name in HOST_MUTANTS.items():
+        command = [workspace.patina, "sim", "swarm", "--all", "--set", f"node.mutant={mutant}", "--keep-going", "--json", "--seeds", "10"]
+        for first in range(1, 301, 10):
+            value = json.loads(run([*command, "--from", str(first)], cwd=workspace.directory, expect=None, timeout=None).stdout)
+            seeds = [failure["seed"] for failure in value["failures"] if name in [each["name"] for each in failure["checks"]]]
+            if seeds:
+                print(f"{mutant}: seed {seeds[0]}")
+                break
+        check(seeds, f"{mutant} survives 300 seeds")
+
+
+@cpu_bound
+@time_limit(900)
 def test_thin_swarm(workspace):
     """A few seeds of the swarm of thin links pass. `make test-networks` runs a thousand."""
     run([workspace.patina, "sim", "swarm", "scenarios/networks/swarm-thin.toml", "--seeds", "10"], cwd=workspace.root, expect=0, timeout=None)

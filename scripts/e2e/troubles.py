@@ -310,5 +310,5 @@ def test_the_rules(workspace: Workspace) -> None:
     for name, minutes, anchor in found:
         check(f"{name} fires" in cases and f"{name} is quiet" in cases, f"{name} lacks a case")
         check(anchor in sections and f"| [{name}](#{sections[anchor]}) | {minutes} min |" in manual, f"the manual has {name} otherwise")
-    declared = re.findall(r'case (\w+)(?: = "(\w+)")?\n', (workspace.root / "Sources/Access/Telemetry/HealthProblem.swift").read_text())
+    declared = re.findall(r'case (\w+)(?: = "(\w+)")?\n', (workspace.root / "Sources/Host/Basics/HealthProblem.swift").read_text())
     check_equal(sorted(re.findall(r'kind="(\w+)"', rules)), sorted(label or name for name, label in declared), "kinds that have a rule")

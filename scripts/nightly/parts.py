@@ -2,6 +2,7 @@
 
 import dataclasses
 import pathlib
+import time
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 RELEASE = ".build/release/patina"
@@ -48,11 +49,23 @@ def e2e(*arguments: str, **environment: object) -> Command:
     return ["env", *variables, "python3", "scripts/e2e/run.py", "--patina", RELEASE, *arguments]
 
 
+# About an hour on two cores.
+ALL_FEATURES_SEEDS = 4_000
+
+
 def swarms(settings: Settings, seeds: int, logs: pathlib.Path) -> list[Command]:
     """One command for each scenario with a [swarm] section. The first failures are kept beside the logs."""
     files = sorted(path.relative_to(ROOT) for path in (ROOT / "scenarios").rglob("*.toml") if "\n[swarm]" in path.read_text())
+    files = [file for file in files if file.stem != "swarm-all"]
     options = ["--seeds", str(seeds), "--from", str(settings.first_seed), "--shard", settings.shard, "--keep-going"]
     return [[RELEASE, "sim", "swarm", str(file), *options, "--out", str(logs / "swarms" / file.parent.name / file.stem)] for file in files]
+
+
+def all_features(settings: Settings, seeds: int, logs: pathlib.Path) -> Command:
+    """Without --first-seed, each day has seeds of its own."""
+    first = settings.first_seed * ALL_FEATURES_SEEDS if settings.first_seed > 1 else int(time.time() // 86_400) * ALL_FEATURES_SEEDS
+    options = ["--seeds", str(seeds), "--from", str(first), "--shard", settings.shard, "--keep-going"]
+    return [RELEASE, "sim", "swarm", "--all", *options, "--out", str(logs / "swarms" / "all")]
 
 
 def parts(settings: Settings, logs: pathlib.Path) -> list[Part]:
@@ -67,6 +80,8 @@ def parts(settings: Settings, logs: pathlib.Path) -> list[Part]:
         Part("trace-hashes", "The debug and the optimised build give the same trace hashes",
              [e2e("--debug-patina", ".build/debug/patina", "simulation.debug_build")], [*release, make("build")]),
         Part("swarms", "Random settings and faults in the simulator", swarms(settings, count(settings.swarm_seeds), logs), release),
+        Part("swarm-all", "New seeds of the swarm that combines all features", [all_features(settings, count(ALL_FEATURES_SEEDS), logs)],
+             release),
         Part("networks", "More seeds of thin, lossy and churning networks",
              [make("test-networks", OPTIONS=f"--seeds {count(20)} --swarm-seeds {count(1_000)} --figure-seeds {count(10)}")]),
         Part("store-seeds", "More seeds of the store's oracle and convergence tests",

@@ -1,5 +1,6 @@
 import PatinaClient
 import PatinaDNS
+import PatinaHost
 import PatinaIO
 import PatinaLogging
 import PatinaProtocol

@@ -1,3 +1,4 @@
+import PatinaHost
 import PatinaRuntime
 
 /// The configuration keys of readiness, isolation and departed hosts.

@@ -5,14 +5,11 @@ import PatinaStore
 
 /// Everything that the agent's components need of a node, and the lifecycle operations that only the agent uses. `NodeRuntime` implements
 /// it; tests use a stand-in.
-protocol AgentNode: NodeAccess, SessionSQLProvider, SchemaAccess, SurveyAccess, EnrollmentNode {
+protocol AgentNode: NodeAccess, SessionSQLProvider, SchemaAccess, SurveyAccess, EnrollmentNode, ControllerHosting {
     var gossipAddress: Address { get }
     /// Nil when crashes are not recorded.
     var quarantine: Quarantine? { get }
     var past: DatabasePast { get }
-
-    /// Nil unless peers have shown that the database lacked some of this node's versions above `known` when it started.
-    func ownLoss(above known: UInt64) async -> DatabasePast.Loss?
 
     /// Returns after a round trip through the node's loop.
     func ping() async
@@ -45,7 +42,8 @@ protocol AgentNode: NodeAccess, SessionSQLProvider, SchemaAccess, SurveyAccess, 
 extension AgentNode {
     var quarantine: Quarantine? { nil }
     var past: DatabasePast { DatabasePast() }
-    func ownLoss(above known: UInt64) async -> DatabasePast.Loss? { nil }
+    func addController(_ make: @escaping @Sendable () -> any Controller) async -> Bool { false }
+    func reviewControllers() {}
     func ping() async {}
     func expectShutdown() {}
     func show(services: (any ServiceInstanceSource)?) {}

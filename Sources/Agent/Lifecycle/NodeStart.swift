@@ -47,6 +47,7 @@ let startRuntime: NodeStarter = { configuration, logger in
     runtime.sync = configuration.gossip.sync
     runtime.healthSettings = configuration.healthSettings
     (runtime.availability, runtime.awaitsPreparation) = (configuration.availability, true)
+    runtime.willStart = { IdentityService.noteStart(of: $0, configuration) }
     runtime.quarantine = Quarantine(
         database: configuration.database.path, templates: configuration.templates.map { ($0.source, $0.destination) }, logger: logger)
     do { runtime.quic.managed = try CertificateStore(configuration)?.credentialsAtStart() ?? ManagedCredentials() } catch {

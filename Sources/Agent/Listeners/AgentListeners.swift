@@ -35,7 +35,6 @@ struct AgentListeners: Sendable {
     private let context: ListenerContext
     private let listeners: [any FrontEndListener]
     private let services: Task<Void, Never>
-    private let keyPurge: Task<Void, Never>
     private let certificates: CertificateMonitor
     private let tokenMonitor: TokenMonitor?
     private let templates: Monitor<AgentTemplates?>
@@ -89,7 +88,7 @@ struct AgentListeners: Sendable {
             catalogue: ServiceCatalogue(now: unixMilliseconds(), availability: node.availability) { node.servicesChanged() },
             certificates: certificates, ca: ca,
             failedListeners: failed, postgresStatistics: postgres)
-        let tokenMonitor = await TokenMonitor(tokens, node, logger: log.logger(label: "patina.agent"))
+        let tokenMonitor = await TokenMonitor(tokens, node)
         node.addHealthCheck {
             let consul: [Symptom] = consulProblem.withLock { $0 }.map { [Symptom(.other, $0, about: "consul")] } ?? []
             let own: [Symptom] = certificates.symptoms + (ca?.symptoms ?? []) + (tokenMonitor?.symptoms ?? [])
@@ -118,13 +117,12 @@ struct AgentListeners: Sendable {
         await ca?.start { _ = certificates.reload(isAsked: false) }
         Task { await registry.start() }
         node.prepare { await registry.prepare() }
-        let keyPurge = Task { await KeyValuePurge.run(node, logger: log.logger(label: "patina.services")) }
         var addresses = AgentAddresses(gossip: node.gossipAddress, adminSocket: socket.path)
         for listener in listeners { listener.addAddresses(to: &addresses) }
         return AgentListeners(
             addresses: addresses, configuration: reload, consulProblem: consulProblem, socket: socket, context: context,
             listeners: listeners, services: services,
-            keyPurge: keyPurge, certificates: certificates, tokenMonitor: tokenMonitor, templates: templates)
+            certificates: certificates, tokenMonitor: tokenMonitor, templates: templates)
     }
 
     /// Adds failing templates to this host's health problems. Templates start after the API that they query.
@@ -163,7 +161,6 @@ struct AgentListeners: Sendable {
         context.ca?.stop()
         await context.registry.stop()
         services.cancel()
-        keyPurge.cancel()
         let answered = OneShot<Void>()
         Task { [listeners, loop = context.loop] in
             await withDiscardingTaskGroup { group in

@@ -8,7 +8,6 @@ import PatinaWeb
 /// The listeners for PostgreSQL clients, configured in `[api.pg]`.
 struct PostgresListener: FrontEndListener {
     private let server: PostgresServer
-    private let identities: IdentityService
     private let addresses: [Address]
 
     /// A listener that cannot open is a health problem and not fatal, because older releases accepted the section without listening.
@@ -24,12 +23,11 @@ struct PostgresListener: FrontEndListener {
         guard !configuration.postgres.listeners.isEmpty else { return nil }
         let node = context.node
         let server: PostgresServer
-        let identities: IdentityService
         do {
             try await node.prepareSessions()
-            identities = try await IdentityService(node, configuration, statistics: context.postgresStatistics, logger: logger)
+            let identities = try await IdentityService.start(node, configuration, statistics: context.postgresStatistics)
             server = try PostgresServer(
-                node: node, identities: identities.allocator,
+                node: node, identities: identities,
                 memoryBytes: MemoryBudget(configuration).requestBytes,
                 statistics: context.postgresStatistics, logger: logger)
         } catch {
@@ -42,8 +40,7 @@ struct PostgresListener: FrontEndListener {
                 problems.append("the PostgreSQL port at \(listener.address) is closed: \(error)")
             }
         }
-        identities.start()
-        return PostgresListener(server: server, identities: identities, addresses: addresses)
+        return PostgresListener(server: server, addresses: addresses)
     }
 
     private static func listen(
@@ -86,6 +83,5 @@ struct PostgresListener: FrontEndListener {
 
     func close(grace: Duration) async {
         await server.stop(grace: grace)
-        identities.stop()
     }
 }

@@ -1,14 +1,14 @@
 import PatinaAccess
-import PatinaLogging
+import PatinaIO
 import PatinaProtocol
 import PatinaRuntime
 import Synchronization
 
-/// Keeps a `TokenRegistry` up to date with the cluster's records and with the clock, and reports the hosts that require no token and the
-/// tokens that expire soon.
+/// Connects a `TokenRegistry` to a `TokenController` and to the clock, and reports the hosts that require no token and the tokens that
+/// expire soon.
 final class TokenMonitor: Sendable {
-    /// How often expired tokens lose their streams, and how often a node that may lack tokens checks whether it has caught up.
-    private static let (interval, catchUpInterval) = (Duration.seconds(1), Duration.milliseconds(100))
+    /// How often expired tokens lose their streams.
+    private static let interval = Duration.seconds(1)
     private static let memberInterval = Duration.seconds(5)
     /// The most hosts, and the most tokens, that the health problems name.
     private static let namedLimit = 5
@@ -21,24 +21,11 @@ final class TokenMonitor: Sendable {
     }
 
     /// Returns once the registry has the tokens that the database has now. Returns nil without a registry.
-    init?(_ tokens: TokenRegistry?, _ node: any NodeAccess, logger: Logger) async {
+    init?(_ tokens: TokenRegistry?, _ node: any NodeAccess & ControllerHosting) async {
         guard let tokens else { return nil }
-        if let records = try? await node.clusterRecords(of: .token) { _ = tokens.take(records) }
-        tokens.isIncomplete.store(true, ordering: .releasing)
-        await tokens.checkCompleteness(at: node)
-        let watching = Task {
-            for await records in node.watchClusterRecords(of: .token) {
-                if let changes = tokens.take(records) { logger.notice("\(changes)") }
-            }
-        }
-        let expiring = Task {
-            while !Task.isCancelled {
-                try? await Task.sleep(
-                    for: tokens.isIncomplete.load(ordering: .relaxed) ? TokenMonitor.catchUpInterval : TokenMonitor.interval)
-                tokens.expire()
-                await tokens.checkCompleteness(at: node)
-            }
-        }
+        let loaded = OneShot<Void>()
+        if await node.addController({ TokenController(tokens) { loaded.complete(()) } }) { _ = await loaded.wait() }
+        let expiring = Task { while (try? await Task.sleep(for: TokenMonitor.interval)) != nil { tokens.expire() } }
         let surveying = Task { [findings] in
             while !Task.isCancelled {
                 let open = await TokenMonitor.openHosts(of: node, includingDown: false)
@@ -47,7 +34,7 @@ final class TokenMonitor: Sendable {
                 try? await Task.sleep(for: TokenMonitor.memberInterval)
             }
         }
-        tasks = [watching, expiring, surveying]
+        tasks = [expiring, surveying]
     }
 
     func stop() { for task in tasks { task.cancel() } }
@@ -81,14 +68,9 @@ final class TokenMonitor: Sendable {
     }
 }
 
-extension TokenRegistry {
+extension TokenRegistry: TokenSink {
     /// Whether the registry has taken the records that the database has now.
     func isCurrent(at node: any ClusterRecordAccess) async -> Bool { (try? await node.clusterRecords(of: .token)) == records }
 
-    /// Updates `isIncomplete`. The records reach the registry shortly after the node has caught up, so both are checked.
-    fileprivate func checkCompleteness(at node: any NodeAccess) async {
-        let availability = node.availability.current
-        guard availability.hasSynced, availability.isCurrent else { return isIncomplete.store(true, ordering: .releasing) }
-        if isIncomplete.load(ordering: .relaxed), await isCurrent(at: node) { isIncomplete.store(false, ordering: .releasing) }
-    }
+    func setComplete(_ isComplete: Bool) { isIncomplete.store(!isComplete, ordering: .releasing) }
 }

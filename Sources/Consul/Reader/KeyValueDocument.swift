@@ -1,3 +1,4 @@
+import PatinaHost
 import PatinaJSON
 import PatinaServices
 

@@ -16,8 +16,8 @@ public struct ReplayedResult: Sendable {
     public mutating func take(_ part: SubscriptionPart) {
         switch part {
         case .columns(let names):
-            columns = names
-            rows = [:]
+            // Until the rows have ended, there is no change from which a client could resume.
+            (columns, rows, lastChange) = (names, [:], 0)
         case .rows(let new):
             for row in new where rows.updateValue(row.cells, forKey: row.id) != nil { faults.append("row \(row.id) came twice") }
         case .endOfRows(_, let change): lastChange = change

@@ -60,7 +60,7 @@ struct LivePlan: Sendable {
             let own = random.fork("host", UInt64(index))
             var choices = own.fork("choices")
             let machine = settings[index].machine
-            try Self.validateMachine(machine, of: index, scenario)
+            try Self.validateMachine(settings[index], of: index, scenario)
             let limit = machine.clockSkew
             var drift = own.fork("drift")
             drifts.append(machine.clockDrift > 0 ? drift.below(2 * machine.clockDrift + 1) - machine.clockDrift : 0)
@@ -112,12 +112,15 @@ struct LivePlan: Sendable {
     }
 
     /// Agents support every protocol setting, but only those machine settings that can be applied to a real machine.
-    private static func validateMachine(_ machine: NodeSettings.Machine, of node: Int, _ scenario: Scenario) throws(LiveError) {
+    private static func validateMachine(_ settings: NodeSettings, of node: Int, _ scenario: Scenario) throws(LiveError) {
+        let machine = settings.machine
         let key: (name: String, reason: String)? =
             if machine.hasDisk {
                 ("disk.simulated", DiskFault.needsOwnDisk)
             } else if machine.tombstones != .zero || machine.maintenance != MaintenanceConfiguration() {
                 ("disk.tombstone_retention or disk.maintenance_interval", "agents configure it in hours, which is too long for a run")
+            } else if settings.hasSimulatedTimes {
+                ("retentions or availability keys", "only the simulator reads them")
             } else if machine.connectTimeout != NodeSettings.Machine().connectTimeout {
                 ("transport.connect_timeout", "agents have no such configuration key")
             } else {

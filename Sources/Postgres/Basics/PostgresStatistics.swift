@@ -34,9 +34,6 @@ package final class PostgresStatistics: Sendable {
     /// The transactions that hold the writer or wait for it.
     package var openLeaseCount: Int { openLeases.load(ordering: .relaxed) }
 
-    /// Adds a problem that lasts until the agent restarts.
-    package func report(_ problem: String) { currentProblems.withLock { $0.append(problem) } }
-
     package var problems: [String] { currentProblems.withLock { $0 } }
 
     package var snapshot: Snapshot {

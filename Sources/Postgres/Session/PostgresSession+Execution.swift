@@ -146,12 +146,17 @@ extension PostgresSession {
         do throws(StoreError) { return try result.get() } catch { throw cause(of: error, binding: binding) }
     }
 
-    /// Finds the highest values of identity columns whose counters are unknown.
-    func seedIdentities() {
-        // This takes a few seconds at most, after a start. A session that holds the writer would keep the node from catching up.
+    /// This takes a few seconds at most, after a start. A session that holds the writer would keep the node from catching up, so it waits
+    /// before it takes the writer.
+    func awaitIdentities() {
         while shared.identities.delays(statementsOf: currentScope().catalog), !transaction.holdsWriter, control.interruption == nil {
             usleep(2_000)
         }
+    }
+
+    /// Finds the highest values of identity columns whose counters are unknown.
+    func seedIdentities() {
+        awaitIdentities()
         for probe in shared.identities.probes(for: currentScope().catalog) {
             let statement = Statement(probe.sql)
             // A table that this transaction has created exists only on the writer.

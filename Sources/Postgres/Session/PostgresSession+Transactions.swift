@@ -48,6 +48,7 @@ extension PostgresSession {
         guard mayTakeWriter, transaction.handle == nil, !endpoint.isReadOnly else {
             throw PostgresError("42501", "permission denied: the token \(control.request.user) may not write")
         }
+        awaitIdentities()
         shared.statistics.leases.add(1, ordering: .relaxed)
         shared.statistics.openLeases.add(1, ordering: .relaxed)
         // The next request to the lease fails with the reason, so its expiry needs no action here.

@@ -1,3 +1,4 @@
+import PatinaHost
 import PatinaPostgresSQL
 import PatinaPostgresTypes
 import PatinaSQLite

@@ -1,4 +1,5 @@
 import PatinaCore
+import PatinaHost
 import PatinaPostgresSQL
 import PatinaPostgresTypes
 import PatinaSQLite

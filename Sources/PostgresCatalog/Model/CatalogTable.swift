@@ -1,3 +1,4 @@
+import PatinaHost
 import PatinaPostgresTypes
 import PatinaSQLite
 import PatinaSchema

@@ -144,10 +144,12 @@ extension Sync {
         }
         if !removals.isEmpty { state.ignorePieces(of: removals) }
         incomplete.asks(own[index].server.actor, now: now)
-        var missing = context.ledger.needs(comparedTo: state)
+        let missing = context.ledger.needs(comparedTo: state)
         absent.compared(with: state, needs: missing, context.ledger)
-        if missing.count > 1, chaos.point(.needsForgotten) { missing.removeSubrange(1...) }
-        let needs = SyncNeeds(missing, blockVersions: configuration.rangeVersions)
+        // A session that leaves something out must not count as proof that the node has caught up.
+        let isPartial = missing.count > 1 && chaos.point(.needsForgotten)
+        if isPartial { own[index].hasLostChunks = true }
+        let needs = SyncNeeds(isPartial ? [missing[0]] : missing, blockVersions: configuration.rangeVersions)
         (own[index].offer, own[index].stateBytes) = (state, bytes)
         backlog.add(state, of: own[index].server.actor, versions: needs.versions)
         if !refusals.isEmpty { planAroundRefusals(at: index, now: now, context: context) }

@@ -65,7 +65,7 @@ final class BootstrapLoop: @unchecked Sendable {
         }
         if !hasResolved, resolution.failures.isEmpty, let bound = driver.running?.transport.localAddress {
             hasResolved = true
-            if resolver.namesOnlyThisNode(resolution.entries, bound: bound) { driver.foundToBeFirst() }
+            if resolver.namesOnlyThisNode(resolution.entries, bound: bound) { driver.notify(.foundToBeFirst) }
         }
         // Keep the known addresses while the resolver is unavailable.
         guard !resolution.addresses.isEmpty, resolution.addresses != delivered else { return }

@@ -34,8 +34,7 @@ extension NodeDriver {
         let now = Instant.now
         ownHealth.lagMeter.update(with: lack, now: now)
         (ownHealth.missingVersions, ownHealth.sampledAt) = (lack.versions, now)
-        reportProgressToStore()
-        reviewHosts()
+        noteObservedKeys()
         if checks > 0 { report() }
         if !ownHealth.isFinding {
             ownHealth.isFinding = true
@@ -67,45 +66,13 @@ extension NodeDriver {
     private func condition(now: Instant) -> NodeHealth {
         var condition = NodeHealth()
         condition.build = configuration.build
-        condition.hasCaughtUp = availability?.readiness.hasReceivedAll == true
+        controllers?.describe(in: &condition)
         condition.behind = ownHealth.lagMeter.behind
         condition.missingVersions = ownHealth.lacking(hasCaughtUp: condition.hasCaughtUp)
         condition.lag99 = ownHealth.lagMeter.reported(beside: monitor?.lag99(now: now))
         condition.freeBytes = ownHealth.findings?.freeBytes
         condition.healthProblems = ownHealth.findings?.healthProblems ?? []
-        condition.schema = sharedSchema?.summary?.health
         return condition
-    }
-
-    /// The members with their states, from which every `HostVerdict` follows. A node that was removed has only itself.
-    func hostStates() -> [ActorID: HostReport] {
-        guard let history else { return [:] }
-        let (now, wall) = (Instant.now, configuration.store.wallClock() / 1_000_000)
-        var hosts: [ActorID: HostReport] = [:]
-        func add(_ record: MemberRecord, _ state: Member.State, _ attributes: MemberAttributes, since: Instant?) {
-            guard hosts[record.actor] == nil else { return }
-            let member = Member(record: record, incarnation: 0, state: since == nil ? .down : state, attributes: attributes)
-            var host = HostReport(MemberReport(member, standing: since == nil ? .unheard : .remembered))
-            host.member.since = since.map { wall - (now - $0).milliseconds }
-            host.lastHeard = host.member.since
-            hosts[record.actor] = host
-        }
-        for report in history.reports(of: members, now: now) where report.standing == .remembered {
-            var host = HostReport(report)
-            host.lastHeard = report.member.state == .alive ? wall : history.lastAlive(report.member.record.actor) ?? report.since
-            hosts[report.member.record.actor] = host
-        }
-        // A member that departed before this process started is known from its gossiped health report, or else from the previous run.
-        for known in running?.node.memberHealth ?? [] {
-            if let departure = known.departure { add(known.record, departure.state, known.attributes, since: departure.since) }
-        }
-        for (row, since) in availability?.roster.rememberedRows ?? [] { add(row.record, row.state, row.attributes, since: since) }
-        // The node still looks for the members of its previous cluster, which may move too. They are not expected.
-        for record in running?.node.unheardMembers ?? [] where history.known.hosts[record.actor]?.isLeftBehind == true {
-            let member = Member(record: record, incarnation: 0, state: .left)
-            if hosts[record.actor] == nil { hosts[record.actor] = HostReport(MemberReport(member)) }
-        }
-        return removalProblem == nil ? hosts : hosts.filter { $0.key == actor }
     }
 
     /// All known hosts, ordered by actor ID. No peer is queried.
@@ -115,7 +82,7 @@ extension NodeDriver {
         let (now, wall) = (Instant.now, configuration.store.wallClock() / 1_000_000)
         func time(of instant: Instant) -> Int64 { wall - (now - instant).milliseconds }
 
-        var hosts = hostStates()
+        var hosts = Dictionary(uniqueKeysWithValues: (controllers?.hostStates(now: now) ?? []).map { ($0.member.member.record.actor, $0) })
         for known in running?.node.memberHealth ?? [] where known.record.actor != actor {
             hosts[known.record.actor]?.condition = known.health
             hosts[known.record.actor]?.reportedAt = time(of: known.publishedAt)
@@ -124,7 +91,7 @@ extension NodeDriver {
         hosts[actor]?.isSelf = true
         hosts[actor]?.condition = condition(now: now)
         hosts[actor]?.reportedAt = time(of: ownHealth.sampledAt ?? now)
-        let obstacles: [Symptom] = (monitor?.obstacles(observation) ?? []) + (availability?.symptoms ?? [])
+        let obstacles: [Symptom] = (monitor?.obstacles(observation) ?? []) + (controllers?.availability.symptoms ?? [])
         hosts[actor]?.obstacles = removalProblem.map { [$0] } ?? obstacles.map(\.text)
         hosts[actor]?.isRemoved = removalProblem != nil
         hosts[actor]?.lags = monitor?.origins.lags(now: now) ?? []

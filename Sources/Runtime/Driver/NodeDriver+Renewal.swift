@@ -1,3 +1,4 @@
+import PatinaHost
 import PatinaIO
 import PatinaProtocol
 import PatinaStore
@@ -15,10 +16,10 @@ extension NodeDriver {
         guard running != nil, previous != cluster, left.current == nil else { return }
         self.cluster.withLock { $0 = cluster }
         let others = members.filter { $0.record.actor != actor && $0.state.isPresent }
-        history?.move(to: cluster, leaving: others, now: .now)
-        isRenewing = true
+        controllers?.register.history.move(to: cluster, leaving: others, now: .now)
+        running?.host.isRenewing = true
         deliver(.commanded(.leave))
-        isRenewing = false
+        running?.host.isRenewing = false
         renewNode(network: configuration.network(of: cluster), ledger: stored)
         logger.notice("moved to another cluster", metadata: ["cluster_id": "\(cluster)", "before": "\(previous)"])
     }
@@ -59,20 +60,7 @@ extension NodeDriver {
 
     private func renewNode(network: UInt16, ledger: VersionLedger) {
         guard let previous = running.take() else { return }
-        var settings = previous.node.configuration
-        let remembered = previous.node.members
-        let others = remembered.filter { $0.record.actor != settings.actor }
-        settings.cluster = network
-        settings.generation = (previous.node.member(settings.actor)?.record.generation ?? settings.generation) + 1
-        settings.bootstrap = previous.node.bootstrap
-        settings.seed &+= 1
-        // Keep the old members as contacts: they may move to the new cluster too, those that left may already be there, and no bootstrap
-        // address may lead to them.
-        let isMoving = network != previous.node.configuration.cluster
-        let contacts = others.filter { isMoving || $0.state != .left }.map(\.record) + previous.node.unheardMembers
-        var node = Node(configuration: settings, ledger: ledger, members: contacts)
-        node.recall(absentVersions: previous.node.absentVersions.bytes)
-        node.nextSession = previous.node.nextSession
+        let others = previous.node.members.map(\.record.actor).filter { $0 != previous.node.configuration.actor }
         for session in previous.node.sessions { previous.transport.resetSession(session) }
         if let recorder = previous.recorder {
             logger.warning("recording stopped: an event log covers one node, and this node is being replaced")
@@ -83,19 +71,15 @@ extension NodeDriver {
         previous.snapshots.stop()
         previous.writer.perform(.snapshot(.dropTaken)) { _ in }
         monitor?.observe(SnapshotTask.dropTaken, now: .now)
-        let snapshots = SnapshotThread(previous.readers.source)
         running = Running(
-            node: node, transport: previous.transport, writer: previous.writer, readers: previous.readers, recorder: nil,
-            members: previous.members,
-            snapshots: snapshots)
-        forgetNode(missing: others.isEmpty ? [.unmet] : others.map(\.record.actor))
-        ownHealth.lagMeter = ReplicationLagMeter()
-        compression?.renew(cluster: network)
-        availability?.restart(movingTo: isMoving ? network : nil)
-        show(MemberChanges(forgotten: others.map(\.record.actor)))
-        recallClusterRecords()
-        deliver(.started)
-        // The persisted member list is the old node's, and an operator who sets a cluster ID often restarts the agent next.
-        deliver(.deadlinePassed(.node(.saveMembers)))
+            host: previous.host, transport: previous.transport, writer: previous.writer, readers: previous.readers, recorder: nil,
+            snapshots: SnapshotThread(previous.readers.source))
+        withHost { host in
+            host.replaceNode(network: network, ledger: ledger, now: .now)
+            forgetNode(missing: others.isEmpty ? [.unmet] : others)
+            ownHealth.lagMeter = ReplicationLagMeter()
+            compression?.renew(cluster: network)
+            show(MemberChanges(forgotten: others))
+        }
     }
 }

@@ -38,20 +38,14 @@ extension NodeDriver {
     /// True while no other member is present.
     var isAlone: Bool { (running?.node.status.aliveMembers ?? 0) <= 1 }
 
-    /// Handles a bootstrap list whose names have resolved to this node alone.
-    func foundToBeFirst() {
-        availability?.foundToBeFirst()
-        if availability?.readiness.isStandalone == true { expectsOthers = false }
-    }
-
     var observation: NodeObservation {
         NodeObservation(
             members: members, isAlone: isAlone, expectsOthers: expectsOthers && removalProblem == nil,
             addressHolder: running?.node.addressHolder,
             foreignNode: running?.node.stranger, addressHint: addressMonitor?.hint, waitingVersions: running?.writer.waitingVersions ?? 0,
             waitingReason: running?.writer.waitingReason, heldValues: running?.writer.heldValues ?? 0,
-            audit: running?.node.auditStatus ?? AuditStatus(), restriction: availability?.restriction,
-            isSchemaShared: configuration.store.sharedSchema.isEnabled || sharedSchema?.summary?.isShared == true)
+            audit: running?.node.auditStatus ?? AuditStatus(), restriction: controllers?.availability.restriction,
+            isSchemaShared: configuration.store.sharedSchema.isEnabled || controllers?.schema.summary?.isShared == true)
     }
 
     /// The status without its health problems; nil unless the driver is running.
@@ -68,7 +62,7 @@ extension NodeDriver {
         status?.counters = monitor.counters
         status?.copy = monitor.snapshots.progress
         if let compression { status?.compression = compression.counters }
-        status?.hasCaughtUp = availability?.readiness.hasCaughtUp == true
+        status?.hasCaughtUp = controllers?.readiness.hasCaughtUp == true
         return status
     }
 }

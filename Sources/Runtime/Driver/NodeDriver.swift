@@ -5,7 +5,7 @@ import PatinaProtocol
 import PatinaStore
 import Synchronization
 
-/// Runs one `Node` in a real process. It feeds the node events from the transport, the store and timers, and performs its effects.
+/// Runs one `Host` in a real process. It feeds the host events from the transport, the store and timers, and performs its effects.
 /// Everything happens on one event loop, so nothing is locked and events are totally ordered. Logging and health reporting are left to
 /// `NodeMonitor`.
 ///
@@ -14,32 +14,29 @@ final class NodeDriver: @unchecked Sendable {
     /// The driver's dependencies, available once the transport is bound.
     struct Start: Sendable {
         var node: NodeConfiguration
-        var ledger: VersionLedger
-        var members: [MemberRecord]
+        var database: OpenedDatabase
         var transport: any Transport
         var writer: WriterThread
         var readers: ReaderPool
         var resolver: BootstrapResolver
         var recorder: EventRecorder?
-        /// The `AbsentVersions` that the previous run persisted.
-        var absentVersions: [UInt8] = []
         var keptFiles: [KeptFile] = []
         /// `Store.problems`
         var storeProblems: [String] = []
         var dictionaries = DictionaryFiles()
-        var memory: ClusterMemory?
         /// False if the schema files were postponed until the node has synced.
         var hasAppliedFiles = true
     }
 
     struct Running {
-        var node: Node
+        let host: Host
         let transport: any Transport
         let writer: WriterThread
         let readers: ReaderPool
         let recorder: EventRecorder?
-        let members: MemberWriter
         let snapshots: SnapshotThread
+
+        var node: Node { _read { yield host.node } }
     }
 
     let loop: EventLoop
@@ -59,17 +56,14 @@ final class NodeDriver: @unchecked Sendable {
     var running: Running?
     /// Nil when `running` is.
     var monitor: NodeMonitor?
-    var history: MemberHistory?
-    private(set) var availability: AvailabilityTracker?
-    private(set) var sharedSchema: SharedSchemaCoordinator?
+    var controllers: ControllerSet? { running?.host.controllers }
+    var hostAlarm: Deadline?
     let link = AvailabilityLink()
     private(set) var leads: ClockSkewDetector
-    /// True while a node that is about to be replaced leaves its cluster, so that its notices are not mistaken for a shutdown.
-    var isRenewing = false
     var ownHealth = OwnHealth()
     /// Nil unless a capture is running, or its result has not been fetched.
     var survey: Survey?
-    /// The current records of `ClusterRecord.Kind.ofNode`.
+    /// The current records of `Host.recordKinds`.
     var clusterRecords: [ClusterRecord] = []
     /// How often the node has been replaced. It identifies replies that belong to an earlier node.
     private var replacements = 0
@@ -84,15 +78,10 @@ final class NodeDriver: @unchecked Sendable {
     private var alarm: (at: Instant, deadline: Deadline)?
     private var waits = VersionWaits()
     private(set) var addressMonitor: AdvertisedAddressMonitor?
-    /// True if the bootstrap list names other nodes, or the previous run knew other members.
-    var expectsOthers = false
+    var expectsOthers: Bool { controllers?.expectsOthers == true }
     /// The metrics that the driver accumulates.
     private(set) var counted = NodeMetrics()
     private var isRepeatingAudit = false
-    /// A write of the absent versions is scheduled.
-    private var isKeepingAbsent = false
-    /// The delay before changed absent versions are persisted.
-    private static let absentPause = Duration.seconds(2)
 
     init(_ configuration: RuntimeConfiguration, loop: EventLoop, logger: Logger) {
         self.configuration = configuration
@@ -108,7 +97,15 @@ final class NodeDriver: @unchecked Sendable {
         loop.preconditionCurrent()
         precondition(running == nil, "a driver must be started only once")
         let isFirst = start.resolver.namesOnlyThisNode(start.resolver.literalEntries, bound: start.transport.localAddress)
-        expectsOthers = start.members.contains { $0.actor != start.node.actor } || !isFirst
+        let notes = MemberDetails(cluster: cluster, member: configuration.member, hasCorrosionForms: configuration.hasCorrosionForms)
+        var environment = HostEnvironment(isFirst: isFirst, memberDetails: notes) { [writer = start.writer] in writer.waitingVersions }
+        environment.hasAppliedFiles = start.hasAppliedFiles
+        environment.refusingPeer = { [unowned self] in endpoint?.trust.revokedBy.first }
+        if case .mutualTLS = configuration.quic.security { environment.hasCredentials = true }
+        let host = Host(configuration.host, start.node, start.database, environment, now: .now)
+        running = Running(
+            host: host, transport: start.transport, writer: start.writer, readers: start.readers, recorder: start.recorder,
+            snapshots: SnapshotThread(start.readers.source))
         addressMonitor = AdvertisedAddressMonitor(
             bound: start.transport.localAddress, isChoosing: configuration.advertised == nil, bootstrap: start.resolver.literalEntries,
             driver: self, logger: logger)
@@ -118,32 +115,23 @@ final class NodeDriver: @unchecked Sendable {
         monitor?.storeProblems = start.storeProblems
         address.withLock { $0 = start.node.address }
         self.cluster.withLock { $0 = cluster }
-        let notes = MemberDetails(cluster: cluster, member: configuration.member, hasCorrosionForms: configuration.hasCorrosionForms)
-        history = MemberHistory(
-            of: start.node.actor, notes: notes, known: KnownHosts(bytes: start.memory?.knownHosts ?? []),
-            wallClock: configuration.store.wallClock)
         start.readers.source.show(notes)
         start.writer.updateState { [commits] in $0.answered = { commits.ring() } }
         compression = PeerCompression(
             configuration.compression, files: start.dictionaries, actor: start.node.actor, cluster: start.node.cluster,
             messageBytes: start.node.limits.messageBytes, now: .now, outlet: self)
-        running = Running(
-            node: Node(configuration: start.node, ledger: start.ledger, members: start.members), transport: start.transport,
-            writer: start.writer, readers: start.readers, recorder: start.recorder,
-            members: MemberWriter(start.writer, loop: loop, logger: logger),
-            snapshots: SnapshotThread(start.readers.source))
-        running?.node.recall(absentVersions: start.absentVersions)
         start.recorder?.begin(
-            start.node, ledger: start.ledger, members: start.members, absentVersions: start.absentVersions, wall: systemWallClock(),
-            now: .now)
+            start.node, ledger: start.database.ledger, members: start.database.members, absentVersions: start.database.absentVersions,
+            wall: systemWallClock(), now: .now)
         bootstrap = BootstrapLoop(start.resolver, driver: self, configuration: configuration, logger: logger)
-        sharedSchema = SharedSchemaCoordinator(self, writer: start.writer, hasAppliedFiles: start.hasAppliedFiles)
-        availability = AvailabilityTracker(start, isFirst: isFirst, driver: self)
         loop.schedule(after: ReadinessTracker.aloneTimeout) { [weak self] in self?.warnIfAlone() }
         startSecurity()
-        recallClusterRecords()
+        withHost { $0.take(clusterRecords, now: .now) }
         deliver(.started)
-        reviewHosts()
+        start.writer.schemaWatch.observe { [weak self] summary in
+            self?.loop.execute { [weak self] in self?.notify(.schemaChanged(summary)) }
+        }
+        if let summary = start.writer.schemaWatch.summary { notify(.schemaChanged(summary)) }
         bootstrap?.resolve()
         addressMonitor?.start()
     }
@@ -154,7 +142,8 @@ final class NodeDriver: @unchecked Sendable {
         running?.recorder?.end()
         running?.snapshots.stop()
         running = nil
-        (monitor, availability, sharedSchema) = (nil, nil, nil)
+        monitor = nil
+        hostAlarm?.cancel()
         compression = nil
         bootstrap?.stop()
         bootstrap = nil
@@ -181,19 +170,21 @@ final class NodeDriver: @unchecked Sendable {
 
     func send(_ command: NodeCommand) { take(.command(command)) }
 
-    private func take(_ input: NodeInput) {
+    func take(_ input: NodeInput) {
         loop.preconditionCurrent()
         guard running != nil else { return }
         backlog.append(input)
         handleBacklog()
     }
 
-    private func handleBacklog() {
+    func handleBacklog() {
         guard !isHandling else { return }
         isHandling = true
-        while running != nil, let input = backlog.popFirst() {
+        while let host = running?.host {
+            while let output = host.nextOutput() { perform(output) }
+            guard let input = backlog.popFirst() else { break }
             let now = Instant.now
-            running?.node.handle(input: input, now: now, into: &effects)
+            host.handle(input, now: now, into: &effects)
             running?.recorder?.append(Event(input), now: now, effects: effects.items)
             if survey != nil { showSurvey(input, effects.items, now: now) }
             effects.drain {
@@ -215,18 +206,6 @@ final class NodeDriver: @unchecked Sendable {
     }
 
     func storeUpdated(_ update: StoreUpdate) { deliverWritten(.storeUpdated(update)) }
-
-    /// Publishes the absent versions to the readers, since SQL can query gaps, and persists them after a delay.
-    private func passOnAbsentVersions() {
-        if let versions = running?.node.absentVersions { running?.readers.source.note(versions) }
-        guard !isKeepingAbsent else { return }
-        isKeepingAbsent = true
-        _ = loop.schedule(after: Self.absentPause) { [weak self] in
-            guard let self else { return }
-            isKeepingAbsent = false
-            if let versions = running?.node.absentVersions { running?.writer.keep(versions) }
-        }
-    }
 
     /// A local transaction committed. Called in the order of the commits.
     func transactionCommitted(_ chunks: [Chunk]) {
@@ -307,23 +286,18 @@ final class NodeDriver: @unchecked Sendable {
             compression?.forget(session)
             running?.transport.resetSession(session)
         case .store(let operation, let token): store(StoreTask(operation), token)
-        case .showMembers(let changes): if !isRenewing { show(changes) }
+        case .showMembers(let changes): if running?.host.isRenewing == false { show(changes) }
         case .schedule(let timer, let deadline): timers.insert(timer, at: deadline)
-        case .notify(let notice): if !isRenewing { publishNotice(notice, now: now) }
+        case .notify(let notice): if running?.host.isRenewing == false { publishNotice(notice, now: now) }
         case .measure(let measurement):
             if case .probed(let member, _) = measurement { monitor?.catchUpFilter.answered(member, at: now) }
             monitor?.counters.add(measurement)
-            history?.observe(measurement)
         }
     }
 
     func show(_ changes: MemberChanges) {
         compression?.show(changes)
         monitor?.origins.show(changes)
-        history?.show(changes) { running?.node.member($0) }
-        availability?.show(changes)
-        sharedSchema?.membersChanged()
-        membersChanged()
     }
 
     /// Runs a task on the writer, a reader or the snapshot thread.
@@ -393,13 +367,12 @@ final class NodeDriver: @unchecked Sendable {
         monitor?.observe(notification, now: now)
         switch notification {
         case .handedOver(let outcome): handoverEnded(outcome)
-        case .absentVersionsChanged: passOnAbsentVersions()
+        // SQL can query gaps.
+        case .absentVersionsChanged: if let versions = running?.node.absentVersions { running?.readers.source.note(versions) }
         case .resolveClone(let resolution): if let writer = running?.writer { carryOut(resolution, writer, logger) }
         case .audited: if monitor?.auditLog.isBehind == true { repeatAuditLater() }
-        case .caughtUp: availability?.caughtUp()
-        case .clusterIdentityChanged(let identity): availability?.store(identity, running?.writer)
-        case .removal(let news): observe(removal: news)
-        case .otherClusterCalled, .foreignNodeSeen, .snapshot: break
+        case .caughtUp: monitor?.catchUpFilter.beginCounting(at: now)
+        case .clusterIdentityChanged, .removal, .otherClusterCalled, .foreignNodeSeen, .snapshot: break
         }
     }
 

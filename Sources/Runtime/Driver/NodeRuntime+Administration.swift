@@ -23,7 +23,7 @@ extension NodeRuntime: Administration {
     package func memberReports() async -> [MemberReport] {
         await ask { driver in
             let unheard = driver.running?.node.unheardMembers ?? []
-            return (driver.history?.reports(of: driver.members, now: .now) ?? [])
+            return (driver.controllers?.register.history.reports(of: driver.members, now: .now) ?? [])
                 + unheard.map { MemberReport(Member(record: $0, incarnation: 0, state: .down), standing: .unheard) }
         } ?? []
     }

@@ -52,19 +52,13 @@ extension NodeRuntime {
 }
 
 extension NodeDriver {
-    /// Passes the records of `ClusterRecord.Kind.ofNode` to the node, now and after each change. It is called before `start`.
+    /// Passes the records of `Host.recordKinds` to the host, now and after each change. It is called before `start`.
     func observeClusterRecords(in writer: WriterThread) async throws(StoreError) {
-        try await writer.observeClusterRecords(of: ClusterRecord.Kind.ofNode) { [self] records in
+        try await writer.observeClusterRecords(of: Host.recordKinds) { [self] records in
             loop.execute {
                 self.clusterRecords = records
-                self.storeUpdated(StoreUpdate(clusterRecords: records))
-                self.reviewHosts()
+                self.withHost { $0.take(records, now: .now) }
             }
         }
-    }
-
-    /// Gives a new node its records, before it starts and contacts any peer.
-    func recallClusterRecords() {
-        if !clusterRecords.isEmpty { storeUpdated(StoreUpdate(clusterRecords: clusterRecords)) }
     }
 }

@@ -79,13 +79,12 @@ extension NodeDriver {
         sample.symptoms += Symptom.refusals(
             running?.node.refusedWrites ?? [], among: observation.members, isWaitingNamed: isWaitingNamed, now: now)
         let mayHaveFailures =
-            observation.members.contains { $0.state == .down } || availability?.roster.hasRemembered == true
+            observation.members.contains { $0.state == .down } || controllers?.availability.roster.hasRemembered == true
             || running?.node.memberHealth.contains { $0.departure?.state == .down } == true
-        if mayHaveFailures { sample.symptoms += Symptom.down(among: Array(hostStates().values), wall: sample.wall) }
+        if mayHaveFailures { sample.symptoms += Symptom.down(among: controllers?.hostStates(now: now) ?? [], wall: sample.wall) }
         if let apart = leads.symptom(among: observation.members, now: now) { sample.symptoms.append(apart) }
-        sample.symptoms += availability?.symptoms ?? []
-        sample.symptoms += sharedSchema?.symptoms ?? []
-        sample.hasCaughtUp = availability?.readiness.hasReceivedAll == true
+        sample.symptoms += controllers?.symptoms ?? []
+        sample.hasCaughtUp = controllers?.readiness.hasReceivedAll == true
         (sample.behind, sample.missingVersions) = (ownHealth.lagMeter.behind, ownHealth.missingVersions)
         sample.repaired = observation.audit.repaired
         sample.hasLeft = left.current != nil

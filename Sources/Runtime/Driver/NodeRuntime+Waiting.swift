@@ -10,7 +10,7 @@ extension NodeRuntime {
 
     /// Whether queries see everything that this node's peers knew when it started. Once true, it stays true unless it is removed.
     public func hasCaughtUp() async -> Bool {
-        guard availability.current.removal == nil, let readiness = await ask({ $0.availability?.readiness }) ?? nil else { return false }
+        guard availability.current.removal == nil, let readiness = await ask({ $0.controllers?.readiness }) ?? nil else { return false }
         guard !readiness.isReady, readiness.isStandalone else { return readiness.isReady }
         return await driver.link.ready.wait(atMost: Self.standaloneTimeout) != nil
     }

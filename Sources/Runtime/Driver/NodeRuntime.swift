@@ -66,12 +66,7 @@ public final class NodeRuntime: Sendable {
         fatal: OneShot<StoreError>, driver: NodeDriver, transport: any Transport, checkpoints: CheckpointThread?,
         recorder: EventRecorder?, ownLoop: EventLoop?, logger: Logger
     ) {
-        actor = opened.actor
-        generation = opened.generation
-        var past = DatabasePast()
-        (past.lineage, past.floor) = (opened.memory.lineage, opened.life.floor)
-        past.versions = opened.ledger[opened.actor]?.complete ?? IntervalSet()
-        self.past = past
+        (actor, generation, past) = (opened.database.actor, opened.database.generation, opened.database.past)
         self.configuration = configuration
         self.logger = logger
         self.driver = driver
@@ -115,11 +110,8 @@ public final class NodeRuntime: Sendable {
         let fatal = OneShot<StoreError>()
         watchdog.start()
         let subscriptions = SubscriptionThread(pendingBytes: configuration.pendingChangeBytes, fatal: fatal)
-        var storeOptions = configuration.store
-        storeOptions.limits = configuration.limits
-        storeOptions.leavesCheckpoints = true
-        (storeOptions.awaitsCatchUp, storeOptions.remembersCluster, storeOptions.skipsNumbersAtStart) = (true, true, true)
-        storeOptions.feed = subscriptions.feed
+        var storeOptions = configuration.host.storeOptions
+        (storeOptions.leavesCheckpoints, storeOptions.feed) = (true, subscriptions.feed)
         let opened: WriterThread.Opened
         do {
             opened = try await WriterThread.open(
@@ -139,20 +131,24 @@ public final class NodeRuntime: Sendable {
             let cluster = try await opened.writer.cluster(configured: configuration.cluster, logger: logger)
             let schema = try await opened.writer.applySchemaAtStart(configuration, logger: logger)
             let (applied, schemaFailure) = (schema.report, schema.failure)
-            let driver = NodeDriver(configuration, loop: loop, logger: logger)
+            let (driver, database) = (NodeDriver(configuration, loop: loop, logger: logger), opened.database)
+            if let willStart = configuration.willStart {
+                await withCheckedContinuation { done in startThread(named: "patina-host") { done.resume(returning: willStart(database)) } }
+            }
             try await driver.observeClusterRecords(in: opened.writer)
             try await driver.observeRevocations(in: opened.writer)
             let transport = try await binding(loop, { [weak driver] in driver?.arrived($0) }, logger)
             let address = configuration.advertisedAddress(
-                bound: transport.localAddress, members: opened.members.filter { $0.actor != opened.actor }.map(\.address),
+                bound: transport.localAddress, members: database.members.filter { $0.actor != database.actor }.map(\.address),
                 isCertified: { transport.identity?.names($0) == true }, logger: logger)
             let resolver = BootstrapResolver(entries: entries, own: address, isIPv4Only: transport.localAddress.ipv4 != nil)
+            let node = configuration.host.node(
+                for: database, network: configuration.network(of: cluster), address: address, bootstrap: resolver.literal,
+                seed: configuration.seed ?? .random(in: 0 ... .max))
             var start = NodeDriver.Start(
-                node: configuration.node(opened, in: cluster, address: address, bootstrap: resolver.literal), ledger: opened.ledger,
-                members: opened.members, transport: transport, writer: opened.writer, readers: readers, resolver: resolver,
-                recorder: recorder, absentVersions: opened.absentVersions, keptFiles: opened.keptFiles, storeProblems: opened.problems,
-                dictionaries: DictionaryFiles(configuration.compression) { logger.warning("\($0)") },
-                memory: opened.memory, hasAppliedFiles: !schema.isPostponed)
+                node: node, database: database, transport: transport, writer: opened.writer, readers: readers, resolver: resolver,
+                recorder: recorder, keptFiles: opened.keptFiles, storeProblems: opened.problems,
+                dictionaries: DictionaryFiles(configuration.compression) { logger.warning("\($0)") }, hasAppliedFiles: !schema.isPostponed)
             start.node.attributes = start.node.attributes.with(keyIDs: transport.memberKeys)
             try await loop.submit { [start, adoption = applied.adoption] in
                 driver.start(start, in: cluster)
@@ -169,7 +165,7 @@ public final class NodeRuntime: Sendable {
             logger.info(
                 "node is running",
                 metadata: [
-                    "actor": "\(opened.actor)", "address": "\(address)", "generation": "\(opened.generation)",
+                    "actor": "\(database.actor)", "address": "\(address)", "generation": "\(database.generation)",
                     "sqlite": SQLiteLibrary.version,
                 ])
             return NodeRuntime(
@@ -297,11 +293,6 @@ public final class NodeRuntime: Sendable {
         (status.problems, status.freeBytes) = healthMonitor.take(sample)
         status.healthProblems = healthMonitor.monitor.withLock { $0.healthProblems }
         return status
-    }
-
-    /// Nil unless peers have shown that the database lacked some of this node's versions above `known` when it started.
-    package func ownLoss(above known: UInt64) async -> DatabasePast.Loss? {
-        await ask { [past, actor] in $0.running?.node.ledger[actor].flatMap { past.loss($0, above: known) } } ?? nil
     }
 
     /// Takes a new generation and joins the cluster again.

@@ -1,3 +1,4 @@
+import PatinaHost
 import PatinaIO
 import PatinaProtocol
 import PatinaStore
@@ -11,20 +12,11 @@ extension RuntimeConfiguration {
         return subscriptionsPath + "/subscriptions.db"
     }
 
-    func node(_ opened: WriterThread.Opened, in cluster: UInt16, address: Address, bootstrap: [Address]) -> NodeConfiguration {
-        var system = SystemRandomNumberGenerator()
-        var configuration = NodeConfiguration(
-            actor: opened.actor, address: address, generation: opened.generation, cluster: network(of: cluster), bootstrap: bootstrap,
-            membership: membership, broadcast: broadcast, sync: sync, limits: limits, seed: seed ?? system.next())
-        let compressed: MemberFeatures = [.compression, .packedDigits, .sessionDictionaries]
-        var features: MemberFeatures = [
-            .pauses, .clusterRecords, .offers, .chunkParts, .surveys, compressed, .healthReports, sync.copyBytes > 0 ? .snapshots : [],
-        ]
-        if store.sharedSchema.isEnabled { features.insert(.sharedSchema) }
-        configuration.attributes = attributes.with(opened.life, former: opened.former)
-            .with(features: store.builtIn.isEmpty ? features : features.union(.builtInTables))
-        configuration.attributes = configuration.attributes.with(features: .clusterIdentity)
-        configuration.clusterIdentity = opened.memory.identity
-        return configuration
+    var host: HostSettings {
+        var host = HostSettings()
+        (host.membership, host.broadcast, host.sync, host.limits) = (membership, broadcast, sync, limits)
+        (host.availability, host.store, host.schema) = (availability, store, schema)
+        host.attributes = attributes.with(features: [.surveys, .compression, .packedDigits, .sessionDictionaries])
+        return host
     }
 }

@@ -1,4 +1,5 @@
 import PatinaFeeds
+import PatinaHost
 import PatinaIO
 import PatinaLogging
 import PatinaProtocol
@@ -56,6 +57,8 @@ public struct RuntimeConfiguration: Sendable {
     package var availability = AvailabilitySettings()
     /// The owner will call `NodeRuntime.prepare(with:)`, and the node is not ready before that.
     package var awaitsPreparation = false
+    /// Runs on a thread of its own once the database is open, before the node contacts any peer.
+    package var willStart: (@Sendable (OpenedDatabase) -> Void)?
     /// Nil: crashes are not recorded, and the process keeps its signal handlers.
     package var quarantine: Quarantine?
     /// How often bootstrap names are resolved, normally and while this node is alone.

@@ -1,36 +1,17 @@
+import PatinaHost
 import PatinaLogging
 import PatinaStore
 
 /// The failure to apply valid schema files, after which the node runs with its existing tables. It is a health problem until a reload
 /// succeeds.
 struct SchemaFailure: Sendable {
-    static let subject = "schema files"
-
     let symptom: Symptom
 
     /// Logs the failure. Nil when the node cannot continue after the error, or when the files themselves are invalid.
     init?(_ error: StoreError, in store: Store, logger: Logger) {
         guard store.canContinue(afterSchemaError: error) else { return nil }
         logger.error("could not execute schema; the tables are unchanged until a reload succeeds", metadata: ["reason": "\(error)"])
-        symptom = Self.symptom(of: error)
-    }
-
-    static func symptom(of error: StoreError) -> Symptom {
-        Symptom(
-            .other,
-            "the schema files are not applied, and the tables are unchanged: \(Self.publicReason(error)). Fix the cause and run "
-                + "`patina reload`",
-            about: subject)
-    }
-
-    /// Health problems reach all members, and tokens that may not read the tables. An error that could quote a key or value is only logged.
-    private static func publicReason(_ error: StoreError) -> String {
-        let pointer = "see the agent's log for the reason"
-        return switch error {
-        case .refusedSchema: String(error.description.prefix { $0 != "\n" })
-        case .schema(let file, let line, _): "\(file):\(line): this definition cannot be applied; \(pointer)"
-        default: error.isPassing ? error.description : pointer
-        }
+        symptom = .schemaFiles(error)
     }
 }
 
@@ -47,10 +28,11 @@ extension WriterThread {
     func applySchemaAtStart(_ configuration: RuntimeConfiguration, logger: Logger) async throws -> StartupSchemaOutcome {
         let (files, allowDestructive) = (configuration.schema, configuration.allowDestructiveSchema)
         if files.isEmpty { return StartupSchemaOutcome() }
-        let mayJoinSharedSchema = configuration.store.sharedSchema.isEnabled && !configuration.bootstrap.isEmpty
+        let (sharesSchema, joinsCluster) = (configuration.store.sharedSchema.isEnabled, !configuration.bootstrap.isEmpty)
         return try await request(lane: .control, timeout: nil) { (store: Store) throws(StoreError) -> StartupSchemaOutcome in
-            // A host that already has tables is moving from files, and keeps applying them until the schema is seeded.
-            if mayJoinSharedSchema, !store.isSchemaShared, try store.schemaHash() == 0 { return StartupSchemaOutcome(isPostponed: true) }
+            if try HostSettings.postponesSchemaFiles(in: store, sharesSchema: sharesSchema, joinsCluster: joinsCluster) {
+                return StartupSchemaOutcome(isPostponed: true)
+            }
             do throws(StoreError) {
                 return StartupSchemaOutcome(report: try store.applySchema(files, allowDestructive: allowDestructive))
             } catch {
@@ -87,7 +69,7 @@ extension NodeRuntime {
             let report = try store.applySchema(files, allowDestructive: allowDestructive)
             noting(nil)
             writer.schemaWatch.refresh(store)
-            driver.loop.execute { [driver] in driver.sharedSchema?.filesApplied() }
+            driver.loop.execute { [driver] in driver.notify(.schemaFilesApplied) }
             return report
         } catch {
             if let failure = SchemaFailure(error, in: store, logger: logger) { noting(failure) }

@@ -1,4 +1,5 @@
 import Glibc
+import PatinaHost
 import PatinaProtocol
 
 /// Detects steps of the wall clock by comparing it with the time since boot.

@@ -1,3 +1,4 @@
+import PatinaHost
 import PatinaProtocol
 
 /// Detects clock skew from writes whose timestamps are in this host's future. A late write proves nothing, so of two hosts only the one

@@ -1,3 +1,4 @@
+import PatinaHost
 import PatinaProtocol
 
 /// Detects that the database's disk is nearly full, or will be soon.

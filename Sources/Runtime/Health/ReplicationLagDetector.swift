@@ -1,3 +1,4 @@
+import PatinaHost
 import PatinaProtocol
 
 /// Detects that this node has lacked other nodes' writes for too long.

@@ -18,7 +18,7 @@ struct CatchUpFilter {
     /// The unreachable members. Their writes may arrive before the gossip that they are back.
     private var away: Set<ActorID> = []
     /// When the last message from any peer arrived.
-    private(set) var heardAt: Instant?
+    private var heardAt: Instant?
 
     mutating func caughtUp(at now: Instant) { since = now }
 

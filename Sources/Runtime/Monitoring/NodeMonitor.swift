@@ -28,7 +28,6 @@ struct NodeMonitor {
     private(set) var snapshots = SnapshotMonitor()
     private var foreignNodes = ForeignNodeLog()
     private var hadClone = false
-    private var longAbsence: Symptom?
 
     /// - Parameters:
     ///   - bound: the address of the node's socket.
@@ -123,13 +122,6 @@ struct NodeMonitor {
         for problem in certificates.update(with: identity, address: address) { logger.warning("\(problem)") }
     }
 
-    /// Records `Store.longAbsence`.
-    mutating func note(longAbsence absence: Duration?) {
-        let symptom = absence.map(Symptom.longAbsence)
-        if let symptom, longAbsence == nil { logger.warning("\(symptom.text)") }
-        longAbsence = symptom
-    }
-
     // MARK: Queries
 
     func lag99(now: Instant) -> Duration? { lag.percentile99(now: now) }
@@ -154,7 +146,6 @@ struct NodeMonitor {
             (.unapplied, "held", observation.refusal), (.differingRows, "open", observation.audit.openText),
         ]
         symptoms += others.compactMap { each in each.text.map { Symptom(each.kind, $0, about: each.subject) } }
-        if let longAbsence { symptoms.append(longAbsence) }
         return symptoms + (storeProblems + keptFiles.filter(\.isThere).map(\.description)).map { Symptom(.other, $0) }
     }
 }

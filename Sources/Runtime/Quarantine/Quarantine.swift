@@ -1,4 +1,5 @@
 import Glibc
+import PatinaHost
 import PatinaIO
 import PatinaLogging
 import PatinaProtocol

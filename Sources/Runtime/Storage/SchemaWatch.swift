@@ -1,33 +1,8 @@
+import PatinaHost
 import PatinaIO
 import PatinaProtocol
 import PatinaStore
 import Synchronization
-
-/// The state of a node's schema, as of the writer's last look at it.
-struct SchemaSummary: Equatable, Sendable {
-    /// The database follows the cluster's shared schema.
-    var isShared = false
-    var pending: [SharedSchemaStatus.PendingTable] = []
-    /// `SharedSchemaStatus.undeclared`
-    var undeclared: [String] = []
-    var health = SchemaHealth()
-
-    /// A table is being changed. One whose change has failed does not count, because it may stay so until an operator acts.
-    var isChanging: Bool { pending.contains { $0.failure == nil } }
-}
-
-extension SharedSchemaStatus.PendingTable {
-    var failure: String? { if case .failed(let reason) = state { reason } else { nil } }
-
-    /// The state in words, for health reports. Those reach all members, and tokens that may not read the table.
-    var progress: String {
-        switch state {
-        case .waiting: "queued"
-        case .rebuilding(let rows): "rebuilding, \(rows) rows copied"
-        case .failed(let reason): mayQuoteRows ? "see the log of its agent for the reason" : reason
-        }
-    }
-}
 
 /// Publishes a `SchemaSummary` to other threads, and holds back the responses to DDL until the change is in force on this node.
 final class SchemaWatch: Sendable {
@@ -51,29 +26,25 @@ final class SchemaWatch: Sendable {
     private struct State: Sendable {
         var summary: SchemaSummary?
         var waiters: [Waiter] = []
-        var changed: (@Sendable () -> Void)?
-        /// The history, oldest first, and the revision of the cluster records that it was read at.
-        var history: [SchemaHistoryEntry] = []
-        var recordRevision: UInt64?
-        /// For each pending table, the time of its oldest change that is not in force.
-        var pendingSince: [String: Int64] = [:]
+        var changed: (@Sendable (SchemaSummary) -> Void)?
     }
 
     private static let stillRunning =
         "the change is committed, and this node is still applying it: `patina schema status` shows the progress"
 
     private let state = Mutex(State())
-    private let isEnabled: Bool
+    /// Only the writer's thread uses it.
+    private let reader: Mutex<SchemaSummaryReader>
 
     /// - Parameter isEnabled: the configuration selects the shared schema.
-    init(isEnabled: Bool) { self.isEnabled = isEnabled }
+    init(isEnabled: Bool) { reader = Mutex(SchemaSummaryReader(isEnabled: isEnabled)) }
 
     /// Nil until the writer's first turn.
     var summary: SchemaSummary? { state.withLock { $0.summary } }
     var hasWaiters: Bool { state.withLock { !$0.waiters.isEmpty } }
 
     /// Calls `changed` on the writer's thread after each change of the summary.
-    func observe(_ changed: @escaping @Sendable () -> Void) { state.withLock { $0.changed = changed } }
+    func observe(_ changed: @escaping @Sendable (SchemaSummary) -> Void) { state.withLock { $0.changed = changed } }
 
     /// Calls `answer` once the transaction's schema changes are in force here, have failed, or have taken longer than `timeout`. Call it on
     /// the writer's thread, right after the commit.
@@ -102,12 +73,14 @@ final class SchemaWatch: Sendable {
     func refresh(_ store: Store) -> Bool {
         let now = Instant.now
         defer { release { $0.deadline.map { $0 <= now } ?? false } }
-        guard let summary = try? summarize(store) else { return false }
+        var reading = reader.withLock { $0 }
+        guard let summary = try? reading.read(store) else { return false }
+        reader.withLock { [reading] in $0 = reading }
         let changed = state.withLock { state in
             defer { state.summary = summary }
             return state.summary == summary ? nil : state.changed
         }
-        changed?()
+        changed?(summary)
         func pending(of waiter: Waiter) -> [SharedSchemaStatus.PendingTable] {
             summary.pending.filter { waiter.outcome.pendingTables.contains($0.id) }
         }
@@ -118,39 +91,6 @@ final class SchemaWatch: Sendable {
                 })
         }
         return true
-    }
-
-    private func summarize(_ store: Store) throws(StoreError) -> SchemaSummary {
-        var summary = SchemaSummary(isShared: store.isSchemaShared)
-        (summary.health.isShared, summary.health.digest) = (isEnabled, try store.schemaHash())
-        guard summary.isShared else { return summary }
-        let status = try store.sharedSchemaStatus()
-        (summary.pending, summary.undeclared) = (status.pending, status.undeclared)
-        var (history, revision, since) = state.withLock { ($0.history, $0.recordRevision, $0.pendingSince) }
-        let known = Set(history.map(\.id))
-        if revision != store.clusterRecordRevision {
-            history = try store.schemaHistory().entries
-        }
-        // A table that has just become pending waits for the changes that have just arrived. After a restart, only its newest is certain.
-        var (arrived, newest) = ([String: Int64](), [String: Int64]())
-        for entry in history where !status.pending.isEmpty {
-            for table in entry.tables {
-                newest[table] = entry.milliseconds
-                if revision != nil, !known.contains(entry.id), arrived[table] == nil { arrived[table] = entry.milliseconds }
-            }
-        }
-        since = Dictionary(status.pending.map { ($0.id, since[$0.id] ?? arrived[$0.id] ?? newest[$0.id] ?? 0) }) { first, _ in first }
-        revision = store.clusterRecordRevision
-        state.withLock { [history, revision, since] in ($0.history, $0.recordRevision, $0.pendingSince) = (history, revision, since) }
-        summary.health.setHistory(history.map(\.id))
-        summary.health.waitCount = UInt64(status.pending.count)
-        let failedFirst = status.pending.filter { $0.failure != nil } + status.pending.filter { $0.failure == nil }
-        summary.health.waits = failedFirst.prefix(SchemaHealth.waitLimit).map { table in
-            SchemaHealth.Wait(
-                table: SchemaHealth.tag(table.id), since: UInt64(clamping: since[table.id] ?? 0), hasFailed: table.failure != nil,
-                reason: table.progress)
-        }
-        return summary
     }
 }
 

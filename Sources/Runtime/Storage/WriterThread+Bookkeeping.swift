@@ -3,11 +3,6 @@ import PatinaStore
 
 /// Queues the node's own small writes, behind local transactions.
 extension WriterThread {
-    /// Updates `__patina_members`. `completion` receives any error.
-    func show(_ changes: MemberChanges, completion: @escaping @Sendable (StoreError?) -> Void) {
-        write(completion) { store throws(StoreError) in try store.show(changes) }
-    }
-
     /// Persists the versions that no peer seems to have. After a failure they are written with the next change. `completion` receives any
     /// error.
     func keep(_ versions: AbsentVersions, completion: @escaping @Sendable (StoreError?) -> Void = { _ in }) {

@@ -1,3 +1,4 @@
+import PatinaHost
 import PatinaIO
 import PatinaProtocol
 import PatinaStore
@@ -50,18 +51,11 @@ final class WriterThread: Sendable {
     /// The writer, and the state that was read when the store was opened.
     struct Opened: Sendable {
         var writer: WriterThread
-        var actor: ActorID
-        var generation: UInt64
-        var ledger: VersionLedger
-        var members: [MemberRecord]
+        var database: OpenedDatabase
         /// Opens connections for the reader pool.
         var readers: ReaderSource
         /// The checkpoint thread's connection; nil if the database has no WAL.
         var checkpointer: Handover<Checkpointer>?
-        var life: MemberLife
-        var former: FormerIdentity?
-        /// `Store.absentVersions`
-        var absentVersions: [UInt8]
         /// `Store.damagedLog`
         var damagedLog: String?
         /// `Store.keptFiles`
@@ -70,7 +64,6 @@ final class WriterThread: Sendable {
         var problems: [String]
         /// `Store.notes`
         var notes: [String]
-        var memory: ClusterMemory
     }
 
     /// The interval between checks that the database files still exist: while idle, and while writing.
@@ -138,10 +131,8 @@ final class WriterThread: Sendable {
 
     private func describe(_ store: Store) throws(StoreError) -> Opened {
         var opened = Opened(
-            writer: self, actor: store.actor, generation: store.generation, ledger: store.ledger, members: try store.members(),
-            readers: try store.readers(), life: store.life, former: store.former, absentVersions: try store.absentVersions(),
-            damagedLog: store.damagedLog, keptFiles: store.keptFiles, problems: store.problems, notes: store.notes,
-            memory: try ClusterMemory(of: store))
+            writer: self, database: try OpenedDatabase(store), readers: try store.readers(), damagedLog: store.damagedLog,
+            keptFiles: store.keptFiles, problems: store.problems, notes: store.notes)
         if store.leavesCheckpoints { opened.checkpointer = Handover(try store.makeCheckpointer()) }
         return opened
     }

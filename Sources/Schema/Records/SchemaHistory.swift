@@ -57,6 +57,18 @@ package struct SchemaHistory: Hashable, Sendable {
 
     /// Oldest first. A change follows all those that its node had seen.
     package let entries: [SchemaHistoryEntry]
+    /// The reverts of a drop that came too late: another node had not heard of them, and purged the table.
+    package var purgedReverts: [SchemaHistoryEntry] {
+        var (purged, restored) = (Set<String>(), [String: Int]())
+        for (index, entry) in entries.enumerated() {
+            for write in entry.writes where write.key.object == .table {
+                if write.key.attribute == .removed { purged.insert(write.key.table) }
+                if write.key.attribute == .hidden { restored[write.key.table] = write.dropsTable ? nil : index }
+            }
+        }
+        return purged.sorted().compactMap { restored[$0] }.map { entries[$0] }
+    }
+
     /// Deletes the oldest entries beyond the limits.
     package let pruning: [ClusterRecordChange]
 

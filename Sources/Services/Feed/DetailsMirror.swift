@@ -1,4 +1,5 @@
 import PatinaCore
+import PatinaHost
 
 /// Keeps the catalog in step with `consul_details`.
 struct DetailsMirror: TableMirror {

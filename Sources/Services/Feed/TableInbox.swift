@@ -1,5 +1,6 @@
 import PatinaCore
 import PatinaFeeds
+import PatinaHost
 import PatinaIO
 import PatinaStore
 import Synchronization

@@ -1,4 +1,5 @@
 import PatinaCore
+import PatinaHost
 
 /// What a read or a blocking query of the key-value store covers.
 package enum KeyValueTopic: Hashable, Sendable {

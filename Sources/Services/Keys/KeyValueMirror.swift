@@ -1,4 +1,5 @@
 import PatinaCore
+import PatinaHost
 import PatinaIO
 import Synchronization
 

@@ -1,4 +1,5 @@
 import PatinaCore
+import PatinaHost
 import Synchronization
 
 /// Keeps the catalog's prepared queries in step with `consul_queries`.

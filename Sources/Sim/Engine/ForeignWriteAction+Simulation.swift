@@ -10,7 +10,9 @@ extension ForeignWriteAction: SimulatedFault {
         for node in nodes {
             let host = simulation.hosts[node]
             guard let disk = host.disk else { continue }
-            guard let connection = try? Connection.unguarded(.virtual(vfs: disk.vfsName, path: Host.databasePath)) else { continue }
+            guard let connection = try? Connection.unguarded(.virtual(vfs: disk.vfsName, path: SimulatedHost.databasePath)) else {
+                continue
+            }
             defer { connection.close() }
             let database = connection.handle
             // Disabling triggers disables the guards.

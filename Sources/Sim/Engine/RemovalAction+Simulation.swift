@@ -23,7 +23,7 @@ extension RemovalAction: SimulatedFault {
         }
     }
 
-    private func removal(of host: Host, by author: Host) -> HostRemoval? {
+    private func removal(of host: SimulatedHost, by author: SimulatedHost) -> HostRemoval? {
         var removal = HostRemoval(
             actor: host.identity, name: host.name, scope: .permanent, author: author.identity, authorName: author.name)
         switch manner {
@@ -37,13 +37,10 @@ extension RemovalAction: SimulatedFault {
 }
 
 extension RemovalChecker {
-    /// Passes changed cluster records to a host's node and its transport, as the runtime does.
+    /// Applies changed cluster records to a host's transport, as the runtime does, and the scenario's mutant to the records.
     ///
     /// - Parameter isStarting: the process is new, and its node has not started.
-    func publishRecords(at host: Host, isStarting: Bool = false, in simulation: Simulation) {
-        guard let process = host.process, let store = process.store else { return }
-        // The next call retries a failed read.
-        guard var records = (try? process.records.next(in: store)) ?? (isStarting ? [] : nil) else { return }
+    func review(_ records: inout [ClusterRecord], at host: SimulatedHost, isStarting: Bool, in simulation: Simulation) {
         var removals = records.compactMap { HostRemoval($0) }
         stored(removals, at: host, in: simulation)
         if host.settings.machine.mutant == .keysNotRevoked {
@@ -52,11 +49,10 @@ extension RemovalChecker {
         }
         if host.settings.machine.mutant == .removalsForgotten, isStarting { (removals, records) = ([], []) }
         simulation.transport.revoke(removals.flatMap(\.keys), at: host)
-        if !isStarting || !records.isEmpty { simulation.deliver(input: .storeUpdated(StoreUpdate(clusterRecords: records)), to: host) }
     }
 }
 
-extension Host {
+extension SimulatedHost {
     /// The task that the store gets instead of discarding pieces, if the scenario has a mutant for that.
     func mutated(_ task: StoreTask) -> StoreTask {
         guard let mutant = settings.machine.mutant, case .apply(_, let empties) = task, let first = empties.first, first.discardsPieces

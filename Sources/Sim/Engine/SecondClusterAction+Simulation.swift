@@ -10,12 +10,23 @@ extension SecondClusterAction: SimulatedFault {
     }
 
     package func end(in simulation: Simulation, firing: Int) {
-        simulation.referee.separation.record(mixture(in: simulation))
+        if simulation.agents == nil || isUndisturbed(firing, in: simulation) {
+            simulation.referee.separation.record(mixture(in: simulation))
+        }
         for host in nodes.map({ simulation.hosts[$0] }) {
             host.secondCluster = nil
             if host.isUp { simulation.deliver(.bootstrapResolved(host.bootstrap), to: host) }
         }
         simulation.referee.catchUpBegins(in: simulation)
+    }
+
+    /// Other faults can keep the new hosts from agreeing on an identity in time, and the manual then allows the clusters to mix.
+    private func isUndisturbed(_ firing: Int, in simulation: Simulation) -> Bool {
+        let own = simulation.faults.occurrences[firing]
+        return simulation.faults.occurrences.allSatisfy { other in
+            other.fault == own.fault || other.action is CommandAction || other.start > simulation.now
+                || other.end ?? simulation.now < own.start
+        }
     }
 
     /// Describes a member or a version that has crossed between the clusters. Neither is forgotten soon, so one inspection suffices.

@@ -54,7 +54,10 @@ extension BackupAction: SimulatedFault {
     package func begin(in simulation: Simulation, firing: Int) {
         simulation.backups[mark] = [:]
         for node in nodes {
-            let copy = simulation.hosts[node].disk.map { DiskCopy(files: $0.copy(), schema: simulation.losses.databases[node]) }
+            let host = simulation.hosts[node]
+            let copy = host.disk.map {
+                DiskCopy(files: $0.copy(), schema: simulation.losses.databases[node], identities: host.identityFile.text)
+            }
             simulation.backups[mark]?[node] = copy
         }
     }

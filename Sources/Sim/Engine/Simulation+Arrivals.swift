@@ -22,7 +22,7 @@ extension Simulation {
         deliver(.messageReceived(from: hosts[message.from].address, bytes: message.bytes), to: host)
     }
 
-    func transportEventArrives(_ event: Event, at host: Host, processID: Int) {
+    func transportEventArrives(_ event: Event, at host: SimulatedHost, processID: Int) {
         guard host.processID == processID, host.isUp else { return }
         switch event {
         case .sessionLost: timeline.trace.record(.sessionLost, host: host.index, at: clock.now)

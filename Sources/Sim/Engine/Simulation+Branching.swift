@@ -15,7 +15,7 @@ extension Simulation {
         for host in hosts {
             let own = root.fork("host", UInt64(host.index))
             host.reseed(own)
-            host.process?.node.reseed(own.fork("running node"))
+            host.process?.core.node.reseed(own.fork("running node"))
             host.process?.store?.chaos = Chaos(scenario.chaos.configuration, random: own.fork("store"))
         }
         workloads.reseed(root.fork("workload"), at: clock.now)

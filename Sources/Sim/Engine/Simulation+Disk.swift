@@ -9,7 +9,7 @@ extension Simulation {
     static let restartDelay: Duration = .seconds(1)
 
     /// The location of a host's database. The disk is created for the first process.
-    func storeLocation(of host: Host) throws(StoreError) -> StoreLocation {
+    func storeLocation(of host: SimulatedHost) throws(StoreError) -> StoreLocation {
         guard scenario.hasDisks else {
             if host.anchor == nil {
                 let (name, template) = (host.storeName, try storeTemplate())
@@ -19,15 +19,15 @@ extension Simulation {
             }
             return .memory(name: host.storeName)
         }
-        if let disk = host.disk { return disk.location(Host.databasePath) }
+        if let disk = host.disk { return disk.location(SimulatedHost.databasePath) }
         let wall = host.wall
         let disk = SimulatedDisk(random: host.nodeRandom.fork("disk")) { wall.nanoseconds }
         host.disk = disk
-        return disk.location(Host.databasePath)
+        return disk.location(SimulatedHost.databasePath)
     }
 
     /// True if connections other than the store's open the host's in-memory database.
-    func sharesMemory(of host: Host) -> Bool { mutant == .foreignHand || !host.clients.isEmpty || sqlRunner != nil }
+    func sharesMemory(of host: SimulatedHost) -> Bool { mutant == .foreignHand || !host.clients.isEmpty || sqlRunner != nil }
 
     /// The empty database from which in-memory databases are copied.
     func storeTemplate() throws(StoreError) -> StoreTemplate {
@@ -39,7 +39,7 @@ extension Simulation {
     }
 
     /// Invalidates the process's open files. Call it before closing the store, so that closing cannot save what a kill would lose.
-    func endDisk(of host: Host) { host.disk?.endProcess() }
+    func endDisk(of host: SimulatedHost) { host.disk?.endProcess() }
 
     // MARK: Faults
 
@@ -68,6 +68,7 @@ extension Simulation {
                 for _ in 0..<bits where disk.flipBit(in: file.path) { faultEffects.mark(firing) }
                 host.hasLostData = true
                 host.isDamaged = true
+                agents?.availability.dataLost(at: host)
             case .errors(let operation, let share):
                 switch operation {
                 case .read: disk.faults.readErrors = share
@@ -115,11 +116,11 @@ extension Simulation {
         }
     }
 
-    private func replace(_ disk: SimulatedDisk, of host: Host, _ action: DiskAction) {
+    private func replace(_ disk: SimulatedDisk, of host: SimulatedHost, _ action: DiskAction) {
+        agents?.availability.dataLost(at: host)
         switch action.fault {
         case .wipe:
-            disk.wipe()
-            replaceIdentity(of: host)
+            wipe(disk, of: host)
         case .restoreBackup(let reservation): restore(host, disk, from: backups[action.mark]?[host.index], reservation)
         case .clone(let source): clone(hosts[source], onto: host, disk)
         case .powerLoss, .tornWrite, .bitFlip, .errors, .full, .slow: break
@@ -127,13 +128,14 @@ extension Simulation {
     }
 
     /// True if other running nodes durably have every version that this one has.
-    private func othersHaveAll(of host: Host) -> Bool {
+    private func othersHaveAll(of host: SimulatedHost) -> Bool {
         guard let ledger = host.process?.store?.ledger else { return false }
         // A clone uses the same version numbers for different changes.
         guard !hosts.contains(where: { $0 !== host && $0.identity == host.identity }) else { return false }
+        let departing = agents == nil ? [] : faults.occurrences.flatMap(\.departingNodes)
         return ledger.actors.allSatisfy { actor in
             var rest = ledger[actor]?.complete ?? IntervalSet()
-            for other in hosts where other !== host && !rest.isEmpty {
+            for other in hosts where other !== host && !rest.isEmpty && !departing.contains(other.index) {
                 // A node that dropped a column has these versions without that column's cells.
                 if let store = other.process?.store, losses.isCovered(host.index, by: other.index) {
                     rest.remove(store.durableVersions(of: actor))
@@ -143,17 +145,25 @@ extension Simulation {
         }
     }
 
-    private func losePower(_ host: Host, _ disk: SimulatedDisk) {
+    private func losePower(_ host: SimulatedHost, _ disk: SimulatedDisk) {
         crash(host)
         disk.losePower()
         host.powerLosses += 1
+        // Other hosts' versions are merged without a sync, whatever the setting.
+        agents?.availability.dataLost(at: host)
         guard host.settings.machine.synchronous == .normal else { return }
         host.hasLostData = true
         host.isDamaged = true
         host.writer += hosts.count
     }
 
-    func replaceIdentity(of host: Host) {
+    private func wipe(_ disk: SimulatedDisk, of host: SimulatedHost) {
+        disk.wipe()
+        host.identityFile.text = nil
+        replaceIdentity(of: host)
+    }
+
+    func replaceIdentity(of host: SimulatedHost) {
         host.writer += hosts.count
         host.hasLostData = true
         host.clusterIdentity = nil
@@ -162,15 +172,17 @@ extension Simulation {
         hostOf[host.identity] = host.index
     }
 
-    private func restore(_ host: Host, _ disk: SimulatedDisk, from copy: DiskCopy?, _ reservation: DiskFault.Reservation) {
+    private func restore(_ host: SimulatedHost, _ disk: SimulatedDisk, from copy: DiskCopy?, _ reservation: DiskFault.Reservation) {
         guard let backup = copy?.files, backup[DiskFault.File.database.path] != nil else {
             // The disk was empty at the time of the backup, so the new database gets a new actor ID.
-            disk.wipe()
-            return replaceIdentity(of: host)
+            return wipe(disk, of: host)
         }
         host.writer += hosts.count
         host.hasLostData = true
         losses.databases[host.index] = copy?.schema
+        if reservation == .old { (host.identityFile.text, host.rollbacks) = (copy?.identities, host.rollbacks + 1) }
+        if reservation == .lost { host.identityFile.text = nil }
+        if agents != nil, reservation != .old { return restoreBackup(of: backup, to: disk, of: host, keepsFiles: reservation == .kept) }
         var contents: NamedFiles<[UInt8]?> = [:]
         for file in [DiskFault.File.database, .log] { contents[file.path] = .some(backup[file.path]) }
         switch reservation {
@@ -181,6 +193,29 @@ extension Simulation {
         disk.replace(contents)
     }
 
+    /// Does what `patina backup` would have done when the files were copied, and then what `patina restore --actor-id` does.
+    private func restoreBackup(of files: NamedFiles<[UInt8]>, to disk: SimulatedDisk, of host: SimulatedHost, keepsFiles: Bool) {
+        let (earlier, faults) = (SimulatedDisk(random: host.nodeRandom.fork("backup"), wallClock: disk.wallClock), disk.faults)
+        earlier.replace(files.mapValues(Optional.init))
+        // An operator repeats the command until it succeeds.
+        let writesUntilPowerLoss = disk.writesUntilPowerLoss.take()
+        disk.faults = SimulatedDisk.Faults()
+        defer { (disk.faults, disk.writesUntilPowerLoss) = (faults, writesUntilPowerLoss) }
+        do throws(BackupError) {
+            try Backup.copy(earlier.location(SimulatedHost.databasePath), to: earlier.location("backup.db"))
+            if !keepsFiles || disk.isDead {
+                // Where there is no database, a restore moves its copy of the backup into place.
+                disk.wipe()
+                disk.replace([SimulatedHost.databasePath: earlier.copy()["backup.db"]])
+            }
+            try Backup.restore(
+                consuming: earlier.location("backup.db"), to: disk.location(SimulatedHost.databasePath), as: .actor(host.identity))
+        } catch {
+            if !host.isDamaged { stores.failures.append("node:\(host.index) at \(clock.now): a backup cannot be restored: \(error)") }
+        }
+        withExtendedLifetime(earlier) { disk.endProcess() }
+    }
+
     // MARK: Store errors
 
     /// Handles a store error. Returns true if an injected disk fault explains it.
@@ -189,7 +224,7 @@ extension Simulation {
     /// restarts it, unless the database is corrupt, which needs an operator.
     ///
     /// - Parameter failure: the fatal error, if the store is no longer usable.
-    package func storeFailed(at host: Host, _ reason: String, failure: StoreError? = nil) -> Bool {
+    package func storeFailed(at host: SimulatedHost, _ reason: String, failure: StoreError? = nil) -> Bool {
         referee.occurred(.storeFailed, at: host, in: self, ": \(reason)")
         for firing in host.diskFaults { faultEffects.mark(firing) }
         guard let disk = host.disk, disk.isDead || disk.faults != SimulatedDisk.Faults() || host.isDamaged else { return false }
@@ -205,7 +240,7 @@ extension Simulation {
     }
 
     /// Handles a failure to open a host's database. Returns true if an injected disk fault explains it.
-    func openingFailed(at host: Host, _ error: StoreError) -> Bool {
+    func openingFailed(at host: SimulatedHost, _ error: StoreError) -> Bool {
         referee.occurred(.storeFailed, at: host, in: self, ": \(error)")
         for firing in host.diskFaults { faultEffects.mark(firing) }
         guard let disk = host.disk else { return false }
@@ -216,10 +251,12 @@ extension Simulation {
         return isBroken
     }
 
-    func restartLater(_ host: Host) { timeline.heap.push(.hostStarts(host.index), at: (clock.now + Self.restartDelay).nanoseconds) }
+    func restartLater(_ host: SimulatedHost) {
+        timeline.heap.push(.hostStarts(host.index), at: (clock.now + Self.restartDelay).nanoseconds)
+    }
 
     /// Delays the next write by the time that the latest syncs take on a slow disk.
-    func chargeSyncs(to host: Host) {
+    func chargeSyncs(to host: SimulatedHost) {
         guard let disk = host.disk else { return }
         let count = disk.takeSyncs()
         guard count > 0, let time = host.syncTime else { return }
@@ -228,14 +265,23 @@ extension Simulation {
     }
 }
 
+extension FaultPlan.Occurrence {
+    /// The nodes that it takes out of the cluster for good, so that they keep no data for the others.
+    fileprivate var departingNodes: [Int] {
+        if let removal = action as? RemovalAction, case .remove = removal.manner { return removal.nodes }
+        return end == nil ? (action as? CrashAction)?.nodes ?? [] : []
+    }
+}
+
 /// A backup of a simulated disk, for the fault `restore-backup`.
 struct DiskCopy {
     let files: NamedFiles<[UInt8]>
     /// The tables and columns of its database at that time.
     let schema: SchemaLosses.Database?
+    let identities: String?
 }
 
 extension DiskFault.File {
     /// The file's path on a simulated disk.
-    package var path: String { Host.databasePath + suffix }
+    package var path: String { SimulatedHost.databasePath + suffix }
 }

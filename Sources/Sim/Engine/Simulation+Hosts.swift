@@ -1,3 +1,4 @@
+import PatinaHost
 import PatinaProtocol
 import PatinaSimScenario
 import PatinaStore
@@ -7,43 +8,31 @@ extension Simulation {
     // MARK: Start and crash
 
     /// Starts a process on a host, unless a fault keeps it down. It finds whatever the previous process committed.
-    package func start(_ host: Host) { if open(host) { begin(host) } }
+    package func start(_ host: SimulatedHost) { if open(host) { begin(host) } }
 
     /// Creates the process without starting its node. Returns false if no process was created.
-    func open(_ host: Host) -> Bool {
+    func open(_ host: SimulatedHost) -> Bool {
         guard host.process == nil, clock.now >= host.startAt else { return false }
         guard host.heldDownBy == 0, host.pausedBy == 0 else {
             for firing in host.holders { faultEffects.mark(firing) }
             return false
         }
+        var settings = host.nextSettings(in: scenario, region: referee.region(of: host.index), hasKey: removals != nil)
         if let light = host.light {
             light.generation = max(light.generation, light.members.first { $0.actor == host.identity }?.generation ?? 0) + 1
-            let node = makeNode(at: host, store: nil, generation: light.generation, ledger: light.makeLedger(), members: light.members)
-            host.process = Process(node: node, store: nil)
+            let database = OpenedDatabase(
+                actor: host.identity, generation: light.generation, ledger: light.makeLedger(), members: light.members)
+            host.process = Process(core: makeHost(at: host, settings, database, store: nil, hasAppliedFiles: true), store: nil)
             host.upSince = clock.now
             host.diskFree = clock.now
             return true
         }
-        let wall = host.wall
-        var options = StoreOptions()
-        options.limits = host.settings.limits
-        options.wallClock = { wall.nanoseconds }
-        options.identity = host.identity
-        options.simulated = true
-        options.reversesTies = mutant == .tieBreakReversed
-        if sharedSchema != nil {
-            options.sharedSchema = SharedSchemaOptions(isEnabled: true)
-            options.sharedSchema.allowsLocalConstraints = true
-            options.sharedSchema.host = host.name
-            // Simulated tables are small, and the online rebuild must run too.
-            options.sharedSchema.smallTableRows = 16
-            if host.settings.machine.mutant == .conflictsSettledLocally { options.reversesTies = host.index % 2 == 1 }
+        settings.store.reversesTies = mutant == .tieBreakReversed
+        if sharedSchema != nil, host.settings.machine.mutant == .conflictsSettledLocally {
+            settings.store.reversesTies = host.index % 2 == 1
         }
-        options.synchronous = host.settings.machine.synchronous
-        options.tombstoneRetention = mutant == .tombstonesHasty ? .seconds(1) : host.settings.machine.tombstoneRetention
-        options.latestWriteWins = host.settings.latestWriteWins
-        options.awaitsCatchUp = true
-        options.skipsNumbersAtStart = host.settings.machine.mutant != .filesTrusted
+        if mutant == .tombstonesHasty { settings.store.tombstoneRetention = .seconds(1) }
+        var options = settings.storeOptions
         options.leavesCheckpoints = scenario.hasDisks
         options.home = scenario.hasDisks ? Int64(host.index) : nil
         options.feed = host.clients.isEmpty ? nil : CommitFeed()
@@ -56,14 +45,17 @@ extension Simulation {
                 options.pages = host.anchor?.pages
             }
             let store = try Store(location, options: options)
-            try applySchema(to: store, of: host)
+            let isPostponed = try HostSettings.postponesSchemaFiles(
+                in: store, sharesSchema: sharedSchema != nil, joinsCluster: agents != nil && !host.isFirst)
+            if isPostponed { host.isSchemaWorkScheduled = false } else { try applySchema(to: store, of: host) }
             try preload(store, of: host)
-            let members = try store.members()
+            let database = try read(store)
             adopt(store.actor, at: host)
-            let node = makeNode(at: host, store: store, generation: store.generation, ledger: store.ledger, members: members)
+            let core = makeHost(at: host, settings, database, store: store, hasAppliedFiles: !isPostponed)
             let queries = try options.feed.map { feed throws(StoreError) in try subscribers.openSubscriptions(at: host, store, feed) }
             if mutant == .formerRowsForgotten { queries?.subscriptions.mutant = .forgetsPreviousRows }
-            host.process = Process(node: node, store: store, queries: queries)
+            host.process = Process(core: core, store: store, queries: queries)
+            if agents != nil { host.process?.agent = AgentProcess(settings, database, isFounder: host.isFirst, file: host.identityFile) }
             host.upSince = clock.now
             host.diskFree = clock.now
             beginMaintenance(at: host)
@@ -76,61 +68,68 @@ extension Simulation {
         return true
     }
 
-    /// Creates the node for a host's next process.
-    private func makeNode(at host: Host, store: Store?, generation: UInt64, ledger: VersionLedger, members: [MemberRecord]) -> Node {
+    private func read(_ store: Store) throws(StoreError) -> OpenedDatabase {
+        guard agents == nil else { return try OpenedDatabase(store) }
+        var database = OpenedDatabase(actor: store.actor, generation: store.generation, ledger: store.ledger, members: try store.members())
+        if scenario.hasDisks { (database.life, database.former) = (store.life, store.former) }
+        return database
+    }
+
+    /// Creates the node and the controllers of a host's next process.
+    private func makeHost(
+        at host: SimulatedHost, _ settings: HostSettings, _ database: OpenedDatabase, store: Store?, hasAppliedFiles: Bool
+    ) -> Host {
         host.processID += 1
         var seeds = host.nodeRandom.fork("life", UInt64(host.processID))
-        var configuration = NodeConfiguration(
-            actor: host.identity, address: host.address, generation: generation, bootstrap: host.secondCluster?.bootstrap ?? host.bootstrap,
-            membership: host.settings.membership, broadcast: host.settings.broadcast, sync: host.settings.sync,
-            limits: host.settings.limits, seed: seeds.next())
-        configuration.cluster = 1
-        configuration.clusterIdentity = host.clusterIdentity
-        let region = host.settings.machine.knowsRegion ? referee.region(of: host.index) : nil
-        configuration.attributes = host.attributes(region: region, hasKey: removals != nil)
+        var configuration = settings.node(
+            for: database, network: 1, address: host.address, bootstrap: host.secondCluster?.bootstrap ?? host.bootstrap, seed: seeds.next()
+        )
+        if !settings.runsControllers { configuration.clusterIdentity = host.clusterIdentity }
         if host.settings.machine.mutant == .clusterIdentityIgnored { configuration.membership.mutants = .identityIgnored }
-        if let store, scenario.hasDisks { configuration.attributes = configuration.attributes.with(store.life, former: store.former) }
-        // A light node has no database to snapshot, and the older release has no snapshot transfer.
-        if store != nil, host.settings.machine.copies, host.nextWire != .earlier {
-            configuration.attributes = configuration.attributes.with(features: .snapshots)
-        }
-        if host.nextWire != .earlier {
-            configuration.attributes = configuration.attributes.with(features: [.clusterIdentity, .chunkParts, .offers])
-        }
-        if host.settings.machine.reportsHealth, host.nextWire != .earlier {
-            configuration.attributes = configuration.attributes.with(features: .healthReports)
-        }
         configuration.chaos = scenario.chaos.configuration
         store?.chaos = Chaos(configuration.chaos, random: host.nodeRandom.fork("store", UInt64(host.processID)))
         host.wire = host.nextWire
         host.startedSessions = []
         if host.wire == .laterMinor { configuration.limits.datagramBytes -= WireTranslator.laterFieldBytes }
         if let mutant { injector.mutate(&configuration, by: mutant) }
-        var node = Node(configuration: configuration, ledger: ledger, members: members)
+        let core = Host(
+            settings, configuration, database, environment(of: host, store, hasAppliedFiles: hasAppliedFiles), now: clock.now)
         // An event log must contain all effects that an agent's node would have.
-        if !showsMembers || store == nil, nodeLogs == nil { node.hideMembers() }
-        nodeLogs?.begin(
-            host.index, wall: host.wall.nanoseconds, now: clock.now, configuration: configuration, ledger: ledger, members: members)
-        return node
+        if !showsMembers || store == nil, nodeLogs == nil { core.node.hideMembers() }
+        nodeLogs?.begin(host.index, wall: host.wall.nanoseconds, now: clock.now, configuration: configuration, database: database)
+        return core
+    }
+
+    private func environment(of host: SimulatedHost, _ store: Store?, hasAppliedFiles: Bool) -> HostEnvironment {
+        let details = MemberDetails(cluster: 1, member: nil, hasCorrosionForms: false)
+        var environment = HostEnvironment(isFirst: host.isFirst, memberDetails: details) {
+            guard let store else { return 0 }
+            return store.waitingVersions - (store.isPausing ? (try? store.tableReplication().waitingVersions) ?? 0 : 0)
+        }
+        environment.hasAppliedFiles = hasAppliedFiles
+        return environment
     }
 
     /// Starts the node of a newly created process.
-    func begin(_ host: Host) {
+    func begin(_ host: SimulatedHost) {
         timeline.trace.record(.started, host: host.index, at: clock.now)
         for firing in host.slowdowns { faultEffects.mark(firing) }
         referee.started(host, in: self)
-        removals?.publishRecords(at: host, isStarting: true, in: self)
+        agents?.availability.started(host)
+        mirror(at: host, isStarting: true)
         deliver(.started, to: host)
+        if agents != nil { scheduleListeners(at: host) }
         if sharedSchema != nil { scheduleSchemaWork(of: host) }
         scheduleTurn(at: host)
         if host.settings.machine.reportsHealth { scheduleHealthReport(at: host) }
     }
 
     /// Kills a process, as SIGKILL does. Uncommitted work is lost.
-    package func crash(_ host: Host) {
+    package func crash(_ host: SimulatedHost) {
         guard let process = host.process else { return }
         referee.ends(host, isPaused: host.pausedBy > 0, at: clock.now)
         stores.origins.note(host.identity, host.ownHead)
+        agents?.processEnds(at: host)
         timeline.trace.record(.crashed, host: host.index, at: clock.now)
         count(process.node.auditStatus)
         host.process = nil
@@ -150,12 +149,12 @@ extension Simulation {
     // MARK: Faults
 
     /// Records that a firing keeps a host from running. It counts as effective if a process is running or would have started meanwhile.
-    func hold(_ host: Host, by firing: Int) {
+    func hold(_ host: SimulatedHost, by firing: Int) {
         if host.isUp, host.pausedBy == 0 { faultEffects.mark(firing) }
         host.holders.append(firing)
     }
 
-    func release(_ host: Host, from firing: Int) {
+    func release(_ host: SimulatedHost, from firing: Int) {
         host.holders.removeAll { $0 == firing }
         // The remaining faults now keep the process from running.
         if host.isUp { for other in host.holders { faultEffects.mark(other) } }

@@ -2,13 +2,13 @@ import PatinaProtocol
 
 /// Paused and slow hosts. Events for their processes wait in the host's inbox.
 extension Simulation {
-    package func pause(_ host: Host) {
+    package func pause(_ host: SimulatedHost) {
         markStalled(host)
         host.pausedBy += 1
         referee.recorder?.changed(host.index, to: .paused, at: clock.now)
     }
 
-    func resume(_ host: Host) {
+    func resume(_ host: SimulatedHost) {
         host.pausedBy -= 1
         if host.pausedBy == 0 { referee.recorder?.changed(host.index, to: host.isUp ? .up : .down, at: clock.now) }
         host.lastStalled = clock.now
@@ -18,12 +18,12 @@ extension Simulation {
         clearStall(host)
     }
 
-    package func slowDown(_ host: Host, by cost: Duration) {
+    package func slowDown(_ host: SimulatedHost, by cost: Duration) {
         markStalled(host)
         host.eventCost += cost
     }
 
-    func speedUp(_ host: Host, by cost: Duration) {
+    func speedUp(_ host: SimulatedHost, by cost: Duration) {
         host.eventCost -= cost
         host.lastStalled = clock.now
         clearStall(host)
@@ -43,7 +43,7 @@ extension Simulation {
         return true
     }
 
-    func takeFromInbox(of host: Host) {
+    func takeFromInbox(of host: SimulatedHost) {
         host.inbox.isScheduled = false
         guard host.pausedBy == 0 else { return }
         if clock.now >= host.busyUntil, let pending = host.inbox.take() { handle(pending) }
@@ -51,20 +51,20 @@ extension Simulation {
         clearStall(host)
     }
 
-    private func schedule(_ host: Host) {
+    private func schedule(_ host: SimulatedHost) {
         guard host.pausedBy == 0, !host.inbox.isEmpty, !host.inbox.isScheduled else { return }
         host.inbox.isScheduled = true
         timeline.heap.push(.hostResumes(host.index), at: max(clock.now, host.busyUntil).nanoseconds)
     }
 
-    func markStalled(_ host: Host) {
+    func markStalled(_ host: SimulatedHost) {
         guard !host.isStalled else { return }
         host.isStalled = true
         stalledHosts += 1
     }
 
     /// A host counts as stalled until its inbox is empty.
-    private func clearStall(_ host: Host) {
+    private func clearStall(_ host: SimulatedHost) {
         guard host.isStalled, host.pausedBy == 0, host.eventCost == .zero, host.inbox.isEmpty else { return }
         host.isStalled = false
         stalledHosts -= 1
@@ -75,7 +75,7 @@ extension Simulation {
         switch pending {
         case .timer(let host, _, _), .storeFinishes(let host, _, _, _), .schemaWork(let host, _), .transportEvent(let host, _, _),
             .subscriptionTurn(let host, _), .storeMaintains(let host, _), .checkpoint(let host, _), .transactionFinishes(let host, _),
-            .resolvesClone(let host, _, _), .reportsHealth(let host, _):
+            .resolvesClone(let host, _, _), .reportsHealth(let host, _), .controllerWork(let host, _, _):
             host
         case .datagram(_, let to, _): to
         case .clientReads(let transaction): transaction.node

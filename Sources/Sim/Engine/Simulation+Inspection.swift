@@ -28,7 +28,7 @@ extension Simulation {
     }
 
     /// Describes a problem in a node's queues or ledger. Returns nil if there is none or the node is down.
-    package func problemInNode(at host: Host) -> String? {
+    package func problemInNode(at host: SimulatedHost) -> String? {
         guard let process = host.process else { return nil }
         let (believed, status) = (process.node.ledger, process.node.status)
         if let problem = QueueBounds.problem(status, host.limits) ?? ByteBounds.problem(status, host.limits) { return "it has \(problem)" }
@@ -43,7 +43,7 @@ extension Simulation {
     ///
     /// A correct node may show a problem briefly, because sync omits overwritten cells and the version that overwrote them may arrive
     /// later.
-    package func problemInRows(at host: Host) -> String? {
+    package func problemInRows(at host: SimulatedHost) -> String? {
         guard let store = host.process?.store else { return nil }
         if let problem = (try? store.verify())?.first { return problem }
         guard referee.checks.watches(.matchesOracle) else { return nil }

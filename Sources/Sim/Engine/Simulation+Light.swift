@@ -22,7 +22,7 @@ extension Simulation {
         let opened = hosts.filter { open($0) }
         let members = opened.compactMap { $0.process?.node.asFormedMember }.sorted { $0.actor < $1.actor }
         for host in opened {
-            host.process?.node.know(members, now: clock.now)
+            host.process?.core.node.know(members, now: clock.now)
             begin(host)
         }
     }
@@ -45,7 +45,7 @@ extension Simulation {
 
     /// Loads the preloaded rows into a new database. The store commits its own rows itself, because receiving its own version would look
     /// like a clone.
-    func preload(_ store: Store, of host: Host) throws(StoreError) {
+    func preload(_ store: Store, of host: SimulatedHost) throws(StoreError) {
         guard let versionLog, versionLog.preloaded > 0, host.processID == 0 else { return }
         for transaction in workloads.preloaded where transaction.node == host.index { _ = try store.transact(transaction.statements) }
         let chunks = versionLog.versions[..<versionLog.preloaded].flatMap(\.chunks)

@@ -5,7 +5,7 @@ import PatinaStore
 /// The parts of mutants (injected bugs) that need the whole simulation, and support for finding the first event that a mutant affected.
 extension Simulation {
     /// Applies wire translation and the mutant to an event before a node handles it. Returns nil to drop the event.
-    func crossing(_ event: Event, into host: Host) -> Event? {
+    func crossing(_ event: Event, into host: SimulatedHost) -> Event? {
         guard let mutant else { return wires.translated(event, for: host) }
         switch injector.reading(event, at: host, by: mutant) {
         case .wrong(let misread): return misread
@@ -14,7 +14,7 @@ extension Simulation {
     }
 
     /// For the mutant `backfill-sent`: writes to every column that no workload knows.
-    func backfill(_ host: Host) {
+    func backfill(_ host: SimulatedHost) {
         guard let store = host.process?.store else { return }
         for table in workloads.tables {
             do throws(StoreError) {

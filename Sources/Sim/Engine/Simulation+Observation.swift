@@ -7,14 +7,14 @@ import PatinaStore
 /// Gives the `Referee`, which evaluates the checks, read access to the simulated cluster.
 extension Simulation: ClusterView {
     package var now: Instant { clock.now }
-    package var observed: [Host] { hosts }
+    package var observed: [SimulatedHost] { hosts }
     package func node(of actor: ActorID) -> Int? { hostOf[actor] }
     package func isShared(_ actor: ActorID) -> Bool { sharedIdentities.contains(actor) }
     package func schedulePoll(at time: Instant) { timeline.heap.push(.poll, at: time.nanoseconds) }
 
-    package func contentDigest(at host: Host) throws(UnreadableContent) -> Fingerprint? { try host.contentDigest() }
+    package func contentDigest(at host: SimulatedHost) throws(UnreadableContent) -> Fingerprint? { try host.contentDigest() }
 
-    package func visitRows(ofTable table: Int, at host: Host, _ visit: ([Value]) -> Void) throws(UnreadableContent) -> Bool {
+    package func visitRows(ofTable table: Int, at host: SimulatedHost, _ visit: ([Value]) -> Void) throws(UnreadableContent) -> Bool {
         try host.visitRows(of: scenario.tables[table], losses: losses, visit)
     }
 
@@ -39,6 +39,7 @@ extension Simulation {
             host.process?.node.checkInvariants()
         }
         removals?.checkMembers(in: self)
+        agents?.checkPeriodically()
         timeline.heap.push(.invariantCheck, at: (clock.now + Referee.checkInterval).nanoseconds)
     }
 
@@ -51,7 +52,7 @@ extension Simulation {
     }
 
     /// Faults that change rows behind the store's back, or roll back versions that other nodes have.
-    private static let corruptingFaults: Set<String> = ["foreign-write", "bit-flip", "restore-backup", "clone"]
+    private static let corruptingFaults: Set<String> = ["foreign-write", "bit-flip", "restore-backup", "disk-rollback", "clone"]
 
     /// An implicit check. Unless a fault corrupted a store or a schema change dropped data, any difference that an audit finds is a merge
     /// bug.
@@ -84,6 +85,7 @@ extension Simulation {
         marks.add(transport.network.marks)
         referee.marks = marks
         referee.finish(self)
+        let ofAgents = agents?.finish() ?? []
         oracle.check(losses: losses)
         stores.markInconclusiveWithoutStores(hasSubscribers: !subscribers.clients.isEmpty)
         let own = sqlRunner?.finish(in: self) ?? []
@@ -99,7 +101,7 @@ extension Simulation {
                     name: "stores work", valid: false, detail: "\(stores.failures.count) failures; first: \(first)"))
         }
         if let differing = differingReplicas { results.append(differing) }
-        results += (removals?.failures ?? []) + (sharedSchema?.failures ?? [])
+        results += (removals?.failures ?? []) + (sharedSchema?.failures ?? []) + ofAgents
         results += referee.separation.failures + referee.idleFaults
         var report = SimulationReport(
             scenario: scenario.name, scenarioHash: scenario.hash, seed: seed, traceHash: timeline.trace.digest.description,

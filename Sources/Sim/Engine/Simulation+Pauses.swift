@@ -5,7 +5,9 @@ import PatinaStore
 extension TablePauseAction: SimulatedFault {
     package func begin(in simulation: Simulation, firing: Int) {
         for table in tables {
-            let version = simulation.togglePause(at: pausers) { (store, host) throws(StoreError) in try store.pause(table, host: host) }
+            let version = simulation.togglePause(at: pausers) { (store, node) throws(StoreError) in
+                try store.pause(table, host: "node:\(node)")
+            }
             guard let version else { continue }
             simulation.faultEffects.mark(firing)
             simulation.referee.paused.begin(table, from: simulation.clock.now + within)
@@ -21,13 +23,15 @@ extension TablePauseAction: SimulatedFault {
     }
 }
 
-/// A table that the simulated operator has paused and not yet resumed.
+/// A table that the simulated operator has paused.
 struct OperatorPause {
     let table: String
     let version: ActorVersion
     let firing: Int
     let resumers: [Int]
     var isOver = false
+    /// The host on which it was resumed. If that host is removed, the resumption may be lost with it, so the operator repeats it.
+    var resumedAt: Int?
 }
 
 /// The simulated operator of the fault `table-pause`.
@@ -39,28 +43,32 @@ extension Simulation {
     /// periodic check until it succeeds on such a node.
     func resumeTables() {
         for pause in pausedTables where !pausedTables.contains(where: { $0.table == pause.table && !$0.isOver }) {
+            if let host = pause.resumedAt, !hosts[host].isRemoved { continue }
             referee.paused.end(pause.table)
-            let nodes = pause.resumers + hosts.indices.filter { !pause.resumers.contains($0) }
+            let nodes = (pause.resumers + hosts.indices.filter { !pause.resumers.contains($0) }).filter { !hosts[$0].isRemoved }
             let knowing = nodes.filter { hosts[$0].ledger?.isComplete(pause.version.actor, pause.version.version) == true }
-            var isDone = false
-            _ = togglePause(at: knowing.isEmpty ? nodes : knowing) { (store, _) throws(StoreError) in
-                let outcome = try isDone ? nil : store.resume(pause.table)
-                isDone = !knowing.isEmpty
+            var resumer: Int?
+            _ = togglePause(at: knowing.isEmpty ? nodes : knowing) { (store, node) throws(StoreError) in
+                guard resumer == nil else { return nil }
+                let outcome = try store.resume(pause.table)
+                if !knowing.isEmpty { resumer = node }
                 return outcome
             }
-            if isDone { pausedTables.removeAll { $0.version == pause.version } }
+            if let resumer, let index = pausedTables.firstIndex(where: { $0.version == pause.version }) {
+                pausedTables[index].resumedAt = resumer
+            }
         }
     }
 
     /// Tries the nodes in order until one of them commits a version.
     fileprivate func togglePause(
-        at nodes: [Int], _ act: (Store, _ host: String) throws(StoreError) -> TransactionOutcome?
+        at nodes: [Int], _ act: (Store, _ node: Int) throws(StoreError) -> TransactionOutcome?
     ) -> ActorVersion? {
         for node in nodes {
             let host = hosts[node]
             guard let process = host.process, let store = process.store, host.pausedBy == 0 else { continue }
             do throws(StoreError) {
-                guard let outcome = try act(store, "node:\(node)") else { continue }
+                guard let outcome = try act(store, node) else { continue }
                 chargeSyncs(to: host)
                 committed(PlannedTransaction(node: node), outcome, process, at: host)
                 scheduleSchemaWork(of: host)
@@ -75,8 +83,9 @@ extension Simulation {
         return nil
     }
 
-    func noteForPauses(_ rows: [RowWrite], _ client: SQLWorkloadTransaction?, _ outcome: TransactionOutcome, version: UInt64, by host: Host)
-    {
+    func noteForPauses(
+        _ rows: [RowWrite], _ client: SQLWorkloadTransaction?, _ outcome: TransactionOutcome, version: UInt64, by host: SimulatedHost
+    ) {
         guard !referee.paused.isEmpty else { return }
         let own = zip(client?.workload.targets ?? [], outcome.results).compactMap { $1.rowsAffected > 0 ? $0 : nil }
         let tables = rows.map { workloads.tables[$0.table].name } + own

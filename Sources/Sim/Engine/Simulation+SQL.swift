@@ -32,13 +32,13 @@ extension Simulation {
         return sqlRunner.workloadBounds[client.index].transaction(transaction.statements, in: store)
     }
 
-    func clientRefused(_ client: SQLWorkloadTransaction, at host: Host, _ reason: String) {
+    func clientRefused(_ client: SQLWorkloadTransaction, at host: SimulatedHost, _ reason: String) {
         refuse(at: host)
         sqlRunner?.tally.refused(client, by: host.index, at: clock.now, reason)
         if let failure = sqlRunner?.tally.firstFailure { referee.checks.violatedElsewhere(at: failure.at) }
     }
 
-    private func moment(at host: Host) -> SQLWorkloadTransaction.Moment {
+    private func moment(at host: SimulatedHost) -> SQLWorkloadTransaction.Moment {
         SQLWorkloadTransaction.Moment(wall: host.wall.nanoseconds, now: clock.now)
     }
 }

@@ -4,7 +4,7 @@ import PatinaStore
 
 /// Applies schema changes to simulated hosts, and runs the background work that follows.
 extension Simulation {
-    func changeSchema(of host: Host, to change: SchemaChange) {
+    func changeSchema(of host: SimulatedHost, to change: SchemaChange) {
         host.schemaChange = change
         host.lacksSpaceForSchema = false
         guard let store = host.process?.store else { return }
@@ -25,7 +25,7 @@ extension Simulation {
     }
 
     /// Applies the host's schema to a newly opened store, and finishes schema work left by the previous process.
-    func applySchema(to store: Store, of host: Host) throws(StoreError) {
+    func applySchema(to store: Store, of host: SimulatedHost) throws(StoreError) {
         // The template already has the initial schema. A restored backup may have a newer schema than its host.
         if scenario.hasDisks, host.processID == 0 || host.schemaChange == nil {
             _ = try store.applySchema(scenario.schema, allowDestructive: changesSchemas)
@@ -37,29 +37,30 @@ extension Simulation {
         host.isSchemaWorkScheduled = false
     }
 
-    private func noteSchema(of store: Store, at host: Host) {
+    private func noteSchema(of store: Store, at host: SimulatedHost) {
         guard changesSchemas, sharedSchema == nil else { return }
         losses.note(
             store.tableAndColumnNames, forgone: store.droppedNames, at: host.index, isNew: store.ledger.actors.isEmpty)
     }
 
     /// Schedules one step of the store's background schema work.
-    func scheduleSchemaWork(of host: Host) {
+    func scheduleSchemaWork(of host: SimulatedHost) {
         guard let store = host.process?.store, store.needsUpkeep || store.isResuming, !host.isSchemaWorkScheduled else { return }
         host.isSchemaWorkScheduled = true
         let turn = store.needsUpkeep ? write(at: host) : clock.now + Self.resumptionPollInterval
         timeline.heap.push(.schemaWork(host: host.index, processID: host.processID), at: turn.nanoseconds)
     }
 
-    package func schemaWork(at host: Host, processID: Int) {
+    package func schemaWork(at host: SimulatedHost, processID: Int) {
         guard host.processID == processID, let process = host.process, let store = process.store else { return }
         guard mutant != .waitingForgotten, host.settings.machine.mutant != .declarationsIgnored else { return }
         host.isSchemaWorkScheduled = false
         do throws(StoreError) {
-            let done = try store.upkeep()
+            let done = if let agents { try agents.drops.upkeep(store, at: host) } else { try store.upkeep() }
             timeline.trace.record(.schemaWork, host: host.index, at: clock.now)
             timeline.trace.record(number: UInt64(done.changes.count))
             committed(done.written, process, at: host)
+            if agents != nil { mirror(at: host) }
             if !done.update.isEmpty, mutant != .waitingNotTold { deliver(input: .storeUpdated(done.update), to: host) }
             scheduleTurn(at: host)
         } catch {

@@ -5,7 +5,7 @@ import PatinaStore
 /// connection and periodic maintenance. `docs/guides/live-runs.md` lists the differences.
 extension Simulation {
     /// Schedules a store operation. Writes are serialised, and reads run concurrently.
-    func startStore(_ task: StoreTask, _ token: StoreToken, at host: Host) {
+    func startStore(_ task: StoreTask, _ token: StoreToken, at host: SimulatedHost) {
         referee.progress?.submitted(task, at: host.index, now: clock.now)
         let done: Instant
         switch task {
@@ -17,7 +17,7 @@ extension Simulation {
     }
 
     /// Updates the members table. No node behaviour depends on it, so it takes no time and affects the trace only if the disk fails.
-    func showMembers(_ changes: MemberChanges, at host: Host) {
+    func showMembers(_ changes: MemberChanges, at host: SimulatedHost) {
         guard let store = host.process?.store, store.failure == nil else { return }
         do throws(StoreError) {
             try store.show(changes)
@@ -30,13 +30,13 @@ extension Simulation {
     }
 
     /// Reserves the writer for one operation, and returns the time at which it finishes.
-    package func write(at host: Host) -> Instant {
+    package func write(at host: SimulatedHost) -> Instant {
         host.diskFree = max(clock.now, host.diskFree) + host.diskRandom.duration(in: host.settings.machine.diskWrite)
         return host.diskFree
     }
 
     /// Performs an operation at its finish time, so that an earlier crash leaves no trace of it.
-    package func storeFinishes(_ task: StoreTask, _ token: StoreToken, at host: Host, processID: Int) {
+    package func storeFinishes(_ task: StoreTask, _ token: StoreToken, at host: SimulatedHost, processID: Int) {
         guard host.processID == processID, host.isUp else { return }
         let reply: StoreReply
         if let mutant {
@@ -63,41 +63,44 @@ extension Simulation {
         }
         // The failure may have ended the process.
         guard host.processID == processID, host.isUp else { return }
+        // An agent's host has the records of a version before its node learns of that version.
+        if agents != nil { mirror(at: host) }
         deliver(input: .storeReplied(token, reply), to: host)
         scheduleSchemaWork(of: host)
         checkpointIfLong(at: host)
         scheduleTurn(at: host)
     }
 
-    func storeBreaks(at host: Host, processID: Int, _ reason: String) {
+    func storeBreaks(at host: SimulatedHost, processID: Int, _ reason: String) {
         guard host.processID == processID, host.process != nil else { return }
         if !storeFailed(at: host, reason) { stores.failures.append("node:\(host.index) at \(clock.now): \(reason)") }
     }
 
     // MARK: Background work
 
-    func beginMaintenance(at host: Host) {
+    func beginMaintenance(at host: SimulatedHost) {
         guard host.disk != nil else { return }
         host.plan = MaintenancePlan(host.settings.machine.maintenance, now: clock.now)
         reportProgress(at: host)
         scheduleMaintenance(at: host)
     }
 
-    /// Tells a store with a tombstone retention whether its node has caught up.
-    private func reportProgress(at host: Host) {
-        guard host.settings.machine.tombstoneRetention != nil || mutant == .tombstonesHasty, let process = host.process else { return }
+    /// Tells a store with a tombstone retention whether its node has caught up, unless a controller does.
+    private func reportProgress(at host: SimulatedHost) {
+        guard let process = host.process, agents == nil, process.core.settings.store.forgetsDeletions else { return }
         // The next report retries a failed write, and the store's next operation finds a broken disk.
         try? process.store?.noteProgress(hasFullHistory: process.node.hasFullHistory, isAudited: false)
     }
 
-    private func scheduleMaintenance(at host: Host) {
+    private func scheduleMaintenance(at host: SimulatedHost) {
         let turn = max(host.plan.earliest, write(at: host))
         timeline.heap.push(.storeMaintains(host: host.index, processID: host.processID), at: turn.nanoseconds)
     }
 
-    func storeMaintains(at host: Host, processID: Int) {
+    func storeMaintains(at host: SimulatedHost, processID: Int) {
         guard host.processID == processID, let store = host.process?.store else { return }
         reportProgress(at: host)
+        if agents != nil { scheduleSchemaWork(of: host) }
         if let step = host.plan.next(now: clock.now), case .task(let task) = step {
             do throws(StoreError) {
                 let hasMore = try store.maintain(task)
@@ -115,13 +118,13 @@ extension Simulation {
     }
 
     /// Schedules a checkpoint if the WAL is long, as an agent's writer does.
-    func checkpointIfLong(at host: Host) {
+    func checkpointIfLong(at host: SimulatedHost) {
         guard let process = host.process, process.isLogLong() else { return }
         let turn = clock.now + host.diskRandom.duration(in: host.settings.machine.diskWrite)
         timeline.heap.push(.checkpoint(host: host.index, processID: host.processID), at: turn.nanoseconds)
     }
 
-    func checkpoint(at host: Host, processID: Int) {
+    func checkpoint(at host: SimulatedHost, processID: Int) {
         guard host.processID == processID, let process = host.process else { return }
         do throws(StoreError) {
             try process.runCheckpoint()
@@ -132,7 +135,7 @@ extension Simulation {
     }
 
     /// Handles a failure of background work. The work is retried, unless the error is fatal, which ends the process as it would an agent.
-    func noteFailure(of error: StoreError, at host: Host, _ what: String) {
+    func noteFailure(of error: StoreError, at host: SimulatedHost, _ what: String) {
         let reason = "\(what) failed: \(error)"
         if !storeFailed(at: host, reason, failure: error.isFatal ? error : nil) {
             stores.failures.append("node:\(host.index) at \(clock.now): \(reason)")
@@ -140,7 +143,7 @@ extension Simulation {
     }
 }
 
-extension Host {
+extension SimulatedHost {
     fileprivate func perform(_ task: StoreTask) -> StoreReply {
         if let light { return light.perform(task, wall: wall.nanoseconds) }
         guard let process, let store = process.store else { preconditionFailure("a running host has a real or a light store") }

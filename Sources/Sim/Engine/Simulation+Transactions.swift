@@ -29,7 +29,7 @@ extension Simulation {
         scheduleCommit(at: host)
     }
 
-    func refuse(at host: Host) {
+    func refuse(at host: SimulatedHost) {
         timeline.trace.record(.refused, host: host.index, at: clock.now)
         referee.metrics.transactionsRefused += 1
     }
@@ -39,14 +39,14 @@ extension Simulation {
     private static let waitingMaximum = 1_024
 
     /// Schedules one commit for all waiting transactions.
-    private func scheduleCommit(at host: Host) {
+    private func scheduleCommit(at host: SimulatedHost) {
         guard !host.isAwaited, !host.waiting.isEmpty else { return }
         host.isAwaited = true
         timeline.heap.push(.transactionFinishes(host: host.index, processID: host.processID), at: write(at: host).nanoseconds)
     }
 
     /// Commits the waiting transactions as a group.
-    package func transactionFinishes(at host: Host, processID: Int) {
+    package func transactionFinishes(at host: SimulatedHost, processID: Int) {
         guard host.processID == processID, let process = host.process, !host.waiting.isEmpty else { return }
         host.isAwaited = false
         defer { if host.processID == processID, host.isUp { scheduleCommit(at: host) } }
@@ -71,7 +71,9 @@ extension Simulation {
         scheduleTurn(at: host)
     }
 
-    private func commit(_ group: [PlannedTransaction], _ process: Process, at host: Host) -> [Result<TransactionOutcome, StoreError>] {
+    private func commit(_ group: [PlannedTransaction], _ process: Process, at host: SimulatedHost) -> [Result<
+        TransactionOutcome, StoreError
+    >] {
         guard let store = process.store else {
             guard let light = host.light else { preconditionFailure("a process has a real or a light store") }
             let chunkBytes = host.settings.limits.chunkBytes
@@ -89,7 +91,7 @@ extension Simulation {
         return results
     }
 
-    private func failed(_ transaction: PlannedTransaction, _ error: StoreError, _ writer: Int, at host: Host) {
+    private func failed(_ transaction: PlannedTransaction, _ error: StoreError, _ writer: Int, at host: SimulatedHost) {
         if isRefusedForSchema(error) { return refuse(at: host) }
         if let client = transaction.own, !error.isOfStorage { return clientRefused(client, at: host, scenario.stepLimit.reason(error)) }
         if !injector.pretendsSuccess(transaction, of: writer, at: host, by: mutant) {
@@ -102,7 +104,7 @@ extension Simulation {
         }
     }
 
-    func committed(_ transaction: PlannedTransaction, _ outcome: TransactionOutcome, _ process: Process, at host: Host) {
+    func committed(_ transaction: PlannedTransaction, _ outcome: TransactionOutcome, _ process: Process, at host: SimulatedHost) {
         timeline.trace.record(.transaction, host: host.index, at: clock.now)
         referee.metrics.transactionsAcknowledged += 1
         if let client = transaction.own { sqlRunner?.tally.done(client, changed: outcome.version != nil) }
@@ -113,6 +115,7 @@ extension Simulation {
         rows.reserveCapacity(transaction.rows.count)
         for (row, result) in zip(transaction.rows, outcome.results) where result.rowsAffected > 0 { rows.append(row) }
         oracle.record(outcome.chunks, version: version, by: host)
+        agents?.committed(outcome, version: version, rows: rows, at: host)
         noteForPauses(rows, transaction.own, outcome, version: version, by: host)
         if host.disk != nil, let actor = process.store?.actor {
             let reuse = versions.record(actor, version, by: host.index, isShared: isShared(actor), at: clock.now)

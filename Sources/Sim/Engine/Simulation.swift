@@ -1,3 +1,4 @@
+import PatinaHost
 import PatinaProtocol
 import PatinaSimDisk
 import PatinaSimMeasures
@@ -26,7 +27,9 @@ public final class Simulation {
     let removals: RemovalChecker?
     /// Nil unless the scenario has DDL.
     let sharedSchema: SharedSchemaChecker?
-    package let hosts: [Host]
+    /// Nil unless the scenario selects an agent's defaults.
+    let agents: AgentChecks?
+    package let hosts: [SimulatedHost]
     /// The host number of each actor.
     @exclusivity(unchecked) package var hostOf: [ActorID: Int] = [:]
     package internal(set) var faults: FaultPlan
@@ -83,7 +86,7 @@ public final class Simulation {
         changesSchemas = scenario.sharesSchema || scenario.faults.contains { !$0.schemaFiles.isEmpty }
         versionLog = scenario.sharesVersions ? SharedVersionLog(tables: scenario.tables) : nil
         referee = Referee(scenario: scenario, faults: faults)
-        hosts = Host.all(of: scenario, clock: clock, random: root.fork("host"))
+        hosts = SimulatedHost.all(of: scenario, clock: clock, random: root.fork("host"))
         transport = SimulatedTransport(scenario: scenario, hosts: hosts, timeline: timeline, referee: referee, root: root)
         wires = WireTranslator(random: root.fork("wire"))
         injector = MutantInjector(hosts: hosts, transport: transport, referee: referee, random: root.fork("mutant"))
@@ -92,6 +95,7 @@ public final class Simulation {
         stores = StoreChecker(scenario: scenario, hosts: hosts, clock: clock, referee: referee)
         removals = RemovalChecker(scenario: scenario, hosts: hosts, clock: clock, referee: referee)
         sharedSchema = SharedSchemaChecker(scenario: scenario, hosts: hosts)
+        agents = AgentChecks(scenario: scenario, hosts: hosts, clock: clock, referee: referee)
         sqlRunner =
             scenario.hasCustomSQL ? SQLRunner(scenario: scenario, faults: faults, hosts: hosts, clock: clock, referee: referee) : nil
 
@@ -193,65 +197,70 @@ public final class Simulation {
         case .subscriptionTurn(let host, let processID):
             if subscribers.takeTurn(at: hosts[host], processID: processID) { scheduleTurn(at: hosts[host]) }
         case .reportsHealth(let host, let processID): reportHealth(at: hosts[host], processID: processID)
+        case .controllerWork(let host, let processID, let work): finish(work, at: hosts[host], processID: processID)
         case .sample: sample()
         }
     }
 
     /// Reevaluates the SQL checks and the subscriptions of a host. Call it after anything that may have changed the host's rows.
-    func scheduleTurn(at host: Host) {
-        removals?.publishRecords(at: host, in: self)
+    func scheduleTurn(at host: SimulatedHost) {
+        mirror(at: host)
         sqlRunner?.askRules(changed: host)
         subscribers.scheduleTurn(at: host)
     }
 
     /// Passes one event to a running node and performs its effects.
-    package func deliver(_ event: Event, to host: Host) {
+    package func deliver(_ event: Event, to host: SimulatedHost) {
         ioLog?.events.append((host, event))
         guard wires.isActive || mutant != nil else { return hand(event, to: host) }
         if let crossed = crossing(event, into: host) { hand(crossed, to: host) }
     }
 
-    private func hand(_ event: Event, to host: Host) {
+    private func hand(_ event: Event, to host: SimulatedHost) {
         guard let process = host.process else { preconditionFailure("an event for host \(host.index), which is down") }
-        process.node.handle(event, now: clock.now, into: &effects)
+        process.core.handle(event, now: clock.now, into: &effects)
         nodeLogs?.append(event, of: host.index, now: clock.now, effects: effects.items)
         finishInput(of: process, at: host)
     }
 
     /// As `deliver`, for what comes from the node's own store and engine.
-    package func deliver(input: NodeInput, to host: Host) {
+    package func deliver(input: NodeInput, to host: SimulatedHost) {
         if case .event(let event) = input { return deliver(event, to: host) }
         guard let process = host.process else { preconditionFailure("an input for host \(host.index), which is down") }
         ioLog?.events.append((host, Event(input)))
         let input = host.wire == .laterMinor ? LaterWire.grown(input: input) : input
-        process.node.handle(input: input, now: clock.now, into: &effects)
+        process.core.handle(input, now: clock.now, into: &effects)
         nodeLogs?.append(Event(input), of: host.index, now: clock.now, effects: effects.items)
         finishInput(of: process, at: host)
     }
 
     @inline(__always)
-    private func finishInput(of process: Process, at host: Host) {
+    private func finishInput(of process: Process, at host: SimulatedHost) {
         events += 1
         if stalledHosts > 0 { host.busyUntil = clock.now + host.eventCost }
         if events & invariantMask == 0 { process.node.checkInvariants() }
         let notifications = effects.notifications
         if !effects.isEmpty { perform(for: host) } else if !notifications.isEmpty { effects.drain { _ in } }
         for item in notifications { handle(notification: item, at: host) }
+        if agents != nil { performOutputs(of: process, at: host) }
     }
 
-    private func handle(notification: NodeNotification, at host: Host) {
+    private func handle(notification: NodeNotification, at host: SimulatedHost) {
         switch notification {
         case .resolveClone(let resolution): schedule(resolution, at: host)
         case .snapshot(let progress): referee.copied(progress, at: host.index, now: clock.now)
-        case .removal(let event): removals?.observe(event, at: host, in: self)
+        case .removal(let event):
+            if case .forgot(let member, .removed) = event { referee.forgot(member.record.actor, at: host) }
+            removals?.observe(event, at: host, in: self)
         case .handedOver: deliver(.commanded(.leave), to: host)
         case .clusterIdentityChanged(let identity): host.clusterIdentity = identity
-        case .caughtUp, .otherClusterCalled, .foreignNodeSeen, .audited, .absentVersionsChanged: break
+        case .caughtUp: agents?.availability.caughtUp(host)
+        case .otherClusterCalled, .foreignNodeSeen, .audited, .absentVersionsChanged: break
         }
     }
 
     /// Performs a node's effects in order. Their consequences are only scheduled, so no other event is handled in between.
-    private func perform(for host: Host) {
+    private func perform(for host: SimulatedHost) {
         let now = clock.now
         // Swap the buffer out to avoid overlapping access. It is swapped back to keep its capacity.
         var effects = Effects()
@@ -285,10 +294,11 @@ public final class Simulation {
             case .finishSession(let id): transport.writeSession(id, .finish, at: host)
             case .resetSession(let id): transport.resetSession(id, at: host)
             case .store(let operation, let token): startStore(StoreTask(operation), token, at: host)
-            case .showMembers(let changes): if showsMembers { showMembers(changes, at: host) }
+            case .showMembers(let changes): if showsMembers, agents == nil { showMembers(changes, at: host) }
             case .notify(let notice):
                 referee.noticed(notice, at: host, in: self)
                 removals?.observe(notice, at: host, in: self)
+                agents?.availability.observe(notice, at: host)
                 if !host.clients.isEmpty, case .versionApplied(let actor, let version) = notice {
                     subscribers.awaitEvents(version, writtenBy: hostOf[actor], at: host)
                 }

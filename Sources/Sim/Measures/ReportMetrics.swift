@@ -4,7 +4,9 @@ import PatinaProtocol
 package enum ReportMetrics {
     package static let all: [MetricDefinition<RunMetrics>] =
         latencies + (NodeCounters.broadcastMetrics + NodeCounters.trafficMetrics + NodeCounters.syncMetrics).map { $0.of(\.nodes) }
-        + stalls + copies + audit + RemovalOutcome.metrics + network + NodeCounters.limitMetrics.map { $0.of(\.nodes) } + workload
+        + stalls + copies + audit + outcomes + network + NodeCounters.limitMetrics.map { $0.of(\.nodes) } + workload
+
+    private static let outcomes = RemovalOutcome.metrics + HostOutcome.metrics
 
     package static let names = all.map(\.name)
 
@@ -12,7 +14,7 @@ package enum ReportMetrics {
     package static let counts = Dictionary(uniqueKeysWithValues: all.filter { [.number, .bytes].contains($0.unit) }.map { ($0.name, $0) })
 
     /// The metrics that only the simulator has. In a live run, connections and queues belong to QUIC and the kernel.
-    package static let onlySimulated = Set((lightBound.metrics + subscription.metrics + copies + RemovalOutcome.metrics).map(\.name)).union(
+    package static let onlySimulated = Set((lightBound.metrics + subscription.metrics + copies + outcomes).map(\.name)).union(
         [
             "audit.rows", "audit.mended", "audit.open", "network.inbox_drops", "network.messages_lost", "network.connections_lost",
             "network.sessions", "transactions.waiting", "tables.merged_while_paused",

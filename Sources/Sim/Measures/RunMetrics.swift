@@ -42,6 +42,7 @@ package struct RunMetrics {
     package var mergedWhilePaused: UInt64 = 0
     /// Nil unless the scenario removes hosts or checks these metrics.
     package var removal: RemovalOutcome?
+    package var hosts: HostOutcome?
     /// The counts of snapshot transfers, by outcome.
     package var copies = (made: 0, installed: 0, resumed: 0, declined: 0, abandoned: 0)
     /// The largest and the longest stall of any node; nil if the scenario does not check them.

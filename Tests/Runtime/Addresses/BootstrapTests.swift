@@ -82,4 +82,19 @@ import Testing
         #expect(resolution.failures.map(\.host) == [long])
         #expect(resolution.failures.allSatisfy { !$0.reason.isEmpty })
     }
+
+    @Test("bootstrap: a bootstrap list names only this node if every entry is known to")
+    func namesOnlyThisNode() throws {
+        let (own, other, loopback) = (
+            Address(ipv4: 0x0A00_0001, port: 1), Address(ipv4: 0x0A00_0001, port: 2), Address(ipv4: 0x7F00_0001, port: 1)
+        )
+        func isFirst(_ resolved: [[Address]], entries: Int = 1, bound: Address? = nil) -> Bool {
+            BootstrapResolver(entries: Array(repeating: .name(host: "h", port: 1), count: entries), own: own, isIPv4Only: true)
+                .namesOnlyThisNode(resolved, bound: bound ?? own)
+        }
+        let unreachable = try #require(Address("[::1]:1"))
+        #expect(isFirst([], entries: 0) && isFirst([[own, unreachable]]))
+        #expect(isFirst([[loopback]], bound: Address(ipv4: 0, port: 1)))
+        #expect(!isFirst([[loopback]]) && !isFirst([[own, other]]) && !isFirst([[own]], entries: 2) && !isFirst([[]]))
+    }
 }

@@ -36,7 +36,7 @@ package struct SimulatedSurvey {
     private init(simulation: Simulation) { self.simulation = simulation }
 
     /// Simulated nodes do not advertise surveys, because that would change the bytes of every run.
-    private static func members(knownTo host: Host) -> [Member] {
+    private static func members(knownTo host: SimulatedHost) -> [Member] {
         (host.process?.node.members ?? []).map { member in
             var member = member
             member.attributes = member.attributes.with(features: .surveys)
@@ -44,7 +44,7 @@ package struct SimulatedSurvey {
         }
     }
 
-    private mutating func survey(from coordinator: Host, window: Duration) -> ClusterObservation? {
+    private mutating func survey(from coordinator: SimulatedHost, window: Duration) -> ClusterObservation? {
         simulation.ioLog = log
         let begun = Survey(
             id: 1, window: window, coordinator: coordinator.identity, members: Self.members(knownTo: coordinator), now: simulation.now,
@@ -77,7 +77,7 @@ package struct SimulatedSurvey {
         simulation.advance(to: end)
     }
 
-    private mutating func deliver(_ message: SurveyMessage, to host: Host) {
+    private mutating func deliver(_ message: SurveyMessage, to host: SimulatedHost) {
         let now = simulation.now
         guard surveys[host.index] == nil else { return update(host.index) { $0.receive(message, now: now) } }
         guard host.isUp,
@@ -122,7 +122,7 @@ package struct SimulatedSurvey {
         }
     }
 
-    private func addTables(to observation: inout ClusterObservation, at host: Host) throws(StoreError) {
+    private func addTables(to observation: inout ClusterObservation, at host: SimulatedHost) throws(StoreError) {
         let scenario = simulation.scenario
         let connection = try Connection.scratch()
         defer { connection.close() }

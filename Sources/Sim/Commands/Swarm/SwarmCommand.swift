@@ -76,6 +76,7 @@ public struct SwarmCommand: Sendable {
                 report.coverage.append(SwarmReport.Coverage(check: check.name, seeds: 0))
             }
         }
+        report.coverage += scenario.swarmFeatures.flatMap(\.probes).map { SwarmReport.Coverage(check: $0.name, seeds: 0) }
         let started = SimulationCommand.monotonicNanoseconds()
         let total = count / shard.of + (count % shard.of >= shard.number ? 1 : 0)
         var index = shard.number - 1

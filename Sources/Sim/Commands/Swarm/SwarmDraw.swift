@@ -9,6 +9,8 @@ extension Scenario {
     /// The same, but some choices are taken from other seeds.
     func drawn(seed: UInt64, borrowedChoices: [BorrowedChoice]) -> Scenario {
         guard swarm != SwarmSettings() else { return self }
+        // A swarm reports a seed whose features do not suit the file as a failure.
+        if !swarm.features.isEmpty { return (try? withFeatures(seed: seed))?.drawn(seed: seed, borrowedChoices: borrowedChoices) ?? self }
         let space = SwarmSpace(self)
         for attempt in UInt64(0)..<20 {
             if let scenario = space.draw(seed: seed, borrowedChoices: borrowedChoices, attempt: attempt) { return scenario }

@@ -184,11 +184,16 @@ public enum SwarmWorker {
         do throws(ScenarioError) {
             var scenario = try Scenario.load(path: request.file, overrides: overrides)
             let isVaried = !request.draws || scenario.swarm != SwarmSettings()
+            let features = request.draws ? scenario.features(seed: request.seed) : []
+            if request.draws, !scenario.swarm.features.isEmpty { scenario = try scenario.withFeatures(seed: request.seed) }
             if request.draws { scenario = scenario.drawn(seed: request.seed, borrowedChoices: request.borrowedChoices ?? []) }
             let simulation = Simulation(scenario: scenario, seed: request.seed, mutant: request.mutant)
             if request.isMeasured { simulation.startRecording() }
             let report = simulation.run()
             var result = WorkerResult(report, isVaried: isVaried)
+            result.occurrences += features.flatMap(\.probes).map {
+                WorkerResult.Occurrence(check: $0.name, count: $0.hasFired(report) ? 1 : 0)
+            }
             if let recorder = simulation.referee.recorder {
                 let metrics = MetricsDocument(report: report, scenario: scenario, metrics: simulation.referee.metrics, recorder: recorder)
                 result.documents = [metrics.json, report.json]

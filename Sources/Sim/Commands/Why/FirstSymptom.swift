@@ -42,7 +42,7 @@ struct FirstSymptom {
         var ofRows = ofNodes
         var failedCheck: FirstSymptom?
         var inspections = 0
-        func note(_ words: String?, at host: Host, step: Int, in flaws: inout [FirstSymptom?]) {
+        func note(_ words: String?, at host: SimulatedHost, step: Int, in flaws: inout [FirstSymptom?]) {
             guard host.isUp else { return }
             flaws[host.index] = words.map { flaws[host.index] ?? FirstSymptom(step: step, words: "at node:\(host.index), \($0)") }
         }
@@ -54,7 +54,8 @@ struct FirstSymptom {
             var (hosts, mayWrite) = (journal.steps[step].node.map { [simulation.hosts[$0]] } ?? [], false)
             switch pending {
             case .faultStarts, .faultEnds: (hosts, mayWrite) = (simulation.hosts, true)
-            case .storeFinishes, .transactionFinishes, .schemaWork, .storeMaintains, .resolvesClone, .hostResumes: mayWrite = true
+            case .storeFinishes, .transactionFinishes, .schemaWork, .storeMaintains, .resolvesClone, .hostResumes, .controllerWork:
+                mayWrite = true
             default: break
             }
             simulation.process(pending)

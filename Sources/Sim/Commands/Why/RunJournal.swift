@@ -50,7 +50,7 @@ struct RunJournal {
         var parents = [Int](repeating: 0, count: Int(simulation.timeline.heap.added))
         while failure == nil, let place = simulation.timeline.heap.addedBeforeFirst, let pending = simulation.nextEvent() {
             var step = Step(at: simulation.now, node: simulation.node(at: pending), parent: parents[Int(place)])
-            var writer: Host?
+            var writer: SimulatedHost?
             switch pending {
             case .timer: step.isTimer = true
             case .faultStarts: landmarks.append(steps.count)
@@ -83,10 +83,10 @@ struct RunJournal {
         if failure == nil { others = failures.map(\.name) }
     }
 
-    private static func head(of host: Host) -> UInt64 { host.ledger?.head(of: host.identity) ?? 0 }
+    private static func head(of host: SimulatedHost) -> UInt64 { host.ledger?.head(of: host.identity) ?? 0 }
 
     /// The first commit of a process follows the numbers that it skipped.
-    private static func versions(of host: Host, above previous: UInt64) -> Range<UInt64> {
+    private static func versions(of host: SimulatedHost, above previous: UInt64) -> Range<UInt64> {
         let newest = host.ledger?[host.identity]?.complete.ranges.last ?? 0...0
         return max(previous + 1, newest.lowerBound)..<(max(previous, newest.upperBound) + 1)
     }

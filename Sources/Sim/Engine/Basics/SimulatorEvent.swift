@@ -1,3 +1,4 @@
+import PatinaHost
 import PatinaProtocol
 import PatinaSimScenario
 
@@ -54,6 +55,7 @@ package enum SimulatorEvent {
     case subscriptionTurn(host: Int, processID: Int)
     /// A node receives its periodic health report.
     case reportsHealth(host: Int, processID: Int)
+    indirect case controllerWork(host: Int, processID: Int, ControllerWork)
     /// The recorder takes a sample for the time series.
     case sample
 
@@ -78,6 +80,17 @@ package enum SimulatorEvent {
         let toProcessID: Int
         package let item: SessionItem
     }
+}
+
+/// The end of something that a host's controllers have asked for.
+package enum ControllerWork {
+    case wake
+    case preparation
+    /// The agent has opened its listeners, which add their controllers.
+    case listeners
+    /// The pause between two readings of the schema is over.
+    case schemaReading
+    case job(HostJob)
 }
 
 /// One unit of a simulated stream: its opening, data, its end or a reset.

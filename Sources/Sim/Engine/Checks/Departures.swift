@@ -21,6 +21,8 @@ package struct Departures {
         let leftGracefully: Bool
         /// The process ID of the member at that time.
         let process: Int?
+        /// An operator has had it forgotten, so its own packets may add it again.
+        var isForgotten = false
     }
 
     /// The identity under which a process takes part in membership.
@@ -66,6 +68,10 @@ package struct Departures {
         depart(record, incarnation: nil, leftGracefully: true, at: observer, processID: processID)
     }
 
+    package mutating func forgot(_ actor: ActorID, at observer: Int, processID: Int) {
+        gone[Key(observer: observer, processID: processID, actor: actor)]?.isForgotten = true
+    }
+
     private mutating func depart(_ record: MemberRecord, incarnation: UInt64?, leftGracefully: Bool, at observer: Int, processID: Int) {
         let key = Key(observer: observer, processID: processID, actor: record.actor)
         if let known = gone[key], known.generation > record.generation { return }
@@ -87,6 +93,7 @@ package struct Departures {
         guard let claimant = claimants[Name(actor: record.actor, generation: record.generation)], !claimant.isAmbiguous else {
             return false
         }
+        if gone.isForgotten, running() == claimant.process { return false }
         guard !gone.leftGracefully, claimant.process == gone.process else { return true }
         guard running() != claimant.process, let incarnation = incarnation() else { return false }
         return incarnation > claimant.incarnation || incarnation <= gone.incarnation ?? 0

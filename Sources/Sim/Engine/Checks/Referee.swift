@@ -181,6 +181,10 @@ package final class Referee {
         }
     }
 
+    package func forgot(_ actor: ActorID, at node: some ObservedNode) {
+        departures.forgot(actor, at: node.index, processID: node.processID)
+    }
+
     /// The ID of a member's process, or nil if it has ended.
     private func process<Cluster: ClusterView>(of record: MemberRecord, in cluster: Cluster) -> Int? {
         guard let index = cluster.node(of: record.actor) else { return nil }

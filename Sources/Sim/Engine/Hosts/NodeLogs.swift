@@ -1,3 +1,4 @@
+import PatinaHost
 import PatinaProtocol
 
 /// Writes an event log for each simulated process, in the format of a recording agent (`docs/reference/event-log.md`).
@@ -7,11 +8,11 @@ struct NodeLogs {
     private var present: [Int: Int] = [:]
 
     /// Starts the log of a new process.
-    mutating func begin(
-        _ host: Int, wall: Int64, now: Instant, configuration: NodeConfiguration, ledger: VersionLedger, members: [MemberRecord]
-    ) {
-        let header = EventLogHeader(
-            build: "simulated", wall: wall, start: now, detail: .whole, configuration: configuration, ledger: ledger, members: members)
+    mutating func begin(_ host: Int, wall: Int64, now: Instant, configuration: NodeConfiguration, database: OpenedDatabase) {
+        var header = EventLogHeader(
+            build: "simulated", wall: wall, start: now, detail: .whole, configuration: configuration, ledger: database.ledger,
+            members: database.members)
+        header.absentVersions = database.absentVersions
         guard let writer = EventLogWriter(header) else { preconditionFailure("the header of a simulated node fits a record") }
         present[host] = logs.count
         logs.append((host, writer))

@@ -5,7 +5,7 @@ import PatinaStore
 /// Mutants (injected bugs) that are modelled on real outages.
 extension MutantInjector {
     /// For `stall-spreads`: holds back a node's network effects while a peer that it sent to is paused. Timers and the store continue.
-    func waiting(_ effect: Effect, of host: Host) -> [Effect] {
+    func waiting(_ effect: Effect, of host: SimulatedHost) -> [Effect] {
         switch effect {
         case .sendDatagram, .sendMessage, .openSession, .writeSession, .finishSession, .resetSession: break
         case .store, .showMembers, .schedule, .notify, .measure: return [effect]
@@ -28,7 +28,7 @@ extension MutantInjector {
     }
 
     /// For `digest-ignored`: replaces the digest in a membership packet with the receiver's own.
-    func withOwnDigest(_ bytes: [UInt8], at host: Host) -> [UInt8] {
+    func withOwnDigest(_ bytes: [UInt8], at host: SimulatedHost) -> [UInt8] {
         guard let process = host.process, bytes.count > Envelope.overhead, bytes[3] == MessageKind.membership.rawValue else { return bytes }
         var reader = ByteReader(bytes[Envelope.overhead...])
         // Pings and acknowledgements consist of a kind, a sender, and a body with a number, an actor and the digest.

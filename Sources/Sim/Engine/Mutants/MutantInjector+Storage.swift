@@ -28,7 +28,7 @@ extension MutantInjector {
     }
 
     /// Acknowledges a transaction that failed in the store. Returns true if it did.
-    func pretendsSuccess(_ transaction: PlannedTransaction, of writer: Int, at host: Host, by mutant: Mutant?) -> Bool {
+    func pretendsSuccess(_ transaction: PlannedTransaction, of writer: Int, at host: SimulatedHost, by mutant: Mutant?) -> Bool {
         guard mutant == .failureAcknowledged else { return false }
         let version = (hosts.compactMap { $0.ledger?.head(of: host.identity) }.max() ?? 0) + 1
         referee.acknowledged.record(host: writer, actor: host.identity, version: version, rows: transaction.rows)

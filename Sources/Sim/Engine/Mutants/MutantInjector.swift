@@ -9,11 +9,11 @@ final class MutantInjector {
     var random: Random
     /// The number of chunks that the mutant `arrival-wins` has seen.
     private var arrivals: UInt64 = 0
-    let hosts: [Host]
+    let hosts: [SimulatedHost]
     let referee: Referee
     private let transport: SimulatedTransport
 
-    init(hosts: [Host], transport: SimulatedTransport, referee: Referee, random: Random) {
+    init(hosts: [SimulatedHost], transport: SimulatedTransport, referee: Referee, random: Random) {
         (self.hosts, self.transport, self.referee, self.random) = (hosts, transport, referee, random)
     }
 
@@ -56,7 +56,7 @@ final class MutantInjector {
     }
 
     /// The reply that the node receives instead, or nil to drop it.
-    func mutated(_ reply: StoreReply, at host: Host, by mutant: Mutant) -> StoreReply? {
+    func mutated(_ reply: StoreReply, at host: SimulatedHost, by mutant: Mutant) -> StoreReply? {
         if case .audit(let audit) = reply { return .audit(mutated(audit, by: mutant)) }
         switch (mutant, reply) {
         case (.gapForgotten, .applied(let changes, let refused)):
@@ -111,7 +111,7 @@ final class MutantInjector {
     // MARK: Transactions
 
     /// Acknowledges a transaction without committing it. Returns true if it did.
-    func pretendsToCommit(_ transaction: PlannedTransaction, at host: Host, by mutant: Mutant) -> Bool {
+    func pretendsToCommit(_ transaction: PlannedTransaction, at host: SimulatedHost, by mutant: Mutant) -> Bool {
         guard mutant == .acknowledgedWithoutCommit, host.isUp, errs(oneIn: 8) else { return false }
         let version = host.ownHead + 1
         referee.acknowledged.record(host: host.index, actor: host.identity, version: version, rows: transaction.rows)
@@ -133,7 +133,7 @@ final class MutantInjector {
     // MARK: Effects
 
     /// The effects that are performed instead of this one.
-    func mutated(_ effect: Effect, of host: Host, by mutant: Mutant) -> [Effect] {
+    func mutated(_ effect: Effect, of host: SimulatedHost, by mutant: Mutant) -> [Effect] {
         switch (mutant, effect) {
         case (.stallSpreads, _): return waiting(effect, of: host)
         case (.countedTwice, .notify(.versionApplied)): return [effect, effect]
@@ -159,7 +159,7 @@ final class MutantInjector {
     }
 
     /// A newer release adds unknown fields and kinds to every message, so these mutants misread everything that it sends.
-    func reading(_ event: Event, at host: Host, by mutant: Mutant) -> Reading {
+    func reading(_ event: Event, at host: SimulatedHost, by mutant: Mutant) -> Reading {
         guard host.wire == .own, mutant == .laterFieldsRefused || mutant == .laterKindSpoilsAll else { return .right }
         let refuses = mutant == .laterFieldsRefused
         switch event {
@@ -178,7 +178,7 @@ final class MutantInjector {
     }
 
     /// The event that the node receives instead.
-    func mutated(_ event: Event, at host: Host, by mutant: Mutant) -> Event {
+    func mutated(_ event: Event, at host: SimulatedHost, by mutant: Mutant) -> Event {
         switch (mutant, event) {
         case (.digestIgnored, .datagramReceived(let from, let bytes)):
             return .datagramReceived(from: from, bytes: withOwnDigest(bytes, at: host))

@@ -11,19 +11,19 @@ import PatinaStore
 final class OracleChecker {
     var log = OracleLog()
     private let scenario: Scenario
-    private let hosts: [Host]
+    private let hosts: [SimulatedHost]
     private let clock: VirtualClock
     private let referee: Referee
     /// True if some host is or will be a clone, which may use a version number a second time.
     private let hasClones: Bool
 
-    init(scenario: Scenario, faults: FaultPlan, hosts: [Host], clock: VirtualClock, referee: Referee) {
+    init(scenario: Scenario, faults: FaultPlan, hosts: [SimulatedHost], clock: VirtualClock, referee: Referee) {
         (self.scenario, self.hosts, self.clock, self.referee) = (scenario, hosts, clock, referee)
         hasClones = faults.occurrences.contains { ($0.action as? DiskAction)?.isClone == true }
         log.tombstoneRetention = scenario.node.machine.tombstoneRetention
     }
 
-    func record(_ chunks: [Chunk], version: UInt64, by host: Host) {
+    func record(_ chunks: [Chunk], version: UInt64, by host: SimulatedHost) {
         guard referee.checks.watches(.matchesOracle) else { return }
         do throws(MalformedInput) {
             try log.record(actor: host.identity, version: version, chunks: chunks, again: hasClones)
@@ -34,7 +34,7 @@ final class OracleChecker {
 
     /// Records versions that exist after a restart although their commit failed, which a power loss during the write can cause. Their rows
     /// are not overwritten yet, so the store can still return them in full.
-    func noteSurvivors(of host: Host) {
+    func noteSurvivors(of host: SimulatedHost) {
         guard referee.checks.watches(.matchesOracle), host.disk != nil, let store = host.process?.store else { return }
         let (actor, head) = (store.actor, store.ledger.head(of: store.actor))
         guard head > 0, !log.knows(actor, head) else { return }
@@ -84,7 +84,7 @@ final class OracleChecker {
 
     /// - Parameter compared: incremented for each table that is compared.
     func difference(
-        _ outcome: OracleLog.Outcome, _ store: Store, of host: Host, losses: SchemaLosses, _ compared: inout Int
+        _ outcome: OracleLog.Outcome, _ store: Store, of host: SimulatedHost, losses: SchemaLosses, _ compared: inout Int
     ) throws(StoreError) -> String? {
         let reader = try store.makeReader()
         defer { reader.close() }
@@ -124,7 +124,7 @@ final class OracleChecker {
 
     /// The versions that a node accepted without their cells for a table or its columns, because no live node has those cells.
     private func lostVersions(
-        of table: String, columns: [String], at host: Host, losses: SchemaLosses
+        of table: String, columns: [String], at host: SimulatedHost, losses: SchemaLosses
     ) throws(StoreError) -> (ofTable: Versions, ofColumns: [Versions]) {
         if losses.isEmpty { return ([:], columns.map { _ in [:] }) }
         var ofColumns: [Versions] = []
@@ -132,7 +132,7 @@ final class OracleChecker {
         return (try lostVersions(of: table, column: nil, at: host), ofColumns)
     }
 
-    private func lostVersions(of table: String, column: String?, at host: Host) throws(StoreError) -> Versions {
+    private func lostVersions(of table: String, column: String?, at host: SimulatedHost) throws(StoreError) -> Versions {
         var lost = try host.process?.store?.versionsLacking(table, column: column) ?? [:]
         let name = (column.map { "\(table).\($0)" } ?? table).lowercased()
         for other in hosts where other !== host && !lost.isEmpty {

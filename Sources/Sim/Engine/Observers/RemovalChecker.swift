@@ -13,12 +13,12 @@ final class RemovalChecker {
     private var sealedHeads: [ActorID: UInt64]?
     private var breach: String?
     private var lostVersions: UInt64 = 0
-    private let hosts: [Host]
+    private let hosts: [SimulatedHost]
     private let clock: VirtualClock
     private let referee: Referee
 
     /// Returns nil unless the scenario removes hosts or checks one of the metrics of `RemovalOutcome`.
-    init?(scenario: Scenario, hosts: [Host], clock: VirtualClock, referee: Referee) {
+    init?(scenario: Scenario, hosts: [SimulatedHost], clock: VirtualClock, referee: Referee) {
         let isChecked = scenario.checks.contains { check in
             if case .metric(let name, _, _) = check { name.hasPrefix(RemovalOutcome.prefix) } else { false }
         }
@@ -33,12 +33,12 @@ final class RemovalChecker {
 
     // MARK: Observations
 
-    func stored(_ removals: [HostRemoval], at host: Host, in cluster: some ClusterView) {
+    func stored(_ removals: [HostRemoval], at host: SimulatedHost, in cluster: some ClusterView) {
         held[host.index] = removals.filter(\.isPermanent)
         update(cluster)
     }
 
-    func observe(_ notification: RemovalNotification, at host: Host, in cluster: some ClusterView) {
+    func observe(_ notification: RemovalNotification, at host: SimulatedHost, in cluster: some ClusterView) {
         switch notification {
         case .removedFromCluster:
             if !informed.contains(host.identity) { informed.append(host.identity) }
@@ -49,7 +49,7 @@ final class RemovalChecker {
     }
 
     /// Once all members bar a host, no later write may cross between it and them.
-    func observe(_ notice: Notice, at host: Host, in cluster: some ClusterView) {
+    func observe(_ notice: Notice, at host: SimulatedHost, in cluster: some ClusterView) {
         guard let sealedHeads, case .versionApplied(let actor, let version) = notice, let writer = cluster.node(of: actor) else { return }
         guard hosts[writer].isRemoved != host.isRemoved, version > sealedHeads[actor] ?? 0 else { return }
         let removed = host.isRemoved ? host.index : writer
@@ -75,7 +75,7 @@ final class RemovalChecker {
 
     // MARK: Who is removed
 
-    private func bars(_ holder: Host, _ host: Host) -> Bool {
+    private func bars(_ holder: SimulatedHost, _ host: SimulatedHost) -> Bool {
         holder !== host && held[holder.index].contains { $0.actor == host.identity || $0.keys.contains(host.keyID) }
     }
 

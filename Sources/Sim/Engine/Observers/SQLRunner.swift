@@ -11,11 +11,11 @@ final class SQLRunner {
     let workloadBounds: [InstructionLimit]
     private let ruleBounds: [InstructionLimit]
     private let stepLimit: StepLimit
-    private let hosts: [Host]
+    private let hosts: [SimulatedHost]
     private let clock: VirtualClock
     private let referee: Referee
 
-    init(scenario: Scenario, faults: FaultPlan, hosts: [Host], clock: VirtualClock, referee: Referee) {
+    init(scenario: Scenario, faults: FaultPlan, hosts: [SimulatedHost], clock: VirtualClock, referee: Referee) {
         rules = SQLCheckTracker(scenario: scenario, faults: faults)
         tally = SQLWorkloadTally(scenario)
         workloadBounds = scenario.workloads.map { _ in scenario.stepLimit.makeBound() }
@@ -25,7 +25,9 @@ final class SQLRunner {
     }
 
     /// Runs a query as a client would: on committed data, through a read connection.
-    func ask(_ query: Statement, at host: Host, within bound: InstructionLimit, isFirstEnough: Bool = false) -> SQLCheckTracker.Reply {
+    func ask(_ query: Statement, at host: SimulatedHost, within bound: InstructionLimit, isFirstEnough: Bool = false)
+        -> SQLCheckTracker.Reply
+    {
         guard let process = host.process, let store = process.store else { return .silence }
         do throws(StoreError) {
             let reader = if let open = process.reader { open } else { try store.makeReader() }
@@ -40,7 +42,7 @@ final class SQLRunner {
     }
 
     /// - Parameter changed: the only host that must be queried again, or nil for all.
-    func askRules(changed: Host? = nil, isEnd: Bool = false) {
+    func askRules(changed: SimulatedHost? = nil, isEnd: Bool = false) {
         for (rule, question, nodes) in rules.due(at: clock.now, isEnd: isEnd) {
             if let changed, !nodes.contains(changed.index) || !rules.hasBegun(rule) { continue }
             for node in nodes where changed == nil || changed?.index == node || !hosts[node].isUp {

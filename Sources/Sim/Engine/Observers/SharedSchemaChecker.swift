@@ -5,21 +5,21 @@ import PatinaStore
 
 /// The implicit check of scenarios with DDL: at the end, all running nodes have one schema and all rows.
 final class SharedSchemaChecker {
-    /// An acknowledged row, with its host's `Host.writer` at the time.
+    /// An acknowledged row, with its host's `SimulatedHost.writer` at the time.
     private var marked: [(row: MarkedRow, host: Int, writer: Int)] = []
     /// The table that each version with a marked row wrote, under the name that it had then.
     private var tables: [ActorVersion: DeclaredTable] = [:]
-    /// Nodes that a fault cuts off for good cannot agree.
+    /// Nodes that a fault cuts off for good, or for longer than they keep tombstones, cannot agree.
     private let heals: Bool
-    private let hosts: [Host]
+    private let hosts: [SimulatedHost]
 
     /// Returns nil unless the scenario has DDL.
-    init?(scenario: Scenario, hosts: [Host]) {
+    init?(scenario: Scenario, hosts: [SimulatedHost]) {
         guard scenario.sharesSchema else { return nil }
-        (self.hosts, heals) = (hosts, !scenario.faults.contains { $0.length == .forever })
+        (self.hosts, heals) = (hosts, !scenario.faults.contains { $0.length == .forever } && !scenario.hasAbsence(beyond: .tombstones))
     }
 
-    func acknowledged(_ row: MarkedRow, version: UInt64, by host: Host) {
+    func acknowledged(_ row: MarkedRow, version: UInt64, by host: SimulatedHost) {
         marked.append((row, host.index, host.writer))
         tables[ActorVersion(host.identity, version)] = row.table
     }
@@ -33,7 +33,7 @@ final class SharedSchemaChecker {
     }
 
     /// The task that the store gets under the mutant `old-names-discarded`.
-    func mutated(_ task: StoreTask, at host: Host) -> StoreTask {
+    func mutated(_ task: StoreTask, at host: SimulatedHost) -> StoreTask {
         guard host.settings.machine.mutant == .oldNamesDiscarded, case .apply(let chunks, let empties) = task,
             let schema = try? host.process?.store?.schemaInForce()
         else { return task }

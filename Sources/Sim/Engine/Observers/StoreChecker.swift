@@ -12,15 +12,15 @@ final class StoreChecker {
     /// The last light store that matched its node, with that node's digest.
     private var lastVerifiedLight: (bits: [UInt64], digest: Fingerprint)?
     private let scenario: Scenario
-    private let hosts: [Host]
+    private let hosts: [SimulatedHost]
     private let clock: VirtualClock
     private let referee: Referee
 
-    init(scenario: Scenario, hosts: [Host], clock: VirtualClock, referee: Referee) {
+    init(scenario: Scenario, hosts: [SimulatedHost], clock: VirtualClock, referee: Referee) {
         (self.scenario, self.hosts, self.clock, self.referee) = (scenario, hosts, clock, referee)
     }
 
-    func checkOrigin(of host: Host) {
+    func checkOrigin(of host: SimulatedHost) {
         guard referee.checks.watches(.noVersionFromNowhere), let ledger = host.process?.node.ledger else { return }
         let open = hosts.filter(\.isUp).map { (host: $0.index, actor: $0.identity, head: $0.ownHead) }
         if let problem = origins.problem(ledger, open: open) {
@@ -28,16 +28,18 @@ final class StoreChecker {
         }
     }
 
-    func checkStore(of host: Host) {
+    func checkStore(of host: SimulatedHost) {
         if let store = host.process?.store { checkBookkeeping(of: store, at: host) } else { checkLightStore(of: host) }
     }
 
-    private func checkBookkeeping(of store: Store, at host: Host) {
+    private func checkBookkeeping(of store: Store, at host: SimulatedHost) {
         guard referee.checks.watches(.bookkeepingMatchesRows) else { return }
         // Skip the check if nothing was written since it last passed.
         if let state = VerifiedState(store), host.process?.verified == state { return }
         do throws(StoreError) {
             let problems = try store.verify()
+            // SQLite's integrity check lists the pages that it could not read as problems.
+            if !problems.isEmpty, host.disk?.faults.readErrors ?? 0 > 0 { return }
             host.process?.verified = VerifiedState(store)
             if let first = problems.first {
                 referee.checks.violated(
@@ -53,7 +55,7 @@ final class StoreChecker {
     }
 
     /// Verifies that a light node's ledger equals its store's. The other checks rely on that.
-    private func checkLightStore(of host: Host) {
+    private func checkLightStore(of host: SimulatedHost) {
         guard let light = host.light, let process = host.process else { return }
         let digest = process.node.digest
         // At the end of a run, thousands of hosts have identical state.

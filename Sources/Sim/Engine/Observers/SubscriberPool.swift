@@ -6,12 +6,12 @@ import PatinaStore
 /// Runs the simulated subscription clients, and checks that the events they receive match the result of their query.
 final class SubscriberPool {
     private(set) var clients: [SimulatedSubscriber] = []
-    private let hosts: [Host]
+    private let hosts: [SimulatedHost]
     private let timeline: Timeline
     private let clock: VirtualClock
     private let referee: Referee
 
-    init(hosts: [Host], timeline: Timeline, referee: Referee) {
+    init(hosts: [SimulatedHost], timeline: Timeline, referee: Referee) {
         (self.hosts, self.timeline, self.referee) = (hosts, timeline, referee)
         clock = timeline.clock
     }
@@ -27,7 +27,7 @@ final class SubscriberPool {
     /// The delay between a commit and the update of the subscriptions.
     private static let turnDelay: Duration = .milliseconds(5)
 
-    func openSubscriptions(at host: Host, _ store: Store, _ feed: CommitFeed) throws(StoreError) -> HostSubscriptions {
+    func openSubscriptions(at host: SimulatedHost, _ store: Store, _ feed: CommitFeed) throws(StoreError) -> HostSubscriptions {
         // Like a file, the subscription log survives a crash. It does not survive a power loss, which changes the boot ID.
         let name = "\(host.storeName)-subscriptions"
         if host.logAnchor == nil { host.logAnchor = try MemoryAnchor(name: name) }
@@ -37,16 +37,18 @@ final class SubscriberPool {
     }
 
     /// Schedules an update of the host's subscriptions, if it has any.
-    func scheduleTurn(at host: Host) {
+    func scheduleTurn(at host: SimulatedHost) {
         guard let queries = host.process?.queries, !queries.isScheduled else { return }
         queries.isScheduled = true
         timeline.heap.push(.subscriptionTurn(host: host.index, processID: host.processID), at: (clock.now + Self.turnDelay).nanoseconds)
     }
 
     /// Updates the subscriptions of a host. Returns true if they need another turn.
-    func takeTurn(at host: Host, processID: Int) -> Bool {
+    func takeTurn(at host: SimulatedHost, processID: Int) -> Bool {
         guard host.processID == processID, let queries = host.process?.queries else { return false }
         queries.isScheduled = false
+        // As in an agent, a client may subscribe to a table that was just created.
+        if queries.feed.hasNewSchema, host.clients.contains(where: { $0.number == nil }) { queries.subscriptions.turn() }
         connectClients(of: host, queries)
         queries.subscriptions.turn()
         timeline.trace.record(.subscriptions, host: host.index, at: clock.now)
@@ -56,13 +58,13 @@ final class SubscriberPool {
             if !queries.subscriptions.needsTurn { time(client) }
         }
         // Continue while queries are deferred or clients still have to connect.
-        let isWaiting = host.clients.contains { $0.number == nil && isPresent($0) }
+        let isWaiting = host.clients.contains { $0.number == nil && isPresent($0) } && host.acceptsSubscribers
         return isWaiting || queries.subscriptions.needsTurn
     }
 
     /// Starts the latency measurement for a version that became visible on a host. As for propagation, writes from before the process
     /// started do not count.
-    func awaitEvents(_ version: UInt64, writtenBy writer: @autoclosure () -> Int?, at host: Host) {
+    func awaitEvents(_ version: UInt64, writtenBy writer: @autoclosure () -> Int?, at host: SimulatedHost) {
         guard !host.clients.isEmpty, let writer = writer(), let start = referee.metrics.acknowledgement(of: version, by: writer),
             host.upSince <= start
         else { return }
@@ -83,9 +85,9 @@ final class SubscriberPool {
         client.awayBy == 0 && client.refusal == nil && clock.now >= client.subscriber.from && clock.now < client.subscriber.to
     }
 
-    private func connectClients(of host: Host, _ queries: HostSubscriptions) {
+    private func connectClients(of host: SimulatedHost, _ queries: HostSubscriptions) {
         for client in host.clients {
-            if client.number == nil, isPresent(client) {
+            if client.number == nil, isPresent(client), host.acceptsSubscribers {
                 client.number = queries.subscriptions.subscribe(client.request, client)
             } else if let number = client.number, clock.now >= client.subscriber.to {
                 queries.subscriptions.leave(number)
@@ -94,14 +96,14 @@ final class SubscriberPool {
         }
     }
 
-    private func check(_ client: SimulatedSubscriber, at host: Host, _ queries: HostSubscriptions) {
+    private func check(_ client: SimulatedSubscriber, at host: SimulatedHost, _ queries: HostSubscriptions) {
         guard referee.checks.watches(.eventsMatchQuery) else { return }
         func violated(_ reason: String) {
             referee.checks.violated(.eventsMatchQuery, at: clock.now, "node:\(host.index), \(client.subscriber.query.sql): \(reason)")
         }
         if let fault = client.result.faults.first { return violated(fault) }
         if let refusal = client.refusal { return violated(refusal) }
-        guard client.number != nil, !client.isBehind else { return }
+        guard client.number != nil, !client.isBehind, !queries.subscriptions.isRetrying else { return }
         do throws(StoreError) {
             let expected = try ReplayedResult.bag(of: client.subscriber.query, queries.reader)
             let received = client.result.bag
@@ -109,7 +111,7 @@ final class SubscriberPool {
                 violated("a client's \(received.count) rows differ from the \(expected.count) rows of the query result")
             }
         } catch {
-            violated("the query failed: \(error)")
+            if !host.hasFailingDisk || !error.isOfStorage { violated("the query failed: \(error)") }
         }
     }
 
@@ -131,7 +133,7 @@ final class SubscriberPool {
         for client in clients where nodes.contains(client.subscriber.node) { client.slowBy += 1 }
     }
 
-    func clientsGoOn(_ nodes: [Int], resumed: (Host) -> Void) {
+    func clientsGoOn(_ nodes: [Int], resumed: (SimulatedHost) -> Void) {
         for client in clients where nodes.contains(client.subscriber.node) {
             client.slowBy -= 1
             guard client.slowBy == 0 else { continue }
@@ -139,5 +141,13 @@ final class SubscriberPool {
             if let number = client.number { hosts[client.subscriber.node].process?.queries?.subscriptions.resume(number) }
             resumed(hosts[client.subscriber.node])
         }
+    }
+}
+
+extension SimulatedHost {
+    /// A new host gets a shared schema from its peers, so its clients wait until it is ready.
+    fileprivate var acceptsSubscribers: Bool {
+        guard let core = process?.core, core.settings.store.sharedSchema.isEnabled else { return true }
+        return core.controllers?.readiness.isReady ?? true
     }
 }

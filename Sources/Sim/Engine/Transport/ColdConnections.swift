@@ -9,7 +9,9 @@ struct ColdConnections {
         let left: Int32
         let right: Int32
 
-        init(_ one: Host, _ other: Host) { (left, right) = (Int32(min(one.index, other.index)), Int32(max(one.index, other.index))) }
+        init(_ one: SimulatedHost, _ other: SimulatedHost) {
+            (left, right) = (Int32(min(one.index, other.index)), Int32(max(one.index, other.index)))
+        }
     }
 
     private struct Connection {
@@ -27,14 +29,16 @@ struct ColdConnections {
     private static let waitLimit = Duration.milliseconds(300)
     private static let packetBytes = 1_200
 
-    mutating func keep(between host: Host, and peer: Host) {
+    mutating func keep(between host: SimulatedHost, and peer: SimulatedHost) {
         if connections[Pair(host, peer)]?.readyAt != nil { connections[Pair(host, peer)]?.isKept = true }
     }
 
-    mutating func lose(between host: Host, and peer: Host) { if !connections.isEmpty { connections[Pair(host, peer)] = nil } }
+    mutating func lose(between host: SimulatedHost, and peer: SimulatedHost) {
+        if !connections.isEmpty { connections[Pair(host, peer)] = nil }
+    }
 
     /// The time at which data can leave for a running peer, or nil if it is lost because there is no connection.
-    mutating func departure(from host: Host, to peer: Host, now: Instant, over network: inout Network) -> Instant? {
+    mutating func departure(from host: SimulatedHost, to peer: SimulatedHost, now: Instant, over network: inout Network) -> Instant? {
         let (pair, machine, isLeft) = (Pair(host, peer), host.settings.machine, host.index < peer.index)
         let (processIDs, expiresAt) = (
             isLeft ? (host.processID, peer.processID) : (peer.processID, host.processID), now + machine.idleTimeout * 3 / 4
@@ -59,8 +63,8 @@ struct ColdConnections {
     }
 
     /// The time at which the handshake completes for the initiator, or nil if it exceeds the connect timeout.
-    private static func handshake(from host: Host, to peer: Host, now: Instant, over network: inout Network) -> Instant? {
-        func arrival(from: Host, to: Host, at start: Instant) -> Instant? {
+    private static func handshake(from host: SimulatedHost, to peer: SimulatedHost, now: Instant, over network: inout Network) -> Instant? {
+        func arrival(from: SimulatedHost, to: SimulatedHost, at start: Instant) -> Instant? {
             switch network.sendDatagram(Self.packetBytes, from: from.index, to: to.index, at: start) {
             case .delivered(let at), .deliveredTwice(let at, _): at + from.transportTime()
             case .lost, .corrupted, .queueFull: nil

@@ -2,7 +2,7 @@ import PatinaProtocol
 
 /// Sessions: ordered byte streams in both directions between two processes.
 extension SimulatedTransport {
-    func openSession(_ id: SessionID, from host: Host, to address: Address) {
+    func openSession(_ id: SessionID, from host: SimulatedHost, to address: Address) {
         guard let to = SimulatedAddress.index(of: address, among: hosts.count), to != host.index else {
             referee.metrics.unroutable += 1
             timeline.heap.push(.transportEvent(host: host.index, processID: host.processID, .sessionLost(id)), at: clock.now.nanoseconds)
@@ -16,19 +16,19 @@ extension SimulatedTransport {
                 random: Random(seed: cutSeed &+ serial))
         }
         connections[connection].sessions.append(place)
-        host.sessions[id] = Host.SessionEnd(session: place, end: 0)
+        host.sessions[id] = SimulatedHost.SessionEnd(session: place, end: 0)
         referee.metrics.sessions += 1
         send(.open, on: place, from: 0)
     }
 
     /// Sends bytes or the end of the stream.
-    func writeSession(_ id: SessionID, _ item: SessionItem, at host: Host) {
+    func writeSession(_ id: SessionID, _ item: SessionItem, at host: SimulatedHost) {
         // A node may write to a session that was just lost, before it is notified.
         guard let end = host.sessions[id] else { return }
         send(item, on: end.session, from: end.end)
     }
 
-    func resetSession(_ id: SessionID, at host: Host) {
+    func resetSession(_ id: SessionID, at host: SimulatedHost) {
         guard let own = host.sessions[id] else { return }
         closeEnd(own.end, of: own.session, notifiesPeer: false)
         guard !removeIfOver(own.session) else { return }
@@ -88,7 +88,7 @@ extension SimulatedTransport {
     }
 
     /// - Parameter deliver: hands an event to a node, which may use the transport before the call returns.
-    func sessionItemArrives(_ arrival: SimulatorEvent.SessionArrival, deliver: (Event, Host) -> Void) {
+    func sessionItemArrives(_ arrival: SimulatorEvent.SessionArrival, deliver: (Event, SimulatedHost) -> Void) {
         let place = arrival.session
         guard sessions.holds(place, serial: arrival.serial) else { return }
         let receiver = 1 - arrival.direction
@@ -101,7 +101,7 @@ extension SimulatedTransport {
             host.nextPeerSession += 1
             sessions[place].ends[receiver].id = id
             sessions[place].ends[receiver].processID = host.processID
-            host.sessions[id] = Host.SessionEnd(session: place, end: receiver)
+            host.sessions[id] = SimulatedHost.SessionEnd(session: place, end: receiver)
             timeline.trace.record(.sessionOpened, host: host.index, at: clock.now)
             deliver(.sessionOpened(id, from: hosts[sessions[place].ends[arrival.direction].host].address), host)
         case .bytes(let bytes):
@@ -127,7 +127,8 @@ extension SimulatedTransport {
 
     /// Delivers bytes, split into two or three pieces one time in four, because a stream does not preserve write boundaries.
     private func receive(
-        _ bytes: [UInt8], of id: SessionID, place: Int, serial: UInt64, receiver: Int, at host: Host, deliver: (Event, Host) -> Void
+        _ bytes: [UInt8], of id: SessionID, place: Int, serial: UInt64, receiver: Int, at host: SimulatedHost,
+        deliver: (Event, SimulatedHost) -> Void
     ) {
         referee.metrics.deliveredBytes += UInt64(bytes.count)
         timeline.trace.record(.sessionBytes, host: host.index, at: clock.now, bytes: bytes)
@@ -175,7 +176,7 @@ extension SimulatedTransport {
     }
 
     /// Closes a dead process's ends of its sessions, without notifying the peers.
-    func abandonSessions(of host: Host) {
+    func abandonSessions(of host: SimulatedHost) {
         for index in host.connections {
             for place in connections[index].sessions {
                 for end in 0..<2 where sessions[place].ends[end].host == host.index { sessions[place].ends[end].isClosed = true }

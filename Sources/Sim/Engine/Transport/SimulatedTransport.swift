@@ -25,14 +25,14 @@ package final class SimulatedTransport {
     var retriesAtOnce = false
     /// False until some host has revoked a key.
     @exclusivity(unchecked) private var hasRevocations = false
-    let hosts: [Host]
+    let hosts: [SimulatedHost]
     let timeline: Timeline
     let clock: VirtualClock
     /// Receives the traffic metrics.
     let referee: Referee
 
     /// - Parameter root: the run's root random stream.
-    init(scenario: Scenario, hosts: [Host], timeline: Timeline, referee: Referee, root: Random) {
+    init(scenario: Scenario, hosts: [SimulatedHost], timeline: Timeline, referee: Referee, root: Random) {
         let nodeLinks = NodeLinks(scenario: scenario, settings: hosts.map(\.settings))
         network = Network(scenario: scenario, random: root.fork("link"), nodeLinks: nodeLinks)
         isPaced = nodeLinks != nil
@@ -55,7 +55,7 @@ package final class SimulatedTransport {
     }
 
     /// Drops the sessions of a process that has ended. Its peers notice when their connections time out.
-    func processEnded(at host: Host) {
+    func processEnded(at host: SimulatedHost) {
         abandonSessions(of: host)
         let silence = clock.now + host.settings.machine.idleTimeout
         for connection in host.connections {
@@ -69,7 +69,7 @@ package final class SimulatedTransport {
     // MARK: Revocation
 
     /// Replaces the keys that a host refuses, and closes its connections to their holders.
-    func revoke(_ keys: [PublicKeyID], at host: Host) {
+    func revoke(_ keys: [PublicKeyID], at host: SimulatedHost) {
         host.revokedKeys = keys
         guard !keys.isEmpty else { return }
         hasRevocations = true
@@ -79,14 +79,14 @@ package final class SimulatedTransport {
     }
 
     @inline(__always)
-    private func isRevoked(between left: Host, and right: Host) -> Bool {
+    private func isRevoked(between left: SimulatedHost, and right: SimulatedHost) -> Bool {
         hasRevocations && (left.revokedKeys.contains(right.keyID) || right.revokedKeys.contains(left.keyID))
     }
 
     // MARK: Datagrams
 
     /// - Parameter lost: called with the receiver's number if the link loses the datagram.
-    func sendDatagram(_ bytes: [UInt8], from host: Host, to address: Address, lost: (Int) -> Void) {
+    func sendDatagram(_ bytes: [UInt8], from host: SimulatedHost, to address: Address, lost: (Int) -> Void) {
         guard let to = SimulatedAddress.index(of: address, among: hosts.count), to != host.index else {
             referee.metrics.unroutable += 1
             return
@@ -136,7 +136,7 @@ package final class SimulatedTransport {
 
     // MARK: Messages
 
-    func sendMessage(_ bytes: [UInt8], from host: Host, to address: Address) {
+    func sendMessage(_ bytes: [UInt8], from host: SimulatedHost, to address: Address) {
         guard let to = SimulatedAddress.index(of: address, among: hosts.count), to != host.index else {
             referee.metrics.unroutable += 1
             return
@@ -174,7 +174,7 @@ package final class SimulatedTransport {
 
     /// Returns the connection between two hosts, creating it if necessary. A connection left by an earlier process of `host` is closed
     /// first.
-    func connection(from host: Host, to: Int) -> Int {
+    func connection(from host: SimulatedHost, to: Int) -> Int {
         let known = network.connection(between: host.index, and: to)
         if known >= 0 {
             if connections[known].isEstablished, connections[known].processID(of: host.index) != host.processID {
@@ -197,7 +197,7 @@ package final class SimulatedTransport {
     }
 
     /// Tries to send bytes over a connection, performing the handshake first if necessary.
-    func attempt(bytes: Int, on index: Int, from host: Host, to: Int, attempt: Int, notBefore: Instant = .zero) -> Attempt {
+    func attempt(bytes: Int, on index: Int, from host: SimulatedHost, to: Int, attempt: Int, notBefore: Instant = .zero) -> Attempt {
         let peer = hosts[to]
         let now = clock.now
         // The earliest retry after a refused handshake.
@@ -242,7 +242,7 @@ package final class SimulatedTransport {
     private static let backoff: (minimum: Duration, maximum: Duration) = (.milliseconds(100), .seconds(10))
 
     /// Simulates a handshake that is refused after a round trip. Returns the earliest time of the next attempt.
-    private func refuse(_ index: Int, from host: Host, to peer: Host) -> Instant {
+    private func refuse(_ index: Int, from host: SimulatedHost, to peer: SimulatedHost) -> Instant {
         let now = clock.now
         let end = Refusals.End(connection: index, host: host.index)
         var refused = refusals[end] ?? Refusals.Row()
@@ -256,7 +256,7 @@ package final class SimulatedTransport {
         return refused.notBefore
     }
 
-    private func establish(_ index: Int, from host: Host, to peer: Host) {
+    private func establish(_ index: Int, from host: SimulatedHost, to peer: SimulatedHost) {
         let now = clock.now
         let there = network.transfer(40, from: host.index, to: peer.index, at: now).map { $0 + host.transportTime() } ?? now + .seconds(1)
         let back =
@@ -294,7 +294,7 @@ package final class SimulatedTransport {
 
     /// The time at which data can leave `host`, or nil if there is no connection and none can be made.
     @inline(__always)
-    private func departure(from host: Host, to: Int) -> Instant? {
+    private func departure(from host: SimulatedHost, to: Int) -> Instant? {
         guard host.settings.machine.isCold, hosts[to].settings.machine.isCold, hosts[to].isUp else { return clock.now }
         return coldConnections.departure(from: host, to: hosts[to], now: clock.now, over: &network)
     }

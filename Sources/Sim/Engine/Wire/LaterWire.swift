@@ -149,7 +149,9 @@ struct LaterWire {
     // MARK: Rows
 
     /// Appends an unknown field to a chunk's rows.
-    static func grown(_ chunk: Chunk) -> Chunk { Chunk(id: chunk.id, timestamp: chunk.timestamp, body: chunk.body + rowField) }
+    static func grown(_ chunk: Chunk) -> Chunk {
+        Chunk(id: chunk.id, timestamp: chunk.timestamp, body: chunk.body + rowField, ties: chunk.ties)
+    }
 
     /// Grows the chunks that a store read for a peer.
     static func grown(input: NodeInput) -> NodeInput {

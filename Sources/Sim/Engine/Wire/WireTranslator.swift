@@ -17,7 +17,7 @@ struct WireTranslator {
     static let laterFieldBytes = 48
 
     /// Sets the wire version of a host's next process.
-    mutating func change(_ host: Host, to wire: WireVersion) {
+    mutating func change(_ host: SimulatedHost, to wire: WireVersion) {
         host.nextWire = wire
         if wire != .own { isActive = true }
     }
@@ -25,7 +25,7 @@ struct WireTranslator {
     // MARK: Out
 
     /// Translates an outgoing effect to the host's wire version.
-    mutating func translated(_ effect: Effect, of host: Host) -> [Effect] {
+    mutating func translated(_ effect: Effect, of host: SimulatedHost) -> [Effect] {
         switch host.wire {
         case .own: return [effect]
         case .earlier:
@@ -46,7 +46,7 @@ struct WireTranslator {
         }
     }
 
-    private mutating func later(_ effect: Effect, of host: Host) -> [Effect] {
+    private mutating func later(_ effect: Effect, of host: SimulatedHost) -> [Effect] {
         let limits = host.settings.limits
         let wire = LaterWire(datagramBytes: limits.datagramBytes, messageBytes: limits.messageBytes)
         switch effect {
@@ -73,7 +73,7 @@ struct WireTranslator {
 
     // MARK: In
 
-    func translated(_ event: Event, for host: Host) -> Event {
+    func translated(_ event: Event, for host: SimulatedHost) -> Event {
         switch (host.wire, event) {
         case (.earlier, .datagramReceived(let from, let bytes)): return .datagramReceived(from: from, bytes: EarlierWire.shrunk(bytes))
         case (.earlier, .messageReceived(let from, let bytes)): return .messageReceived(from: from, bytes: EarlierWire.shrunk(bytes))

@@ -24,7 +24,9 @@ struct CheckDescription {
     }
 
     /// The implicit checks, which a scenario does not have to request.
-    private static let unasked: [(name: String, words: CheckDescription)] = [
+    private static let unasked = general + HostCheck.allCases.map { ($0.rawValue, CheckDescription($0.words.holds, $0.words.fails)) }
+
+    private static let general: [(name: String, words: CheckDescription)] = [
         ("own SQL runs", CheckDescription("the scenario’s own statements run without an error", "a statement of the scenario failed")),
         (
             SimulationReport.idleFaultsCheck,

@@ -8,10 +8,14 @@ package struct BuiltInFile: Sendable {
     package let path: String
     package let text: String
 
+    /// The scenario of `patina sim swarm --all`.
+    package static let everything = "swarm-all"
+
     package static let scenarios = [
         BuiltInFile("partition-heal", in: "scenarios/smoke", partitionHealText),
         BuiltInFile("restart-three", in: "scenarios/smoke", restartThreeText),
         BuiltInFile("swarm-five", in: "scenarios/smoke", swarmFiveText),
+        BuiltInFile(everything, in: "scenarios/smoke", swarmAllText),
     ]
     package static let topologies = [BuiltInFile("fly-19", in: "topologies", fly19Text)]
 

@@ -189,16 +189,22 @@ extension FaultKind {
                 .loses,
             ], engines: [.sim, .live]
         ) { planning in
-            let nodes = planning.nodes()
-            let mark = planning.random.next()
-            let copied = max(.zero, planning.start - planning.duration("age"))
-            let reservation = DiskFault.Reservation(rawValue: planning.word("reservation")) ?? .kept
-            let restore = DiskAction(
-                fault: .restoreBackup(reservation), nodes: nodes, mark: mark, losesNothing: planning.word("loses") == "nothing")
-            return [
-                TimedAction(start: copied, end: copied, action: BackupAction(nodes: nodes, mark: mark)),
-                TimedAction(start: planning.start, end: planning.end, action: restore),
-            ]
+            restoration(DiskFault.Reservation(rawValue: planning.word("reservation")) ?? .kept, &planning)
         },
+        FaultKind(
+            "disk-rollback", "the machine restarts with all of its files rolled back, as by a disk snapshot",
+            keys: [.select, FaultKey("age", .duration, .duration(.seconds(5)), "the age of the snapshot"), .loses], engines: [.sim, .live]
+        ) { restoration(.old, &$0) },
     ]
+
+    private static func restoration(_ reservation: DiskFault.Reservation, _ planning: inout FaultPlanning) -> [TimedAction] {
+        let (nodes, mark) = (planning.nodes(), planning.random.next())
+        let copied = max(.zero, planning.start - planning.duration("age"))
+        let restore = DiskAction(
+            fault: .restoreBackup(reservation), nodes: nodes, mark: mark, losesNothing: planning.word("loses") == "nothing")
+        return [
+            TimedAction(start: copied, end: copied, action: BackupAction(nodes: nodes, mark: mark)),
+            TimedAction(start: planning.start, end: planning.end, action: restore),
+        ]
+    }
 }

@@ -36,7 +36,7 @@ public struct FaultKind: Sendable {
 
     /// All kinds, in the order of the documentation.
     public static let all: [FaultKind] =
-        partitions + links + processes + upgrades + disks + clocks + schemas + migrations + operators + removals + clients
+        partitions + links + processes + upgrades + disks + clocks + schemas + migrations + operators + removals + clients + agents
 
     /// The kind of that name; nil when there is none.
     public static func named(_ name: String) -> FaultKind? { all.first { $0.name == name } }
@@ -82,8 +82,10 @@ public struct FaultKey: Sendable {
 }
 
 extension Scenario {
-    /// True if hosts have simulated disks instead of in-memory databases, because of a disk fault or `disk.simulated`.
-    package var hasDisks: Bool { node.machine.hasDisk || faults.contains { fault in FaultKind.disks.contains { $0.name == fault.kind } } }
+    /// True if hosts have simulated disks instead of in-memory databases, because of a disk fault or a key of `[node]`.
+    package var hasDisks: Bool {
+        node.machine.hasDisk || node.machine.isAgent || faults.contains { fault in FaultKind.disks.contains { $0.name == fault.kind } }
+    }
 
     /// True if the run could observe the table `__patina_members`, or the disk writes that maintain it.
     package var showsMembers: Bool {

@@ -66,7 +66,9 @@ extension FaultKind {
 
 extension Scenario {
     /// True if the nodes share their schema, because a fault runs DDL.
-    package var sharesSchema: Bool { faults.contains { fault in FaultKind.migrations.contains { $0.name == fault.kind } } }
+    package var sharesSchema: Bool {
+        faults.contains { fault in fault.kind == FaultKind.randomDrop || FaultKind.migrations.contains { $0.name == fault.kind } }
+    }
 }
 
 extension Fault {

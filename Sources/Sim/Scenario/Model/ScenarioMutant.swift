@@ -1,3 +1,5 @@
+import PatinaHost
+
 /// A deliberate bug that a scenario injects with the key `mutant` of `[node]`, to verify that a check detects it. These are the mutants
 /// that the public `Mutant`, which cannot gain cases, does not have. Each has a scenario in `scenarios/negative`.
 package enum ScenarioMutant: String, Hashable, Sendable, CaseIterable {
@@ -10,6 +12,16 @@ package enum ScenarioMutant: String, Hashable, Sendable, CaseIterable {
     case oldNamesDiscarded = "old-names-discarded"
     case conflictsSettledLocally = "conflicts-settled-locally"
     case filesTrusted = "files-trusted"
+    case rangesTrusted = "ranges-trusted"
+    case readyAtOnce = "ready-at-once"
+    case isolationIgnored = "isolation-ignored"
+    case gateOpen = "gate-open"
+    case dropsPurgedAlone = "drops-purged-alone"
+    case keysPurgedYoung = "keys-purged-young"
+    case revocationsIgnored = "revocations-ignored"
+
+    /// The guard that it switches off in the host, if it is not one that the simulator injects from outside.
+    package var ofHost: HostMutant? { HostMutant(rawValue: rawValue) }
 
     package var summary: String {
         switch self {
@@ -22,6 +34,13 @@ package enum ScenarioMutant: String, Hashable, Sendable, CaseIterable {
         case .oldNamesDiscarded: "a node discards rows that were written under a former name of their table or column"
         case .conflictsSettledLocally: "every second node lets the other one of two concurrent declarations or writes win"
         case .filesTrusted: "a node assumes that its files are the newest, and continues with the next version number after a start"
+        case .rangesTrusted: "a host keeps its identity ranges after a restore, a copy or a rollback"
+        case .readyAtOnce: "a host does not wait for its peers before it is ready"
+        case .isolationIgnored: "a host that loses all peers at once takes them for dead"
+        case .gateOpen: "a host accepts DDL whatever it knows about its cluster"
+        case .dropsPurgedAlone: "a host purges a dropped table without waiting for the hosts that it cannot reach"
+        case .keysPurgedYoung: "a host purges the mark of a deleted key whatever its age"
+        case .revocationsIgnored: "a host ignores the records that revoke a token, so that a concurrent rotation revives it"
         }
     }
 }

@@ -7,6 +7,8 @@ public struct SwarmSettings: Hashable, Sendable {
     public var faults: Faults?
     /// Randomly enabled chaos points, if any.
     public var chaos: Chaos?
+    /// The names of the features of which each seed enables some, or `*` for all.
+    package var features: [String] = []
 
     public init() {}
 

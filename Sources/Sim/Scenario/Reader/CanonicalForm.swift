@@ -56,6 +56,7 @@ extension Scenario {
         if swarm != SwarmSettings() {
             text.header("[swarm]")
             text.line("vary", raw: "[\(swarm.vary.map { TOMLText.quote($0.text) }.joined(separator: ", "))]")
+            if !swarm.features.isEmpty { text.line("features", raw: "[\(swarm.features.map(TOMLText.quote).joined(separator: ", "))]") }
             func shares(_ first: (String, UInt32), _ second: (String, UInt32)) -> String {
                 let texts = [first, second].map { "\($0.0) = \(TOMLText.quote(Quantity.print(share: $0.1)))" }
                 return "{ \(texts.joined(separator: ", ")) }"

@@ -16,7 +16,9 @@ extension Scenario {
             trials += 1
             if (try? Scenario.parse(shorter.text, file: file))?.canonical == full { form = shorter }
         }
-        let defaults = NodeKey.all.map { "\($0.name) = \($0.text(NodeSettings()))" }
+        let defaults = NodeKey.all.filter { $0.name != NodeKey.defaultsKey }.map {
+            "\($0.name) = \($0.text(node.machine.isAgent ? .agent : NodeSettings()))"
+        }
         omit { $0.section == "[node]" && defaults.contains($0.text) }
         var tried: Set<ConciseForm.Line> = []
         for line in form.lines where line.mayBeDefault && tried.insert(line).inserted { omit { $0 == line } }

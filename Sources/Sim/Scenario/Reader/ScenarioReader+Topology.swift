@@ -118,7 +118,12 @@ extension ScenarioReader {
 
     func readSwarm() throws(ScenarioError) -> SwarmSettings {
         var swarm = SwarmSettings()
-        guard let table = try top.table("swarm", allowed: ["vary", "faults", "chaos"]) else { return swarm }
+        guard let table = try top.table("swarm", allowed: ["vary", "faults", "chaos", "features"]) else { return swarm }
+        swarm.features = try table.strings("features") ?? []
+        let names = SwarmFeature.all.map(\.name)
+        if let unknown = swarm.features.first(where: { $0 != "*" && !names.contains($0) }) {
+            throw source.error(at: [.key("swarm"), .key("features")], "there is no feature \"\(unknown)\"", unknown: unknown, among: names)
+        }
         for text in try table.strings("vary") ?? [] {
             guard let variation = SwarmSettings.Variation(text) else {
                 throw table.error(

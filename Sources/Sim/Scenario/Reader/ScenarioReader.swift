@@ -45,23 +45,6 @@ package struct ScenarioReader {
     package static let formatVersion = 1
     /// The maximum number of nodes.
     package static let nodesMaximum = 10_000
-    /// Used when a scenario names no schema.
-    static let builtInSchema = """
-        CREATE TABLE items (
-            id INTEGER NOT NULL PRIMARY KEY,
-            name TEXT NOT NULL DEFAULT '',
-            amount INTEGER NOT NULL DEFAULT 0,
-            payload BLOB NOT NULL DEFAULT x''
-        );
-        CREATE TABLE services (
-            node TEXT NOT NULL,
-            id TEXT NOT NULL,
-            name TEXT NOT NULL DEFAULT '',
-            port INTEGER NOT NULL DEFAULT 0,
-            meta TEXT NOT NULL DEFAULT '{}',
-            PRIMARY KEY (node, id)
-        );
-        """
 
     /// Added to the default schema if there is a counter workload.
     static let countersSchema = """
@@ -114,6 +97,7 @@ package struct ScenarioReader {
         try dryRun(&scenario, &probes)
         try validate(scenario)
         try validateTogether(scenario)
+        try validateAgents(&scenario, &probes)
         try validateLightNodes(scenario)
         try validateSharedSchema(scenario)
         try validateLatestWriteWins(scenario, &probes)
@@ -170,7 +154,7 @@ package struct ScenarioReader {
             files = try readSchemaFiles(table)
             guard !files.isEmpty else { throw table.error(nil, "[schema] names neither files nor sql") }
         } else {
-            files = [SchemaFile(path: "built-in", text: Self.builtInSchema)]
+            files = [SchemaFile(path: "built-in", text: Scenario.builtInSchema)]
             if workloads.contains(where: { $0.kind == .counter }) {
                 files.append(SchemaFile(path: "built-in counters", text: Self.countersSchema))
             }

@@ -31,7 +31,7 @@ package struct StarterScenario: Sendable {
         latency = "2ms..10ms"
 
         [node]
-        disk.synchronous = "full"  # as on an agent
+        defaults = "agent"  # The nodes have the settings of an agent, and run all of its logic that can be simulated.
 
         \(application)
 

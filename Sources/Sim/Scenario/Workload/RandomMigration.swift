@@ -161,14 +161,14 @@ package struct MarkedRow: Sendable {
     package let table: DeclaredTable
     private let mark: Int
 
-    init(_ mark: Int, in table: DeclaredTable) { (self.mark, self.table) = (mark, table) }
+    package init(_ mark: Int, in table: DeclaredTable) { (self.mark, self.table) = (mark, table) }
 
     /// The values by column id. No affinity converts those outside the key.
     private var cells: [(column: String, value: String)] {
         table.primaryKey.map { ($0, "\(Self.firstKey + mark)") } + table.replicatedColumns.map { ($0.id, "'m\(mark)'") }
     }
 
-    var insert: String {
+    package var insert: String {
         guard !cells.isEmpty else { return "INSERT INTO \(quotedIfNeeded(table.name)) DEFAULT VALUES" }
         let values = cells.map(\.value).joined(separator: ", ")
         return "INSERT INTO \(quotedIfNeeded(table.name)) (\(table.nameList(cells.map(\.column)))) VALUES (\(values))"

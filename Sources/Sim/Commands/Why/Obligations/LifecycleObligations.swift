@@ -43,7 +43,7 @@ struct LifecycleObligations {
         return nil
     }
 
-    private mutating func follow(_ host: Host, at step: Int) -> LivenessViolation? {
+    private mutating func follow(_ host: SimulatedHost, at step: Int) -> LivenessViolation? {
         if var last = seen[host.index], last.end == nil, !host.isUp || last.processRun != HostProcess(host) {
             last.end = step
             seen[host.index] = last
@@ -71,7 +71,7 @@ struct LifecycleObligations {
             step: step, words: "node:\(host.index) started with generation \(generation), which its previous process had used")
     }
 
-    private mutating func unresolvedClone(at host: Host, in simulation: Simulation) -> String? {
+    private mutating func unresolvedClone(at host: SimulatedHost, in simulation: Simulation) -> String? {
         guard host.isUp, let parted = seen[host.index]?.copies else { return nil }
         let known = (host.process?.node.copies ?? []).map(\.startedAt) + [host.process?.node.twin?.life.startedAt].compactMap(\.self)
         for copy in known where !parted.contains(copy) {
@@ -85,7 +85,7 @@ struct LifecycleObligations {
 }
 
 extension Simulation {
-    fileprivate func awaitsCloneResolution(of host: Host, from copy: UInt64) -> Bool {
+    fileprivate func awaitsCloneResolution(of host: SimulatedHost, from copy: UInt64) -> Bool {
         awaits { if case .resolvesClone(host.index, host.processID, let resolution) = $0 { resolution.copy == copy } else { false } }
     }
 }

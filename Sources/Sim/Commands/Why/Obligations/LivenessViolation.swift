@@ -43,10 +43,10 @@ struct HostProcess: Hashable {
     let host: Int
     let number: Int
 
-    init(_ host: Host) { (self.host, number) = (host.index, host.processID) }
+    init(_ host: SimulatedHost) { (self.host, number) = (host.index, host.processID) }
 }
 
-extension Host {
+extension SimulatedHost {
     /// Reads the store on a separate connection. Returns nil if the store is unavailable.
     func look<Seen>(_ body: (StoreReader) -> Seen?) -> Seen? {
         guard !hasFailingDisk, let reader = try? process?.store?.makeReader() else { return nil }

@@ -6,8 +6,8 @@ import PatinaStore
 /// Checks a store's background work: it must continue pending schema work, and must not collect a tombstone before its retention ends.
 struct MaintenanceObligations {
     private enum Turn {
-        case schemaWork(Host)
-        case maintenance(Host, forgotten: Int64)
+        case schemaWork(SimulatedHost)
+        case maintenance(SimulatedHost, forgotten: Int64)
     }
 
     private var turn: Turn?
@@ -40,7 +40,7 @@ struct MaintenanceObligations {
     }
 
     /// The time of the newest deletion whose tombstone was collected, in nanoseconds since 1970, or 0 if there is none.
-    private static func newestForgotten(at host: Host) -> Int64? {
+    private static func newestForgotten(at host: SimulatedHost) -> Int64? {
         let query = Statement("SELECT coalesce(max(value), 0) FROM __patina_meta WHERE key LIKE 'collected-newest-%'")
         return host.look { reader in
             if case .integer(let time)? = (try? reader.prepare(query).next())?.first { time } else { nil }

@@ -18,7 +18,7 @@ struct PeerObligations {
         return nil
     }
 
-    private func violation(of host: Host, given event: Event, effects: [Effect]) -> String? {
+    private func violation(of host: SimulatedHost, given event: Event, effects: [Effect]) -> String? {
         if host.process?.node.nextSession ?? 0 > opened[HostProcess(host)] ?? 0 {
             return "is waiting in a sync session that it never opened"
         }
@@ -41,7 +41,7 @@ struct PeerObligations {
         return node.removal(ofAbsent: record)?.isPermanent == true
     }
 
-    private static func neglect(of heard: ObservedMessage, by own: Member, at host: Host, sent: [ObservedMessage]) -> String? {
+    private static func neglect(of heard: ObservedMessage, by own: Member, at host: SimulatedHost, sent: [ObservedMessage]) -> String? {
         if let probe = heard.probe, probe.target == own.record.actor, !sent.contains(where: { $0.acknowledged == probe.sequence }) {
             return "was probed, but sent no acknowledgement"
         }

@@ -1,0 +1,49 @@
+import PatinaProtocol
+
+/// Health problems in which this host's rows may differ from those of other hosts until an operator acts.
+extension Symptom {
+    /// An update that overtakes the insert of its row is refused for a second or two, which is not a problem.
+    static let refusalDelay = Duration.seconds(5)
+
+    /// One symptom for each writer whose transactions the store refuses.
+    ///
+    /// - Parameter isWaitingNamed: another problem already reports that transactions wait for a schema or a paused table.
+    package static func refusals(
+        _ writes: [RefusedWrites], among members: [Member], isWaitingNamed: Bool, now: Instant
+    ) -> [Symptom] {
+        let symptoms = writes.compactMap { each -> Symptom? in
+            let (actor, cause) = (each.example.id.actor, each.example.cause)
+            // The quarantine reports its versions itself.
+            guard now - each.since >= refusalDelay, cause != .quarantined, cause != .deferralLimit || !isWaitingNamed else { return nil }
+            let writer = members.first { $0.record.actor == actor }?.attributes.host.map { "\($0) (\(actor))" } ?? "\(actor)"
+            let count = each.versions == 1 ? "1 transaction" : "\(each.versions) transactions"
+            let text = "this host refuses \(count) from \(writer), so its rows differ from that host's: \(explanation(each.example))"
+            return Symptom(
+                cause == .forgottenDeletion ? .differingRows : .unapplied, text, about: "refused \(actor)", age: now - each.since)
+        }
+        return limited(symptoms, more: "more hosts whose transactions this host refuses")
+    }
+
+    private static func explanation(_ refusal: RefusedChunk) -> String {
+        switch refusal.cause {
+        case .forgottenDeletion:
+            "that host changed a row whose tombstone has expired here, probably after being offline too long. Stop it, restore "
+                + "it from a backup of another host (`patina restore --self-actor-id`), and repeat the writes that only it had"
+        case .deferralLimit:
+            "\(refusal.reason). Give this host the schema files of the others and run `patina reload`, or resume the paused table"
+        case .incomplete, .quarantined, .other:
+            // The reason can quote a value, and health problems reach tokens that may not read its table.
+            "see \"a change was refused\" in the agent's log for the reason. Fix the cause; sync retries the transactions within 5 minutes"
+        }
+    }
+
+    /// The agent was not running for more than half of a tombstone retention.
+    static func longAbsence(_ absence: Duration) -> Symptom {
+        Symptom(
+            .differingRows,
+            "this host was offline for \(words(absence)), more than half of the tombstone retention, so it may keep rows that "
+                + "other hosts have deleted, and they may refuse its writes. Run `patina cluster audit` here; if it lists rows, "
+                + "restore this host from a backup of another one (`patina restore --self-actor-id`)",
+            about: "absence")
+    }
+}

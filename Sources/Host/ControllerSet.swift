@@ -1,0 +1,167 @@
+import PatinaProtocol
+import PatinaStore
+
+/// The controllers of one host, with their timers and jobs. It is their context.
+package final class ControllerSet: ControllerContext {
+    package let availability: AvailabilityController
+    package let register: RegisterController
+    package let schema: SchemaController
+    package private(set) var now: Instant
+    package private(set) var heardAt: Instant?
+
+    private unowned let host: Host
+    private let refusingPeer: () -> Address?
+    /// In the order in which they get an input.
+    private var all: [(controller: any Controller, deadline: Instant?)]
+    private var alarm: Instant?
+    /// Never iterated. Each controller bounds the number of its jobs.
+    private var completions: [UInt64: () -> Void] = [:]
+    private var lastJob: UInt64 = 0
+    private var hasStarted = false
+
+    init(of host: Host, _ database: OpenedDatabase, _ environment: HostEnvironment, now: Instant) {
+        let (settings, configuration, table) = (host.settings, host.node.configuration, MemberTableController())
+        (self.host, self.now, refusingPeer) = (host, now, environment.refusingPeer)
+        let known = KnownHosts(bytes: database.memory?.knownHosts ?? [])
+        register = RegisterController(
+            MemberHistory(of: database.actor, notes: environment.memberDetails, known: known, wallClock: settings.store.wallClock))
+        schema = SchemaController(isEnabled: settings.store.sharedSchema.isEnabled, hasAppliedFiles: environment.hasAppliedFiles)
+        availability = AvailabilityController(
+            settings, database, environment, network: configuration.cluster, known: known, table: table, now: now)
+        var controllers: [any Controller] = [
+            register, schema, DropPurgeController(register), availability, table, NodeStateController(), TombstoneController(),
+        ]
+        if settings.store.builtInTables.contains(BuiltInTable.keyValues.file) {
+            controllers.append(KeyPurgeController(random: Random(seed: configuration.seed).fork("key purge")))
+        }
+        all = controllers.map { ($0, nil) }
+    }
+
+    // MARK: Inputs
+
+    /// Adds the controller of an optional component to a host that has started.
+    package func add(_ controller: any Controller, now: Instant) {
+        self.now = now
+        all.append((controller, nil))
+        for input in [ControllerInput.started, .review] { controller.handle(input, in: self) }
+    }
+
+    func handle(_ input: ControllerInput, now: Instant) {
+        self.now = now
+        if hasStarted { announce(input) }
+    }
+
+    /// Follows an input of the node, and the effects that it had.
+    func observe(_ input: NodeInput, _ effects: borrowing Effects, now: Instant) {
+        self.now = now
+        var needsReview = false
+        switch input {
+        case .event(.datagramReceived), .event(.messageReceived), .event(.sessionReceived): heardAt = now
+        case .event(.started) where !hasStarted:
+            (hasStarted, needsReview) = (true, true)
+            announce(.started)
+        case .storeUpdated(let update): needsReview = update.clusterRecords != nil
+        default: break
+        }
+        guard hasStarted else { return }
+        for effect in effects.items {
+            switch effect {
+            case .showMembers(let changes): announce(.membersChanged(changes))
+            case .measure(let measurement): register.history.observe(measurement)
+            case .store(.apply(let chunks, _), _): noteAge(of: chunks)
+            default: break
+            }
+        }
+        for notification in effects.notifications { announce(.notified(notification)) }
+        if needsReview { announce(.review) }
+    }
+
+    private func noteAge(of chunks: [Chunk]) {
+        guard let oldest = chunks.lazy.map(\.timestamp).min() else { return }
+        let age = Duration.milliseconds(wall - oldest.unixNanoseconds / 1_000_000)
+        if age >= .seconds(1) { announce(.mergesLate(age)) }
+    }
+
+    func wake(now: Instant) {
+        guard let due = alarm, due <= now else { return }
+        (self.now, alarm) = (now, nil)
+        for index in all.indices {
+            guard let deadline = all[index].deadline, deadline <= now else { continue }
+            all[index].deadline = nil
+            all[index].controller.handle(.timer, in: self)
+        }
+        if let next = all.compactMap(\.deadline).min() { setAlarm(next) }
+    }
+
+    func finished(job: UInt64, now: Instant) {
+        self.now = now
+        completions.removeValue(forKey: job)?()
+    }
+
+    // MARK: Actions
+
+    package func emit(_ output: HostOutput) { host.outputs.append(output) }
+
+    package func announce(_ input: ControllerInput) { for index in all.indices { all[index].controller.handle(input, in: self) } }
+
+    package func wake(_ controller: any Controller, at instant: Instant) {
+        guard let index = all.firstIndex(where: { $0.controller === controller }) else { preconditionFailure("an unknown controller") }
+        all[index].deadline = min(all[index].deadline ?? instant, instant)
+        setAlarm(instant)
+    }
+
+    private func setAlarm(_ instant: Instant) {
+        if let alarm, alarm <= instant { return }
+        alarm = instant
+        emit(.wake(instant))
+    }
+
+    package func perform(_ work: HostJob.Work, then completion: @escaping () -> Void) {
+        lastJob += 1
+        completions[lastJob] = completion
+        emit(.perform(HostJob(number: lastJob, work: work)))
+    }
+
+    // MARK: Views
+
+    package var wall: Int64 { host.settings.store.wallClock() / 1_000_000 }
+    package var settings: HostSettings { host.settings }
+    package var node: Node { host.node }
+    package var readiness: ReadinessTracker { availability.readiness }
+    package var expectsOthers: Bool { availability.expectsOthers }
+    package var awaitsSchema: Bool { schema.delaysReadiness }
+    package var knownHosts: KnownHosts { register.history.known }
+
+    package func records(of kind: ClusterRecord.Kind) -> [ClusterRecord] { host.records.filter { $0.kind == kind } }
+
+    /// The health problems of all controllers.
+    package var symptoms: [Symptom] { all.flatMap { $0.controller.symptoms(in: self) } }
+
+    /// Fills in the parts of this host's health report that other hosts' controllers read.
+    package func describe(in health: inout NodeHealth) {
+        (health.hasCaughtUp, health.schema) = (readiness.hasReceivedAll, schema.summary?.health)
+    }
+
+    package var removalProblem: String? {
+        let cause: String
+        if let removal = host.node.ownRemoval {
+            let author = removal.authorName.isEmpty ? "\(removal.author)" : removal.authorName
+            cause = "this host was removed from the cluster by \(author) at \(utcText(unixMilliseconds: Int64(clamping: removal.time)))"
+        } else if let peer = refusingPeer(), isAlone {
+            // A host that was offline during its removal is refused before it can receive the record.
+            cause = "this host was removed from the cluster: \(peer) refuses its certificate as revoked"
+        } else {
+            return nil
+        }
+        return "\(cause). It receives no data, and its writes reach no other host. To join again as a new host, stop the agent, move "
+            + "its database, configuration and keys away, and run `patina init join` with a new token"
+    }
+
+    package func hostStates() -> [HostReport] { hostStates(now: now) }
+
+    /// The members with their states, from which every `HostVerdict` follows. A host that was removed has only itself.
+    package func hostStates(now: Instant) -> [HostReport] {
+        let hosts = register.history.states(of: host.node, remembered: availability.roster.rememberedRows, now: now)
+        return removalProblem == nil ? hosts : hosts.filter { $0.member.member.record.actor == host.node.configuration.actor }
+    }
+}

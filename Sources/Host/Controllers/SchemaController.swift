@@ -1,0 +1,164 @@
+import PatinaProtocol
+import PatinaStore
+
+/// Connects the shared schema to the state of the cluster. It tells the store when to refuse DDL, seeds the schema once every host can
+/// follow it, and keeps a new host from being ready before it has the tables.
+package final class SchemaController: Controller {
+    /// The delay of a review after a change of the members, which bounds the cost of many changes at once.
+    private static let memberDelay = Duration.milliseconds(20)
+    /// The interval of reviews while the schema is not seeded, in addition to one millisecond per member.
+    private static let unseededInterval = Duration.milliseconds(250)
+    /// The most failures that are remembered as logged.
+    private static let loggedLimit = 1_000
+    private static let retryDelay = Duration.seconds(10)
+
+    /// Nil until the writer's first turn.
+    package private(set) var summary: SchemaSummary?
+    private let isEnabled: Bool
+    /// The node had never synced when it started.
+    private var isNewHost: Bool?
+    private var hasAppliedFiles: Bool
+    private var isWorking = false
+    private var retryAt: Instant?
+    private var refusal: String?
+    private var loggedFailures: [SharedSchemaStatus.PendingTable] = []
+    /// Why the files could not be applied, or the schema could not be seeded.
+    private var failure: Symptom?
+
+    /// - Parameter hasAppliedFiles: false if the schema files were left until the node knows that its cluster has no shared schema.
+    init(isEnabled: Bool, hasAppliedFiles: Bool) { (self.isEnabled, self.hasAppliedFiles) = (isEnabled, hasAppliedFiles) }
+
+    /// The node must not be ready yet, because tables are still missing.
+    var delaysReadiness: Bool {
+        guard isEnabled else { return false }
+        guard let summary, !isWorking else { return true }
+        return summary.isShared ? isNewHost == true && summary.isChanging : !hasAppliedFiles
+    }
+
+    // MARK: Inputs
+
+    package func handle(_ input: ControllerInput, in context: any ControllerContext) {
+        switch input {
+        case .started where !isEnabled:
+            // A store follows its cluster's shared schema whatever the configuration says, but must not change it unchecked.
+            refuse("set db.schema = \"shared\" on this host, and restart the agent", in: context)
+        case .schemaChanged(let summary):
+            take(summary, in: context)
+            if isEnabled { context.wake(self, at: context.now + Self.memberDelay) }
+        case .schemaFilesApplied: (hasAppliedFiles, failure) = (true, nil)
+        case .membersChanged, .review: if isEnabled { context.wake(self, at: context.now + Self.memberDelay) }
+        // At once, so that a client that has seen the node ready can change the schema.
+        case .readinessChanged, .timer:
+            isNewHost = isNewHost ?? !context.readiness.hasSynced
+            if isEnabled { review(in: context) }
+        default: break
+        }
+    }
+
+    private func take(_ new: SchemaSummary, in context: any ControllerContext) {
+        summary = new
+        let failed = new.pending.filter { $0.failure != nil }
+        let unlogged = failed.filter { !loggedFailures.contains($0) }
+        for table in unlogged {
+            context.log(.error, "failed to apply a schema change", ["table": table.name, "reason": table.failure ?? ""])
+        }
+        // A table is queued again for each retry, which should not repeat the message.
+        loggedFailures = new.isChanging ? (loggedFailures + unlogged).suffix(Self.loggedLimit) : failed
+        context.emit(.report)
+    }
+
+    // MARK: Decisions
+
+    private func review(in context: any ControllerContext) {
+        let (summary, readiness) = (summary ?? SchemaSummary(), context.readiness)
+        let gate = SchemaChangeGate(
+            hasSynced: readiness.hasSynced, isCurrent: readiness.isCurrent, isSeeded: summary.isShared, digest: summary.health.digest,
+            peers: context.schemaPeers())
+        let reason = context.removalProblem == nil ? gate.refusal : "this host was removed from the cluster: change the schema on a member"
+        let isReadyToSeed = !summary.isShared && readiness.hasSynced && readiness.isCurrent
+        if isReadyToSeed, !isWorking, context.now >= retryAt ?? context.now,
+            !hasAppliedFiles || (reason == nil && failure?.subject != Symptom.schemaFilesSubject)
+        {
+            work(seeds: hasAppliedFiles, in: context)
+        }
+        if reason != refusal, context.settings.mutant != .gateOpen { refuse(reason, in: context) }
+        if summary.isShared { failure = nil }
+        // Health reports and removals change the decision too, and arrive without notice.
+        guard !summary.isShared || reason != nil else { return }
+        context.wake(self, at: context.now + Self.unseededInterval + .milliseconds(gate.peers.count))
+    }
+
+    private func refuse(_ reason: String?, in context: any ControllerContext) {
+        refusal = reason
+        context.write(.urgent) { store, _ in store.ddlRefusal = reason }
+    }
+
+    /// Seeds the schema from this node's tables, or else applies the schema files. The store does neither if the schema has become shared.
+    private func work(seeds: Bool, in context: any ControllerContext) {
+        isWorking = true
+        context.write(.schema) { [files = context.settings.schema] store, versions throws(StoreError) -> [String]? in
+            guard !store.isSchemaShared, seeds || !files.isEmpty else { return nil }
+            let report = try seeds ? store.seedSharedSchema() : store.applySchema(files, allowDestructive: false)
+            versions.adoption = report.adoption
+            return report.notes
+        } then: { [self] result, context in
+            (isWorking, hasAppliedFiles, failure) = (false, true, nil)
+            switch result {
+            case .success(let notes):
+                if seeds, notes != nil { context.log(.notice, "the cluster's schema is now shared, and schema files no longer change it") }
+                for note in notes ?? [] { context.log(.warning, note) }
+            case .failure(.closed): return
+            case .failure(let error):
+                context.log(.error, "failed to set up the shared schema", ["reason": "\(error)"])
+                let unseeded = Symptom(
+                    .other, "this host failed to seed the shared schema and will retry: see the agent's log for the reason")
+                failure = seeds ? unseeded : .schemaFiles(error)
+            }
+            if seeds || failure != nil { retryAt = context.now + Self.retryDelay }
+            review(in: context)
+            context.announce(.review)
+        }
+    }
+
+    // MARK: Health
+
+    package func symptoms(in context: any ControllerContext) -> [Symptom] {
+        guard let summary else { return [] }
+        let failed = summary.pending.compactMap { table in
+            table.failure.map { _ in
+                Symptom(
+                    .unapplied,
+                    "a schema change to \(table.name) failed on this host and will be retried: \(table.progress). Fix the cause, or undo "
+                        + "the change with `patina schema revert`", about: "schema \(table.id)")
+            }
+        }
+        var symptoms = Symptom.limited(failed, more: "more tables with a failed schema change") + (failure.map { [$0] } ?? [])
+        if summary.isShared, !isEnabled {
+            let text = "the cluster's schema is shared, so this host ignores its schema files, and no host accepts DDL: set db.schema = "
+            symptoms.append(Symptom(.unapplied, text + "\"shared\" here and restart the agent", about: "schema mode"))
+        }
+        if let first = summary.undeclared.first, !summary.isChanging {
+            let more = summary.undeclared.count > 1 ? " and \(summary.undeclared.count - 1) more" : ""
+            let text = "this host has \(first)\(more), which the shared schema does not declare, so other hosts cannot apply writes there: "
+            symptoms.append(Symptom(.unapplied, text + "see `patina schema status`", about: "undeclared"))
+        }
+        return symptoms
+    }
+}
+
+extension ControllerContext {
+    /// The other hosts that are expected to be, or to become again, members.
+    func schemaPeers() -> [SchemaChangeGate.Peer] {
+        let (hosts, node) = (hostStates(), node)
+        let taken = Set(hosts.map(\.member.member).filter(\.state.isPresent).map(\.record.address))
+        return zip(hosts, HostVerdict.of(hosts)).compactMap { host, verdict in
+            let (member, actor) = (host.member.member, host.member.member.record.actor)
+            // A host that has left gracefully may only be restarting, with its old configuration.
+            let mayReturn = verdict != .replaced && !member.attributes.isEphemeral && !taken.contains(member.record.address)
+            guard actor != node.configuration.actor, member.state.isPresent || mayReturn else { return nil }
+            return SchemaChangeGate.Peer(
+                name: member.attributes.host.map { "\($0) at \(member.record.address)" } ?? "\(member.record.address)",
+                isPresent: member.state.isPresent, features: member.attributes.features, report: node.health(of: actor)?.health)
+        }
+    }
+}

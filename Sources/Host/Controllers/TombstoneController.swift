@@ -1,0 +1,38 @@
+import PatinaProtocol
+import PatinaStore
+
+/// Tells a store with a tombstone retention whether the node has caught up, and learns from it whether the node was offline too long.
+final class TombstoneController: Controller {
+    private static let interval = Duration.seconds(3)
+
+    private var longAbsence: Symptom?
+    private var isWriting = false
+
+    func handle(_ input: ControllerInput, in context: any ControllerContext) {
+        switch input {
+        case .started, .timer: if context.settings.store.forgetsDeletions { report(in: context) }
+        default: break
+        }
+    }
+
+    private func report(in context: any ControllerContext) {
+        context.wake(self, at: context.now + Self.interval)
+        guard !isWriting else { return }
+        isWriting = true
+        let (hasFullHistory, audit) = (context.node.hasFullHistory, context.node.auditStatus)
+        // A node without peers has missed nothing.
+        let isAudited = !context.expectsOthers && context.isAlone || audit.passes > 0 && audit.left == 0 && audit.unresolved.isEmpty
+        context.write(.ordinary) { store, _ in
+            // The next report retries a failed write.
+            try? store.noteProgress(hasFullHistory: hasFullHistory, isAudited: isAudited)
+            return store.longAbsence
+        } then: { [self] result, context in
+            isWriting = false
+            guard case .success(let absence) = result else { return }
+            if let absence, longAbsence == nil { context.log(.warning, Symptom.longAbsence(absence).text) }
+            longAbsence = absence.map(Symptom.longAbsence)
+        }
+    }
+
+    func symptoms(in context: any ControllerContext) -> [Symptom] { longAbsence.map { [$0] } ?? [] }
+}

@@ -1,0 +1,320 @@
+import PatinaProtocol
+import PatinaStore
+import Synchronization
+
+/// A sequence whose values an `IdentityAllocator` hands out.
+package protocol IdentitySequence: Sendable {
+    /// Identifies the counter. It survives renames, and differs for a sequence that is dropped and created again.
+    var key: String { get }
+    var width: IdentityWidth { get }
+    var start: Int64 { get }
+    var increment: Int64 { get }
+    /// The column that takes its values, if any.
+    var column: (table: String, name: String)? { get }
+}
+
+package enum IdentityError: Error {
+    /// This node has no range of values left.
+    case exhausted
+    case unsaved(any Error)
+}
+
+/// A query for the highest value that a column already has in this node's ranges.
+package struct IdentityProbe: Sendable {
+    /// In SQLite's dialect. It returns one row with one column.
+    package let sql: String
+    let sequence: any IdentitySequence
+}
+
+/// How many of its own versions a node had when a process started. If it later has more between the two numbers, peers have returned
+/// lost ones.
+package struct VersionCount: Hashable, Sendable {
+    /// The ranges were last retired at this version, so the loss of earlier ones does not matter.
+    package var retiredAt: UInt64
+    package var floor: UInt64
+    package var count: UInt64
+
+    package init(retiredAt: UInt64, floor: UInt64, count: UInt64) { (self.retiredAt, self.floor, self.count) = (retiredAt, floor, count) }
+}
+
+/// Hands out the values of all sequences on one node.
+///
+/// Counters are saved ahead of their use, so a value is never handed out twice, and a restart leaves a gap.
+package final class IdentityAllocator: Sendable {
+    /// The most counters that are kept. The least recently used one is dropped, and is recovered from its table when it is needed again.
+    package static let counterLimit = 4_096
+    /// The most values that one save reserves.
+    static let reservationLimit: Int64 = 4_096
+
+    private struct Counter {
+        var next: Int64
+        /// Values below this one are covered by the saved state.
+        var reserved: Int64
+        var last: Int64?
+        var issued: Int64 = 0
+        var lastUse = 0
+        /// The counter comes from a probe and was never used. It is not saved, because rows may be loaded before its first use.
+        var isProvisional = false
+        /// Rows with their own keys may have been loaded, so the table is probed again.
+        var needsProbe = false
+    }
+
+    private struct State {
+        var ranges: IdentityRanges
+        var counters: [String: Counter] = [:]
+        var savedRanges: [IdentityRange] = []
+        var uses = 0
+        /// Changes when a counter is removed or needs a probe, so that probing starts again.
+        var generation = 0
+        /// The records of the local database have been read. Own ranges that appear later were claimed by a lost past, or by a copy.
+        var hasReadRecords = false
+        /// This process has handed out values that an earlier start from the same files may have handed out too.
+        var mayHaveRepeated = false
+        var versions: VersionCount?
+    }
+
+    /// The saved counters belong to a database that has since been restored or copied, so `retireRanges` must be called.
+    package let isOutdated: Bool
+    /// As the previous process saved it.
+    package let previousVersions: VersionCount?
+    /// False while the node waits for a peer to tell whether its files are the newest. Statements that may need a value wait too.
+    package let isUsable = Atomic(true)
+    /// Changes with `ownRanges`, and can be read without the lock.
+    let revision = Atomic(0)
+    private let state: Mutex<State>
+    private let save: @Sendable (String) throws -> Void
+    private let rangesChanged: @Sendable () -> Void
+
+    /// - Parameters:
+    ///   - isFounder: whether the node has no bootstrap addresses.
+    ///   - lineage: changes when the database is restored or copied.
+    ///   - salt: differs between two starts from the same files.
+    ///   - saved: the text that `save` was last given. It is ignored if it belongs to another node.
+    ///   - save: stores a text durably before it returns.
+    ///   - rangesChanged: called after `ownRanges` changed. It must not call the allocator.
+    package init(
+        node: ActorID, isFounder: Bool, lineage: UInt64 = 0, salt: UInt64 = 0, saved: String? = nil,
+        save: @escaping @Sendable (String) throws -> Void = { _ in }, rangesChanged: @escaping @Sendable () -> Void = {}
+    ) {
+        var state = State(ranges: IdentityRanges(node: node, isFounder: isFounder, lineage: lineage, salt: salt))
+        let lines = (saved ?? "").split(separator: "\n", omittingEmptySubsequences: false)
+        if lines.count >= 2, lines[0] == Self.header(node) {
+            state.ranges.own = IdentityRange.decode(String(lines[1]), node: node)
+            state.savedRanges = state.ranges.own
+            for fields in lines.dropFirst(2).map({ $0.split(separator: " ") }) where fields.count == 2 {
+                guard let next = Int64(fields[1]), (1...1 << 54).contains(next) else { continue }
+                state.counters[String(fields[0])] = Counter(next: next, reserved: next)
+            }
+        }
+        isOutdated = lines.first { $0.hasPrefix(Self.lineagePrefix) } ?? "\(Self.lineagePrefix)0" != "\(Self.lineagePrefix)\(lineage)"
+        let numbers = lines.first { $0.hasPrefix(Self.versionsPrefix) }?.split(separator: " ").compactMap { UInt64($0) } ?? []
+        previousVersions =
+            numbers.count == 3 && lines.first == Self.header(node)[...]
+            ? VersionCount(retiredAt: numbers[0], floor: numbers[1], count: numbers[2]) : nil
+        self.state = Mutex(state)
+        (self.save, self.rangesChanged) = (save, rangesChanged)
+    }
+
+    private static func header(_ node: ActorID) -> String { "patina-identities 1 \(node.hexadecimal)" }
+    /// These lines have more than two fields, so that earlier releases do not take them for counters.
+    private static let (lineagePrefix, versionsPrefix) = ("database lineage ", "own versions ")
+
+    package var ownRanges: [IdentityRange] { state.withLock { $0.ranges.own } }
+    package var allRanges: [IdentityRange] { state.withLock { $0.ranges.own + $0.ranges.foreign } }
+
+    /// Tells the allocator which ranges the cluster's records list, including this node's own.
+    package func update(published: [IdentityRange]) {
+        let changed = state.withLock { state in
+            let (node, before) = (state.ranges.node, state.ranges.own)
+            state.ranges.foreign = published.filter { $0.node != node }
+            state.ranges.adopt(published, usable: !state.hasReadRecords)
+            state.hasReadRecords = true
+            state.ranges.retireOverlapping()
+            return state.ranges.own != before
+        }
+        if changed { noteRanges() }
+    }
+
+    private func noteRanges() {
+        revision.add(1, ordering: .releasing)
+        rangesChanged()
+    }
+
+    /// Why the ranges were retired.
+    enum Retirement: Sendable {
+        /// The database was restored or copied, which the start has noticed.
+        case restored
+        /// Peers have returned lost writes, before this node used a value that it may have used then.
+        case inTime
+        case tooLate
+    }
+
+    /// The previous process ended between the return of lost writes and its next look at them, or never looked.
+    private func hasUnhandledLoss(_ past: DatabasePast) -> Bool {
+        previousVersions.map { past.versionCount(above: $0.retiredAt, upTo: $0.floor) > $0.count } ?? false
+    }
+
+    /// Call it before the node starts, even if nothing will use the allocator. Once the node has synced, its database no longer shows which
+    /// of its own versions it had lost.
+    package func noteStart(_ past: DatabasePast) {
+        guard !isOutdated, !hasUnhandledLoss(past) else { return }
+        let retiredAt = previousVersions?.retiredAt ?? 0
+        let count = past.versionCount(above: retiredAt, upTo: past.floor)
+        keepRanges(with: VersionCount(retiredAt: retiredAt, floor: past.floor, count: count))
+    }
+
+    /// Retires the ranges if the files show that they are out of date.
+    func reviewSavedRanges(against past: DatabasePast) -> Retirement? {
+        if isOutdated {
+            _ = retireRanges(at: past.floor)
+            return .restored
+        }
+        if hasUnhandledLoss(past) { return retireRanges(after: .writtenOver, at: past.floor) }
+        noteStart(past)
+        return nil
+    }
+
+    func retireRanges(after loss: DatabasePast.Loss, at floor: UInt64) -> Retirement {
+        retireRanges(at: floor) || loss == .writtenOver && !ownRanges.isEmpty ? .tooLate : .inTime
+    }
+
+    /// Saves what the next process needs to notice a loss that this one has no time to handle.
+    package func keepRanges(with versions: VersionCount) {
+        state.withLock { state in
+            state.versions = versions
+            // After a failure, the first value of this process is saved with it.
+            if !state.ranges.own.isEmpty, versions != previousVersions { try? store(&state) }
+        }
+    }
+
+    /// Gives up all ranges and counters, because values may have been handed out that the counters do not cover.
+    ///
+    /// - Parameter floor: this process uses the version numbers above this one.
+    /// - Returns: whether this process may have repeated such values.
+    package func retireRanges(at floor: UInt64) -> Bool {
+        state.withLock { state in
+            for index in state.ranges.own.indices { state.ranges.own[index].isRetired = true }
+            (state.counters, state.versions) = ([:], VersionCount(retiredAt: floor, floor: floor, count: 0))
+            state.generation += 1
+            // After a failure, the next value is saved with the ranges before it is handed out.
+            try? store(&state)
+            return state.mayHaveRepeated
+        }
+    }
+
+    /// Tells the allocator which other nodes exist or have existed.
+    package func update(otherNodes: [ActorID]) { state.withLock { $0.ranges.otherNodes = otherNodes } }
+
+    package var generation: Int { state.withLock { $0.generation } }
+
+    /// The queries for those sequences whose counters are unknown, for example because the saved state was lost.
+    package func probes(for sequences: [some IdentitySequence]) -> [IdentityProbe] {
+        state.withLock { state in
+            sequences.compactMap { sequence in
+                guard let owner = sequence.column, state.counters[sequence.key]?.needsProbe ?? true else { return nil }
+                _ = state.ranges.value(from: sequence.start, sequence.width)
+                let (table, column) = (quoted(owner.table), quoted(owner.name))
+                let maxima = state.ranges.usable(sequence.width).suffix(32).reversed().map { range -> String in
+                    let (first, last) = (range.values.lowerBound, range.values.upperBound)
+                    let rows = "FROM \(table) WHERE \(column) BETWEEN"
+                    // Imported keys that fill a range go on in the next ones. The upper half of the type is left out, so that one
+                    // very large key does not exhaust the sequence.
+                    let isFull = "EXISTS (SELECT 1 \(rows) \(last - sequence.width.rangeSize / 16) AND \(last))"
+                    let end = "CASE WHEN \(isFull) THEN \(max(last, sequence.width.maximum / 2)) ELSE \(last) END"
+                    return "(SELECT max(\(column)) \(rows) \(first) AND \(end)), "
+                }
+                return IdentityProbe(sql: "SELECT coalesce(\(maxima.joined())NULL, NULL)", sequence: sequence)
+            }
+        }
+    }
+
+    /// Sets the counter from the result of the probe. `highest` is nil if the query failed.
+    package func seed(_ probe: IdentityProbe, highest: Value?) {
+        state.withLock { state in
+            let start = probe.sequence.start
+            var counter = state.counters[probe.sequence.key] ?? Counter(next: start, reserved: start, isProvisional: true, needsProbe: true)
+            guard counter.needsProbe else { return }
+            counter.needsProbe = false
+            if case .integer(let value) = highest, value <= probe.sequence.width.maximum {
+                counter.next = max(counter.next, value + probe.sequence.increment)
+            }
+            Self.put(counter, for: probe.sequence, in: &state)
+        }
+    }
+
+    package func next(_ sequence: some IdentitySequence) throws -> Int64 {
+        try state.withLock { state in
+            var counter = state.counters[sequence.key] ?? Counter(next: sequence.start, reserved: sequence.start)
+            guard let value = state.ranges.value(from: counter.next, sequence.width) else { throw IdentityError.exhausted }
+            (counter.next, counter.last, counter.issued) = (value + sequence.increment, value, counter.issued + 1)
+            let needsSave = value >= counter.reserved || state.ranges.own != state.savedRanges
+            counter.isProvisional = false
+            if needsSave {
+                let count = min(max(counter.issued, 32), Self.reservationLimit, sequence.width.rangeSize / 16)
+                counter.reserved = value + min(count * sequence.increment, max(sequence.increment, Self.reservationLimit))
+            }
+            try replace(counter, for: sequence, in: &state, saves: needsSave)
+            if !state.mayHaveRepeated {
+                state.mayHaveRepeated = !state.ranges.randomClaims.contains { $0.width == sequence.width && $0.values.contains(value) }
+            }
+            return value
+        }
+    }
+
+    /// `setval`. The node cannot continue from a value outside its ranges. Such a call usually follows a load of rows, as in a dump,
+    /// so the counter moves past the rows that the table then has.
+    package func set(_ sequence: some IdentitySequence, to value: Int64, isCalled: Bool) throws {
+        try state.withLock { state in
+            guard state.ranges.isGapless || state.ranges.owns(value, sequence.width) else {
+                state.counters[sequence.key]?.needsProbe = true
+                state.generation += 1
+                return
+            }
+            let next = isCalled ? value + sequence.increment : value
+            try replace(Counter(next: next, reserved: next, last: isCalled ? value : nil), for: sequence, in: &state, saves: true)
+        }
+    }
+
+    /// Forgets the counter, so that the next write continues after the rows that the table then has.
+    package func restart(_ sequence: some IdentitySequence) {
+        state.withLock { state in
+            state.counters[sequence.key] = nil
+            state.generation += 1
+        }
+    }
+
+    package func last(_ sequence: some IdentitySequence) -> Int64? { state.withLock { $0.counters[sequence.key]?.last } }
+
+    private func replace(_ counter: Counter, for sequence: some IdentitySequence, in state: inout State, saves: Bool) throws {
+        let previous = state.counters[sequence.key]
+        Self.put(counter, for: sequence, in: &state)
+        guard saves else { return }
+        do { try store(&state) } catch {
+            state.counters[sequence.key] = previous
+            throw IdentityError.unsaved(error)
+        }
+    }
+
+    private func store(_ state: inout State) throws {
+        var lines = [Self.header(state.ranges.node), IdentityRange.encode(state.ranges.own)]
+        // unordered: sorted afterwards.
+        lines += state.counters.filter { !$0.value.isProvisional }.map { "\($0.key) \($0.value.reserved)" }.sorted()
+        if state.ranges.lineage != 0 { lines.append("\(Self.lineagePrefix)\(state.ranges.lineage)") }
+        if let versions = state.versions { lines.append("\(Self.versionsPrefix)\(versions.retiredAt) \(versions.floor) \(versions.count)") }
+        try save(lines.joined(separator: "\n") + "\n")
+        if state.savedRanges != state.ranges.own { noteRanges() }
+        state.savedRanges = state.ranges.own
+    }
+
+    private static func put(_ counter: Counter, for sequence: some IdentitySequence, in state: inout State) {
+        state.uses += 1
+        state.counters[sequence.key] = counter
+        state.counters[sequence.key]?.lastUse = state.uses
+        // unordered: the keys break a tie.
+        guard state.counters.count > counterLimit,
+            let oldest = state.counters.min(by: { ($0.value.lastUse, $0.key) < ($1.value.lastUse, $1.key) })
+        else { return }
+        state.counters[oldest.key] = nil
+        state.generation += 1
+    }
+}

@@ -1,0 +1,53 @@
+import PatinaProtocol
+import PatinaStore
+
+/// What a host reads from its store before it starts.
+package struct OpenedDatabase: Sendable {
+    package var actor: ActorID
+    package var generation: UInt64
+    package var ledger: VersionLedger
+    package var members: [MemberRecord]
+    /// Nil for a database that cannot be cloned, because it has no files.
+    package var life: MemberLife?
+    package var former: FormerIdentity?
+    /// `Store.absentVersions`
+    package var absentVersions: [UInt8] = []
+    /// Nil unless the host runs controllers.
+    package var memory: ClusterMemory?
+
+    package init(actor: ActorID, generation: UInt64, ledger: VersionLedger, members: [MemberRecord]) {
+        (self.actor, self.generation, self.ledger, self.members) = (actor, generation, ledger, members)
+    }
+
+    package init(_ store: Store) throws(StoreError) {
+        self.init(actor: store.actor, generation: store.generation, ledger: store.ledger, members: try store.members())
+        (life, former, absentVersions, memory) = (store.life, store.former, try store.absentVersions(), try ClusterMemory(of: store))
+    }
+
+    package var past: DatabasePast {
+        var past = DatabasePast()
+        (past.lineage, past.floor) = (memory?.lineage ?? 0, life?.floor ?? 0)
+        past.versions = ledger[actor]?.complete ?? IntervalSet()
+        return past
+    }
+}
+
+/// What a driver knows about the circumstances of its host.
+package struct HostEnvironment {
+    /// The bootstrap list is empty or has only this host's address.
+    package var isFirst: Bool
+    /// The host has certificates for a cluster.
+    package var hasCredentials = false
+    /// False if the schema files were postponed until the node has synced.
+    package var hasAppliedFiles = true
+    /// The details of the members that SQL queries can read.
+    package var memberDetails: MemberDetails
+    /// The number of versions that are deferred until the schema accepts them, as of the writer's last turn.
+    package var deferredVersions: () -> Int
+    /// A peer that refuses this host's certificate as revoked.
+    package var refusingPeer: () -> Address? = { nil }
+
+    package init(isFirst: Bool, memberDetails: MemberDetails, deferredVersions: @escaping () -> Int) {
+        (self.isFirst, self.memberDetails, self.deferredVersions) = (isFirst, memberDetails, deferredVersions)
+    }
+}

@@ -1,0 +1,97 @@
+import PatinaHost
+import PatinaProtocol
+import PatinaStore
+
+/// Checks that the last put of each key is visible, before the next write and at the end, unless it lost a conflict by the merge
+/// rule: a write that its host had not seen is dated later, or inserted the row.
+///
+/// The manual allows a purge to beat a put if a write of the key was delayed by more than half of the retention. A status must report that.
+final class KeyChecker {
+    private struct Write {
+        /// Nil for a deletion.
+        let value: String?
+        let version: ActorVersion
+        /// By its host's clock, in milliseconds.
+        let time: Int64
+        /// A write is dated after those that it has seen, which may come from a clock that is ahead.
+        let latestTime: Int64
+        let at: Instant
+        let createsRow: Bool
+        /// The earlier writes of the key that its host did not have, by their positions.
+        let unseen: [Int]
+    }
+
+    private let findings: AgentFindings
+    private let hosts: [SimulatedHost]
+    private var writes: [String: [Write]] = [:]
+    /// For each key, the last purge at which some host lacked one of its writes although that was older than half of the retention.
+    private var lateAt: [String: Instant] = [:]
+    /// The keys of which a commit failed, so that their history is not known. Never iterated.
+    private var exempted: Set<String> = []
+
+    init(_ findings: AgentFindings, hosts: [SimulatedHost]) { (self.findings, self.hosts) = (findings, hosts) }
+
+    /// The cells of a key's row; nil if it has none.
+    func row(of key: String, in process: Process) throws(StoreError) -> [Value]? {
+        do throws(StoreError) {
+            let query = Statement("SELECT value FROM \(KeyValueTable.name) WHERE key = ?1", .positional([.text(Array(key.utf8))]))
+            return try process.rows(of: query).first
+        } catch {
+            guard error.code == .noSuchTable else { throw error }
+            return nil
+        }
+    }
+
+    func exempt(_ key: String) { exempted.insert(key) }
+
+    func wrote(_ value: String?, to key: String, createsRow: Bool, _ outcome: TransactionOutcome, at host: SimulatedHost) {
+        guard let version = outcome.version else { return }
+        let earlier = writes[key] ?? []
+        let latestTime = max(outcome.timestamp.unixNanoseconds / 1_000_000, earlier.last?.latestTime ?? 0) + 1
+        let write = Write(
+            value: value, version: ActorVersion(host.identity, version), time: host.wall.nanoseconds / 1_000_000, latestTime: latestTime,
+            at: findings.clock.now, createsRow: createsRow, unseen: earlier.indices.filter { !host.has(earlier[$0].version) })
+        writes[key, default: []].append(write)
+    }
+
+    func controllerWrote(_ chunks: [Chunk], at host: SimulatedHost) {
+        let name = Array(KeyValueTable.name.utf8)
+        guard chunks.contains(where: { $0.body.firstRange(of: name) != nil }) else { return }
+        findings.outcome.keyPurges += 1
+        let limit = findings.clock.now - host.settings.keyRetention / 2
+        for key in writes.keys.sorted() {
+            let old = (writes[key] ?? []).filter { $0.at < limit }
+            if old.contains(where: { write in hosts.contains { !$0.isRemoved && !$0.had(write.version) } }) {
+                lateAt[key] = findings.clock.now
+            }
+        }
+    }
+
+    func checkKeys(of host: SimulatedHost) {
+        guard let process = host.process else { return }
+        for key in writes.keys.sorted() {
+            if let found = try? row(of: key, in: process) ?? [] { check(key, found, at: host) }
+        }
+    }
+
+    /// Judges a key's row, which is empty if there is none, on a host that has all writes of the key.
+    func check(_ key: String, _ found: [Value], at host: SimulatedHost) {
+        guard let all = writes[key], let last = all.last, let value = last.value, found != [.text(Array(value.utf8))],
+            !exempted.contains(key), all.allSatisfy({ host.has($0.version) })
+        else { return }
+        let (rivals, margin) = (last.unseen.map { all[$0] }, host.settings.keyRetention / 2)
+        guard !rivals.contains(where: { $0.createsRow || $0.latestTime >= last.time }) else { return }
+        let detail = "node:\(host.index) has lost the put of \(key) at \(last.at), which no other write of that key beats"
+        guard lateAt[key].map({ $0 > last.at - margin }) == true || rivals.contains(where: { last.at - $0.at > margin }) else {
+            return findings.violated(.keys, detail)
+        }
+        findings.allow(.keys, ifReported: .purgedKeys, since: last.at, detail)
+    }
+}
+
+extension SimulatedHost {
+    func has(_ version: ActorVersion) -> Bool { ledger?.isComplete(version.actor, version.version) == true }
+
+    /// The same, but a host that is down answers as its last process would.
+    fileprivate func had(_ version: ActorVersion) -> Bool { (ledger ?? lastLedger)?.isComplete(version.actor, version.version) == true }
+}

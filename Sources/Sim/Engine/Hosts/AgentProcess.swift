@@ -1,0 +1,75 @@
+import PatinaHost
+import PatinaProtocol
+import PatinaStore
+
+/// What a process with an agent's defaults has beside its node and its store.
+final class AgentProcess {
+    let identities: IdentityAllocator
+    let tokens = SimulatedTokens()
+    /// Those of the listeners.
+    let controllers: [any Controller]
+    var schemaReader: SchemaSummaryReader
+    /// The last summary, and the store's revision when it was read.
+    var schema: (summary: SchemaSummary, revision: UInt64)?
+    /// As in an agent, a reading is followed by a pause, because it takes time in proportion to the number of tables.
+    var pausesReading = false
+    /// The number of writes that an agent would run before any client's.
+    var urgentWrites = 0
+
+    init(_ settings: HostSettings, _ database: OpenedDatabase, isFounder: Bool, file: IdentityFile) {
+        schemaReader = SchemaSummaryReader(isEnabled: settings.store.sharedSchema.isEnabled)
+        let past = database.past
+        identities = IdentityAllocator(
+            node: database.actor, isFounder: isFounder, lineage: past.lineage, salt: past.floor, saved: file.text,
+            save: { file.text = $0 })
+        identities.noteStart(past)
+        controllers = [TokenController(tokens), IdentityController(identities, past: past)]
+    }
+}
+
+/// The file of an `IdentityAllocator`. An agent replaces it atomically and durably, so the simulated disk's faults do not apply.
+///
+/// A simulation has one thread, which is why `Sendable` is unchecked here and below.
+final class IdentityFile: @unchecked Sendable {
+    var text: String?
+}
+
+/// A secret without rights or cryptography. Its record has only the time of its creation.
+struct SimulatedSecret: TokenContent {
+    let created: Int64
+    var expires: Int64? { nil }
+
+    init?(name: String, value: [UInt8]) {
+        guard let created = Int64(String(decoding: value, as: UTF8.self)) else { return nil }
+        self.created = created
+    }
+}
+
+/// Stands for an agent's registry of tokens.
+final class SimulatedTokens: TokenSink, @unchecked Sendable {
+    /// The lineages of which the host accepts a secret.
+    private(set) var lineages: [String] = []
+
+    func take(_ records: [ClusterRecord]) -> String? {
+        lineages = TokenLedger<SimulatedSecret>(records).secrets.map(\.lineage)
+        return nil
+    }
+
+    func setComplete(_ isComplete: Bool) {}
+}
+
+extension Process {
+    var acceptsCommands: Bool { !isStopping && agent?.urgentWrites ?? 0 == 0 }
+
+    /// Runs a query on committed data, through the read connection.
+    func rows(of query: Statement) throws(StoreError) -> [[Value]] {
+        guard let store else { return [] }
+        let reader = if let reader { reader } else { try store.makeReader() }
+        self.reader = reader
+        let cursor = try reader.prepare(query)
+        defer { cursor.finish() }
+        var rows: [[Value]] = []
+        while let row = try cursor.next() { rows.append(row) }
+        return rows
+    }
+}

@@ -1,0 +1,44 @@
+import PatinaHost
+import PatinaProtocol
+import PatinaSimScenario
+import PatinaStore
+
+extension SimulatedHost {
+    /// The settings of the host's next process.
+    ///
+    /// - Parameter hasKey: the node advertises the key of its certificate.
+    func nextSettings(in scenario: Scenario, region: String?, hasKey: Bool) -> HostSettings {
+        let (machine, wall) = (settings.machine, wall)
+        var host = HostSettings()
+        (host.membership, host.broadcast, host.sync, host.limits) = (
+            settings.membership, settings.broadcast, settings.sync, settings.limits
+        )
+        (host.availability, host.keyRetention, host.schema) = (settings.availability, settings.keyRetention, scenario.schema)
+        (host.runsControllers, host.withheld, host.mutant) = (machine.isAgent, withheldFeatures, machine.mutant?.ofHost)
+        host.attributes = attributes(region: machine.knowsRegion ? region : nil, hasKey: hasKey)
+        host.store.wallClock = { wall.nanoseconds }
+        (host.store.identity, host.store.simulated, host.store.synchronous) = (identity, true, machine.synchronous)
+        (host.store.tombstoneRetention, host.store.latestWriteWins) = (machine.tombstoneRetention, settings.latestWriteWins)
+        if machine.isAgent {
+            host.store.builtIn = BuiltInTables(later: AgentTables.all.map(\.file))
+            host.store.latestWriteWins += AgentTables.all.filter(\.latestWriteWins).map(\.name)
+        }
+        guard scenario.sharesSchema else { return host }
+        host.store.sharedSchema = SharedSchemaOptions(isEnabled: true)
+        (host.store.sharedSchema.allowsLocalConstraints, host.store.sharedSchema.host) = (true, name)
+        host.store.sharedSchema.dropRetention = settings.dropRetention
+        // Simulated tables are small, and the online rebuild must run too.
+        host.store.sharedSchema.smallTableRows = 16
+        return host
+    }
+
+    private var withheldFeatures: MemberFeatures {
+        guard nextWire != .earlier else { return MemberFeatures(rawValue: .max) }
+        // Only controllers read these.
+        var features: MemberFeatures = settings.machine.isAgent ? [] : [.pauses, .clusterRecords, .sharedSchema]
+        // A light node has no database to snapshot.
+        if !settings.machine.copies || light != nil { features.insert(.snapshots) }
+        if !settings.machine.reportsHealth { features.insert(.healthReports) }
+        return features
+    }
+}

@@ -1,0 +1,69 @@
+import PatinaProtocol
+
+/// What happened on the hosts of a scenario with an agent's defaults.
+package struct HostOutcome: Sendable {
+    package var readyProcesses: UInt64 = 0
+    package var isolations: UInt64 = 0
+    package var refusedMigrations: UInt64 = 0
+    package var conflicts: UInt64 = 0
+    package var splitTransactions: UInt64 = 0
+    package var reverts: UInt64 = 0
+    package var purgedTables: UInt64 = 0
+    package var keyPurges: UInt64 = 0
+    package var identities: UInt64 = 0
+    package var retiredRanges: UInt64 = 0
+    package var revokedTokens: UInt64 = 0
+    package var collectors: UInt64 = 0
+    package var reportedLosses: UInt64 = 0
+
+    package init() {}
+
+    /// They are reported only if the scenario selects an agent's defaults.
+    static let metrics: [MetricDefinition<RunMetrics>] = [
+        metric("host.ready", "processes that became ready after they had caught up with a peer") { $0.readyProcesses },
+        metric("host.isolations", "times that a host found itself isolated") { $0.isolations },
+        metric("host.refused_ddl", "transactions of DDL faults that found a host's DDL gate closed") { $0.refusedMigrations },
+        metric("host.conflicts", "writes of workloads to a row whose previous write the host did not have") { $0.conflicts },
+        metric("host.split_transactions", "transactions of more than one chunk") { $0.splitTransactions },
+        metric("host.reverts", "drops of tables that were reverted") { $0.reverts },
+        metric("host.purged_tables", "times that a host purged a dropped table") { $0.purgedTables },
+        metric("host.key_purges", "transactions that purged deleted keys") { $0.keyPurges },
+        metric("host.identities", "identity values that were issued") { $0.identities },
+        metric("host.retired_ranges", "identity ranges that the running hosts have retired at the end") { $0.retiredRanges },
+        metric("host.revoked_tokens", "revocations of cluster tokens") { $0.revokedTokens },
+        metric("host.collectors", "running hosts that have collected tombstones at the end") { $0.collectors },
+        metric("host.reported_losses", "losses that a documented limit allows, and that a host's status reported") { $0.reportedLosses },
+    ]
+
+    private static func metric(
+        _ name: String, _ summary: String, _ count: @escaping @Sendable (HostOutcome) -> UInt64
+    ) -> MetricDefinition<RunMetrics> {
+        MetricDefinition(name, summary) { $0.hosts.map { Double(count($0)) } }
+    }
+}
+
+/// The implicit checks of scenarios with an agent's defaults.
+package enum HostCheck: String, CaseIterable, Sendable {
+    case readiness = "a ready host has the data"
+    case isolation = "an isolated host doubts"
+    case gate = "DDL waits for the cluster"
+    case reverts = "no revert is purged"
+    case keys = "no put is purged"
+    case identities = "no identity is issued twice"
+    case tokens = "revoked tokens stay revoked"
+    case differences = "differences are reported"
+
+    /// What the check requires, and what its failure means.
+    package var words: (holds: String, fails: String) {
+        switch self {
+        case .readiness: ("a host is ready only once it has what all others had", "a host was ready without data that all others had")
+        case .isolation: ("a host that loses all peers at once doubts their failure", "an isolated host took its peers for dead")
+        case .gate: ("only a host that knows the cluster’s schema accepts DDL", "a host accepted DDL before it had synced")
+        case .reverts: ("a table whose drop is reverted in time keeps its rows", "a table was purged although its drop had been reverted")
+        case .keys: ("a purge of deleted keys removes no put", "a purge removed an acknowledged put")
+        case .identities: ("no two rows get the same identity value", "two rows got the same identity value")
+        case .tokens: ("no host accepts a token whose revocation it has", "a revoked token was accepted")
+        case .differences: ("hosts end with equal rows, or one reports that they may differ", "hosts differ and report that all is well")
+        }
+    }
+}

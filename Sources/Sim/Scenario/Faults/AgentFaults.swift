@@ -1,0 +1,87 @@
+import PatinaHost
+import PatinaProtocol
+
+/// Runs one command of a client or an operator on each of some hosts. The command depends on the host's state at the time, so only its seed
+/// is planned.
+package struct CommandAction: FaultAction {
+    package enum Command: Sendable {
+        case keyWrite
+        case serialInsert(IdentityWidth)
+        case tokenChange
+        case tableDrop
+    }
+
+    package let command: Command
+    package let nodes: [Int]
+    package let seed: UInt64
+}
+
+extension FaultKind {
+    private static let commandsNotLive = "the checks of a live run know only the writes of its workloads, and this is not one of them"
+    package static let randomDrop = "random-drop"
+
+    /// The fault kinds that need the controllers of an agent.
+    package static let agents: [FaultKind] = [
+        command("random-kv", "each of the nodes puts or deletes one of a few keys of the key-value store") { _ in .keyWrite },
+        command(
+            "random-serial", "each of the nodes inserts a row with a serial key",
+            keys: [FaultKey("bits", .word(["16", "32", "64"]), .word("64"), "the size of the key")]
+        ) { .serialInsert(Int($0.word("bits")).flatMap(IdentityWidth.init) ?? .big) },
+        command("random-token", "each of the nodes creates, rotates or revokes one of a few cluster tokens") { _ in .tokenChange },
+        command(randomDrop, "each of the nodes creates, fills or drops a table, or reverts a drop, in a shared schema") { _ in .tableDrop },
+        absence,
+    ]
+
+    private static func command(
+        _ name: String, _ summary: String, keys: [FaultKey] = [], _ command: @escaping @Sendable (FaultPlanning) -> CommandAction.Command
+    ) -> FaultKind {
+        FaultKind(name, summary, keys: [.select] + keys, lasts: false, notLive: commandsNotLive) { planning in
+            planning.whole(CommandAction(command: command(planning), nodes: planning.nodes(), seed: planning.random.next()))
+        }
+    }
+
+    private static let absence = FaultKind(
+        "absence", "the nodes are away for longer than a retention, but at most until `heal`",
+        keys: [
+            .select,
+            FaultKey(
+                "beyond", .word(Retention.allCases.map(\.rawValue)), nil,
+                "the retention of `tombstones`, of dropped `tables`, of deleted `keys` or of dead `members`"),
+            FaultKey("by", .duration, .duration(.seconds(5)), "how much longer"),
+            FaultKey("as", .word(["partition", "crash", "pause"]), .word("partition"), "the fault that keeps them away"),
+        ], lasts: false, notLive: "an agent's retentions are too long for a run"
+    ) { planning in
+        let (nodes, scenario) = (planning.nodes(), planning.scenario)
+        let retention = Retention(rawValue: planning.word("beyond"))?.length(in: scenario.node) ?? .zero
+        let end = max(
+            planning.start, min(planning.start + retention + planning.duration("by"), .zero + (scenario.duration - scenario.drain)))
+        let sides = (0..<planning.nodeCount).map { nodes.contains($0) ? UInt8(0) : 1 }
+        let action: any FaultAction =
+            switch planning.word("as") {
+            case "crash": CrashAction(nodes: nodes)
+            case "pause": PauseAction(nodes: nodes)
+            default: PartitionAction(partition: Partition(shape: .sides(sides, .both)))
+            }
+        return [TimedAction(start: planning.start, end: end, action: action)]
+    }
+}
+
+/// How long a host keeps something that an absent host may still need.
+package enum Retention: String, CaseIterable, Sendable {
+    case tombstones, tables, keys, members
+
+    func length(in settings: NodeSettings) -> Duration {
+        switch self {
+        case .tombstones: settings.machine.tombstones
+        case .tables: settings.dropRetention
+        case .keys: settings.keyRetention
+        case .members: settings.membership.forgetDownAfter
+        }
+    }
+}
+
+extension Scenario {
+    package func hasAbsence(beyond retention: Retention) -> Bool {
+        faults.contains { $0.kind == "absence" && $0.values["beyond"] == .word(retention.rawValue) }
+    }
+}

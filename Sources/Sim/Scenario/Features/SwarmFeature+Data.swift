@@ -1,0 +1,120 @@
+import PatinaProtocol
+import PatinaTOML
+
+/// The features of the store and of the controllers. Their retentions and thresholds are so small that the rare paths run in every seed.
+extension SwarmFeature {
+    private static let earlyWrites = "open case Q9: a new host acknowledges writes before it has caught up"
+
+    static let data: [SwarmFeature] = [
+        SwarmFeature(name: "conflicts", metrics: ["host.conflicts"]) { draw in
+            draw.workload("hot", ("every", "1s"))
+            draw.workload("delete", ("every", "500ms"), ("keys", #"{ dist = "uniform", n = 30 }"#))
+            draw.workload("service", ("every", "500ms"))
+        },
+        SwarmFeature(name: "latest-write-wins", metrics: ["host.conflicts"]) { draw in
+            draw.set("node.db.latest_write_wins", "items")
+        },
+        SwarmFeature(name: "large-writes", bits: ["offers", "chunkParts"], metrics: ["host.split_transactions"]) { draw in
+            draw.set("node.limits.chunk_bytes", among: "512B", "2KiB")
+            let keys = #"{ dist = "uniform", n = 200 }"#
+            draw.workload("upsert", ("every", "8s"), ("rows", "40"), ("row", "200B"), ("keys", keys))
+            draw.workload("upsert", ("every", "20s"), ("row", draw.pick("10KiB", "40KiB")), ("keys", keys))
+        },
+        SwarmFeature(name: "confirmations", metrics: ["confirmation.count"]) { draw in
+            draw.workload("upsert", ("every", "1s"), ("confirm", draw.pick("1", "2")))
+        },
+        SwarmFeature(name: "subscriptions", faultKinds: ["client-away", "client-slow"], metrics: ["subscription.count"]) { draw in
+            draw.workload("subscribe", ("at", "node:0-1"), ("query", "SELECT id, name FROM items WHERE id < 20"))
+            for kind in ["client-away", "client-slow"] { draw.sometimes(kind, ("select", "node:0-1")) }
+        },
+        SwarmFeature(name: "snapshots", bits: ["snapshots"], metrics: ["copies.installed"]) { draw in
+            draw.set("node.sync.copy_above", "1KiB")
+            // A shared schema stands still until a transfer whose sender is gone has been abandoned.
+            if draw.has("shared-schema") || draw.has("dropped-tables") { draw.settle(within: SnapshotLimits.stall + .seconds(10)) }
+        },
+        SwarmFeature(name: "audits", faultKinds: ["foreign-write"], metrics: ["audit.mended"]) { draw in
+            draw.set("node.sync.audit_interval", "6s")
+            // Two hosts cannot outvote each other.
+            guard draw.pick(true, false), draw.nodes > 3 || !draw.has("removals") else { return }
+            // A node that has collected tombstones cannot tell whether a row should exist.
+            let damage = draw.has("tombstones") ? "change" : draw.pick("change", "delete")
+            draw.fault("foreign-write", [("select", "node:0"), ("does", damage), ("at", "heal + 45s")])
+            // A pass of the audit takes a sync session for each table, and DDL creates many.
+            draw.drain(for: .seconds(draw.has("shared-schema") ? 300 : 180))
+            // Until an audit has repaired them, the rows do not match their bookkeeping.
+            draw.lift(.always(.bookkeepingMatchesRows), .always(.eventsMatchQuery))
+        },
+        SwarmFeature(name: "tombstones", metrics: ["host.collectors"], exclusions: [("reused-addresses", earlyWrites)]) { draw in
+            draw.set("node.disk.tombstone_retention", FeatureDraw.tombstoneRetention)
+            draw.set("node.disk.maintenance_interval", "4s")
+            draw.workload("delete", ("every", "500ms"), ("keys", #"{ dist = "uniform", n = 60 }"#))
+        },
+        SwarmFeature(name: "table-pauses", faultKinds: ["table-pause"], bits: ["pauses"]) { draw in
+            draw.fault("table-pause", [("select", "node:0-1")])
+        },
+        SwarmFeature(name: "schema-files", faultKinds: ["schema-change"]) { draw in
+            let files = [Scenario.builtInSchema, "CREATE TABLE tags (id INTEGER NOT NULL PRIMARY KEY, tag TEXT);"]
+            let sql = ("sql", "[\(files.map(TOMLText.quote).joined(separator: ", "))]")
+            let time = draw.moment()
+            draw.add("fault", [("id", "tags"), ("kind", "schema-change"), ("select", "1 random"), ("at", Quantity.print(time)), sql])
+            draw.fault("schema-change", at: time + .seconds(4), [("select", "*"), sql])
+            draw.workload("upsert", ("table", "tags"), ("schema", "tags"), ("every", "500ms"))
+        },
+    ]
+
+    private static let oneKindOfSchema = [(feature: "schema-files", reason: "a cluster has either schema files or a shared schema")]
+
+    static let controllers: [SwarmFeature] = [
+        SwarmFeature(
+            name: "shared-schema", faultKinds: ["random-ddl", "ddl"], bits: ["sharedSchema"], recordKinds: ["schema", "schema_history"],
+            metrics: ["host.refused_ddl"], exclusions: oneKindOfSchema
+        ) { draw in
+            draw.repeatedly("random-ddl", every: "2s")
+            // A version without the cells of a dropped column waits 30 seconds for a peer that has them.
+            draw.settle(within: .seconds(70))
+            draw.fault("ddl", [("sql", #"["CREATE INDEX IF NOT EXISTS items_name ON items (name)"]"#)])
+        },
+        SwarmFeature(
+            name: "dropped-tables", faultKinds: ["random-drop"], metrics: ["host.reverts", "host.purged_tables"],
+            exclusions: oneKindOfSchema
+        ) { draw in
+            draw.set("node.db.drop_retention", "8s")
+            draw.set("node.disk.maintenance_interval", "4s")
+            draw.repeatedly("random-drop", every: "1s")
+        },
+        SwarmFeature(name: "keys", faultKinds: ["random-kv"], bits: ["builtInTables"], metrics: ["host.key_purges"]) { draw in
+            draw.set("node.db.key_retention", "16s")
+            draw.repeatedly("random-kv", every: "500ms")
+        },
+        SwarmFeature(
+            name: "identities", faultKinds: ["random-serial"], recordKinds: ["identity_ranges"],
+            metrics: ["host.identities", "host.retired_ranges"]
+        ) { draw in
+            draw.repeatedly("random-serial", every: "300ms", ("bits", draw.pick("16", "32", "64")))
+        },
+        SwarmFeature(name: "tokens", faultKinds: ["random-token"], recordKinds: ["token"], metrics: ["host.revoked_tokens"]) { draw in
+            draw.repeatedly("random-token", every: "700ms")
+        },
+        SwarmFeature(name: "isolation", metrics: ["host.isolations"]) { draw in
+            draw.fault("partition-one", at: .seconds(4 + draw.random.below(3)), [("for", "12s")])
+        },
+        SwarmFeature(name: "long-absences", faultKinds: ["absence"], metrics: ["host.reported_losses"]) { draw in
+            var beyond = draw.pick(draw.has("keys") ? "keys" : "members", draw.has("dropped-tables") ? "tables" : "members")
+            if beyond == "members" {
+                draw.set("node.swim.forget_down_after", "15s")
+                // A host that has forgotten a dead member believes the returning host, which still lists it.
+                draw.lift(.always(.noResurrection))
+            }
+            if draw.has("tombstones") {
+                beyond = "tombstones"
+                // Refused versions are retried with backoff, and only then can an audit find the differences.
+                draw.drain(for: .seconds(100))
+                // The manual allows the rows to differ then. The implicit checks require a status that says so.
+                draw.lift(
+                    .always(.matchesOracle), .always(.noAcknowledgedWriteLost), .eventually(.converged, after: .init(.heal), within: .zero))
+            }
+            let keys = [("beyond", beyond), ("by", draw.pick("4s", "15s")), ("as", draw.pick("partition", "partition", "crash", "pause"))]
+            draw.fault("absence", at: .seconds(4 + draw.random.below(7)), keys)
+        },
+    ]
+}

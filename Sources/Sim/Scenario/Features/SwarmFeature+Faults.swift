@@ -1,0 +1,104 @@
+import PatinaProtocol
+
+/// The features that disturb the network and the machines.
+extension SwarmFeature {
+    static let network: [SwarmFeature] = [
+        SwarmFeature(name: "regions", bits: ["routes", "detours", "packedLists", "healthReports"], metrics: ["propagation.count"]) { draw in
+            draw.set("topology.regions", #"[{ name = "ams", lat = 52.3, lon = 4.8 }, { name = "iad", lat = 38.9, lon = -77.5 }]"#)
+            draw.set("link.0.latency", #"{ model = "geo", floor = "1ms", km_per_ms = 100, jitter = "15%" }"#)
+            draw.set("node.broadcast.knows_region", among: "true", "false")
+        },
+        SwarmFeature(
+            name: "partitions",
+            faultKinds: ["partition", "partition-halves", "partition-one", "partition-bridge", "partition-ring", "partition-one-way"],
+            bits: ["sketches"], metrics: ["sync.chunks"]
+        ) { draw in
+            draw.sometimes("partition", ("sides", #"[["1 random"], ["1 random"]]"#))
+            for kind in ["partition-halves", "partition-one", "partition-bridge", "partition-one-way"] { draw.sometimes(kind) }
+            if draw.nodes > 3 { draw.sometimes("partition-ring") }
+        },
+        SwarmFeature(name: "lossy-links", faultKinds: ["loss", "burst-loss", "duplicate", "reorder", "corrupt", "latency"]) { draw in
+            draw.set("link.0.loss", among: "0%", "1%", "5%")
+            for kind in ["loss", "duplicate", "reorder", "corrupt"] { draw.sometimes(kind, ("share", draw.pick("5%", "20%", "50%"))) }
+            draw.sometimes("burst-loss", ("good_to_bad", "5%"))
+            draw.sometimes("latency", ("added", draw.pick("50ms", "300ms")))
+        },
+        SwarmFeature(name: "thin-links", faultKinds: ["bandwidth", "node-bandwidth", "mtu"]) { draw in
+            for kind in ["bandwidth", "node-bandwidth"] { draw.sometimes(kind, ("rate", draw.pick("256kbit/s", "2Mbit/s"))) }
+            draw.sometimes("mtu")
+        },
+        SwarmFeature(name: "broken-connections", faultKinds: ["clog", "swizzle-clog", "connection-reset", "certificate-expiry"]) { draw in
+            for kind in ["clog", "connection-reset", "certificate-expiry"] { draw.sometimes(kind) }
+            draw.sometimes("swizzle-clog", ("select", "2 random"))
+        },
+        SwarmFeature(name: "chaos", otherProbes: [Probe(name: "chaos: a point fires") { $0.chaos.contains { $0.count > 0 } }]) { draw in
+            draw.set("chaos.fire", among: "2%", "5%")
+        },
+    ]
+
+    static let machines: [SwarmFeature] = [
+        SwarmFeature(name: "crashes", faultKinds: ["crash", "flap", "restart"], metrics: ["host.ready"]) { draw in
+            draw.sometimes("crash", ("select", draw.pick("1 random", "2 random", "*")))
+            draw.sometimes("flap", ("up", "300ms..2s"), ("down", "100ms..1s"))
+            draw.sometimes("restart")
+        },
+        SwarmFeature(name: "stalls", faultKinds: ["pause", "slow-cpu"]) { draw in
+            for kind in ["pause", "slow-cpu"] { draw.sometimes(kind) }
+        },
+        SwarmFeature(name: "clocks", faultKinds: ["clock-skew", "clock-step", "clock-drift"]) { draw in
+            draw.set("node.clock.skew", among: "0s", "100ms")
+            for kind in ["clock-skew", "clock-step"] { draw.sometimes(kind, ("by", draw.pick("50ms", "500ms"))) }
+            draw.sometimes("clock-drift", ("rate", "200ppm"))
+        },
+        SwarmFeature(name: "upgrades", faultKinds: ["rolling-upgrade"]) { draw in
+            guard draw.pick(true, false) else { return draw.fault("rolling-upgrade", [("select", "2 random")]) }
+            let (node, time) = ("node:\(draw.random.below(draw.nodes))", draw.moment())
+            draw.fault("rolling-upgrade", at: time, [("select", node), ("wire", "earlier")])
+            draw.fault("rolling-upgrade", at: time + .seconds(4), [("select", node), ("wire", "1.0")])
+        },
+        SwarmFeature(name: "power-losses", faultKinds: ["power-loss", "torn-write", "bit-flip"]) { draw in
+            draw.sometimes("power-loss", ("reservation", draw.pick("kept", "lost")))
+            draw.sometimes("torn-write")
+            draw.sometimes("bit-flip", ("file", "reservation"))
+        },
+        SwarmFeature(name: "disk-errors", faultKinds: ["disk-error", "disk-full", "slow-disk"]) { draw in
+            draw.sometimes("disk-error", ("operation", draw.pick("read", "write", "sync")), ("share", draw.pick("5%", "100%")))
+            for kind in ["disk-full", "slow-disk"] { draw.sometimes(kind) }
+        },
+        SwarmFeature(name: "wipes", faultKinds: ["wipe"]) { draw in
+            for _ in 0..<draw.pick(1, 2) { draw.fault("wipe") }
+        },
+        SwarmFeature(name: "reused-addresses", faultKinds: ["reused-address"], bits: ["clusterIdentity"]) { draw in
+            // Until the former members are declared down, a lost datagram lets rows cross.
+            draw.fault(
+                "reused-address", at: .seconds(4 + draw.random.below(12)), [("select", "node:1-2"), ("down", "12s"), ("for", "17s")])
+        },
+        SwarmFeature(name: "clones", faultKinds: ["clone"]) { draw in
+            // A removal names an actor ID, so a clone would share the fate of a removed host.
+            let nodes = draw.nodes - (draw.has("removals") ? 1 : 0)
+            draw.fault("clone", [("select", "node:\(draw.random.below(nodes))"), ("of", "node:0-\(nodes - 1)")])
+        },
+        SwarmFeature(name: "restores", faultKinds: ["restore-backup"]) { draw in
+            for _ in 0..<draw.pick(1, 2) { draw.fault("restore-backup", [("age", "3s"), ("reservation", draw.pick("kept", "lost"))]) }
+        },
+        SwarmFeature(name: "rollbacks", faultKinds: ["disk-rollback"]) { draw in
+            for _ in 0..<draw.pick(1, 2) {
+                let (node, time) = (("select", "node:\(draw.random.below(draw.nodes))"), draw.moment())
+                // A snapshot may be older than the running process.
+                if draw.pick(true, false) { draw.fault("crash", at: time - .seconds(2), [node, ("for", "200ms")]) }
+                draw.fault("disk-rollback", at: time, [node, ("age", "3s")])
+            }
+        },
+        SwarmFeature(
+            name: "removals", faultKinds: ["remove", "force-leave", "permanent-crash", "shutdown"], bits: ["clusterRecords"],
+            recordKinds: ["removal"], metrics: ["removal.informed"]
+        ) { draw in
+            let target = [("select", draw.lastNode)]
+            let departure = draw.pick("remove", "permanent-crash", "shutdown")
+            draw.fault(departure, target + (departure == "remove" ? [("by", "node:0")] : []))
+            draw.fault("force-leave", [("select", "node:1-\(draw.nodes - 1)"), ("by", "node:0"), ("every", "6s")])
+            // A host that is gone for good must be removed, or its last writes count as lost.
+            draw.fault("remove", target + [("by", "node:0"), ("at", "heal + 2s")])
+        },
+    ]
+}

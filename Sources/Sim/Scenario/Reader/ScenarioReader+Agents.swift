@@ -1,0 +1,42 @@
+import PatinaHost
+import PatinaStore
+
+extension ScenarioReader {
+    /// Rejects what needs an agent's defaults in a scenario without them, and describes the built-in tables that its faults write.
+    func validateAgents(_ scenario: inout Scenario, _ probes: inout [SchemaProbe]) throws(ScenarioError) {
+        let needs = "needs \(NodeKey.defaultsKey) = \"agent\" in [node]"
+        let overridden = scenario.nodeOverrides.flatMap(\.settings).map(\.key)
+        guard !overridden.contains(NodeKey.defaultsKey) else {
+            throw source.error(at: [.key("node"), .key("where")], "\(NodeKey.defaultsKey) applies to all nodes: set it in [node]")
+        }
+        let suitsFeatures =
+            scenario.node.machine.isAgent && scenario.schema.map(\.text) == [Scenario.builtInSchema] && scenario.faults.isEmpty
+        guard scenario.swarm.features.isEmpty || suitsFeatures else {
+            throw source.error(
+                at: [.key("swarm"), .key("features")],
+                "features \(needs) and the default schema, and draws all faults itself: start from swarm-all")
+        }
+        let faults = scenario.faults.enumerated().filter { _, fault in FaultKind.agents.contains { $0.name == fault.kind } }
+        guard scenario.node.machine.isAgent else {
+            if let (index, fault) = faults.first {
+                throw source.error(at: [.key("fault"), .index(index), .key("kind")], "a fault of kind \(fault.kind) \(needs)")
+            }
+            if let key = NodeKey.controllers.first(where: { $0.isPrinted(of: scenario.node) || overridden.contains($0.name) }) {
+                throw source.error(at: [.key("node")], "\(key.name) \(needs)")
+            }
+            return
+        }
+        guard !scenario.sharesVersions else {
+            throw source.error(
+                at: [.key("node"), .key(NodeKey.defaultsKey)],
+                "an agent's defaults cannot be combined with topology.real_stores or preloaded rows: every agent has its own database")
+        }
+        guard scenario.node.machine.tombstones > .zero || !scenario.hasAbsence(beyond: .tombstones) else {
+            throw top.error("fault", "an absence beyond the retention of tombstones needs disk.tombstone_retention in [node]")
+        }
+        guard !faults.isEmpty else { return }
+        for table in AgentTables.all {
+            scenario.sqlTables.append(try readShape(of: table.name, AgentTables.all.map(\.file), at: [.key("fault")], &probes))
+        }
+    }
+}

@@ -10,7 +10,6 @@ import pathlib
 import pwd
 import re
 import signal
-import socket
 import stat
 import subprocess
 import tomllib
@@ -259,11 +258,6 @@ def test_consul(workspace: Workspace) -> None:
     def ask(token: str | None, request: str, body: object = None) -> tuple[int, str]:
         return curl.ask(request, body, [f"x-consul-token: {token}"] if token else [])
 
-    def is_listening() -> bool:
-        with socket.socket() as probe:
-            return probe.connect_ex(("127.0.0.1", port)) == 0
-
-    wait_until(is_listening, 30, "the Consul port is open")
     wait_until(lambda: ask(reader, "GET /v1/catalog/services")[0] == 200, 30, "the catalogue is read")
     writes = [
         ("agent/service/register", {"Name": "web", "Check": {"TTL": "1h", "CheckID": "c"}}), ("agent/check/pass/c", None),

@@ -10,12 +10,13 @@ import signal
 import sqlite3
 import subprocess
 import time
+import tomllib
 from collections.abc import Iterable, Sequence
 from typing import TYPE_CHECKING, Any, Self
 
 from .checks import Failure, check, check_equal, run, wait_until
 from .client import Client
-from .machine import free_ports
+from .machine import free_ports, listening_ports
 
 if TYPE_CHECKING:
     from .workspace import Workspace
@@ -37,6 +38,7 @@ CREATE INDEX rows_node ON rows (node);
 """
 # Generous, because several tests share each core.
 START_SECONDS = 60
+FURTHER_LISTENERS = (("api", "consul"), ("api", "dns"), ("api", "pg"), ("telemetry", "prometheus"))
 CRASH_SIGNALS = {signal.SIGILL, signal.SIGSEGV, signal.SIGABRT, signal.SIGTRAP, signal.SIGBUS}
 
 
@@ -90,8 +92,6 @@ class Agent:
         self.environment: dict[str, str] = {}
         # A command that runs the agent, such as `prlimit` with its options.
         self.prefix: list[str] = []
-        # The ports of `add_listener`.
-        self.listeners: list[int] = []
         workspace.agents.append(self)
 
     @property
@@ -152,10 +152,9 @@ bootstrap = [{known}]
         self.edit(header, header + "".join(f"{line}\n" for line in lines))
 
     def add_listener(self, table: str, key: str) -> int:
-        """Configures a further HTTP listener on a free port, and returns the port. `start` waits for it."""
+        """Configures a further listener on a free port, and returns the port."""
         (port,) = free_ports(1)
         self.configure(table, f'{key} = "127.0.0.1:{port}"')
-        self.listeners.append(port)
         return port
 
     def start(self, wait: bool = True) -> Self:
@@ -171,16 +170,28 @@ bootstrap = [{known}]
         return self
 
     def answers(self) -> bool:
-        """True once the HTTP API and the further listeners respond, whether or not the agent is healthy."""
+        """True once the HTTP API responds and the further listeners are open, whether or not the agent is healthy."""
         if self.started_process.poll() is not None:
             raise Failure(f"{self.name} exited {self.started_process.returncode}\n{self.log_end()}")
         try:
             self.client(timeout=2).request("GET", "/v1/health")
-            for port in self.listeners:
-                Client(port, timeout=2).request("GET", "/")
-            return True
+            return self._further_ports() <= listening_ports(self.started_process.pid)
         except (OSError, http.client.HTTPException):
             return False
+
+    def _further_ports(self) -> set[int]:
+        """The TCP ports of the listeners that open after the HTTP API."""
+        try:
+            settings = tomllib.loads(self.configuration.read_text())
+        except (OSError, ValueError):
+            # Some tests configure the agent through its environment, or with a file in another encoding.
+            return set()
+        tables: list[Any] = []
+        for section, name in FURTHER_LISTENERS:
+            value = settings.get(section, {}).get(name, [])
+            tables += value if isinstance(value, list) else [value]
+        addresses = (str(table.get("addr", table.get("bind_addr", ""))) for table in tables if isinstance(table, dict))
+        return {int(port) for address in addresses if (port := address.rpartition(":")[2]).isdigit()} - {0}
 
     def client(self, timeout: float = 30) -> Client:
         return Client(self.api_port, timeout)

@@ -14,6 +14,8 @@ PORTS = range(20_000, 32_768)
 # One abstract Unix socket for each port that this process found recently. Its name tells other tests that the port is taken.
 CLAIMS: collections.deque[socket.socket] = collections.deque()
 CLAIMS_MAXIMUM = 128
+# The state of a listening socket in /proc/net/tcp.
+TCP_LISTEN = "0A"
 
 
 def cores() -> int:
@@ -46,4 +48,14 @@ def free_ports(count: int) -> list[int]:
         CLAIMS.append(claim)
         if len(CLAIMS) > CLAIMS_MAXIMUM:
             CLAIMS.popleft().close()
+    return ports
+
+
+def listening_ports(pid: int) -> set[int]:
+    """The TCP ports that listen in the network namespace of a process. A trial connection would show in the listener's statistics."""
+    ports: set[int] = set()
+    for table in ("tcp", "tcp6"):
+        with contextlib.suppress(FileNotFoundError):
+            rows = (line.split() for line in pathlib.Path(f"/proc/{pid}/net/{table}").read_text().splitlines()[1:])
+            ports.update(int(row[1].rpartition(":")[2], 16) for row in rows if row[3] == TCP_LISTEN)
     return ports

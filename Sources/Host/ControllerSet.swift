@@ -18,6 +18,7 @@ package final class ControllerSet: ControllerContext {
     private var completions: [UInt64: () -> Void] = [:]
     private var lastJob: UInt64 = 0
     private var hasStarted = false
+    private let dropPurge: DropPurgeController
 
     init(of host: Host, _ database: OpenedDatabase, _ environment: HostEnvironment, now: Instant) {
         let (settings, configuration, table) = (host.settings, host.node.configuration, MemberTableController())
@@ -28,8 +29,9 @@ package final class ControllerSet: ControllerContext {
         schema = SchemaController(isEnabled: settings.store.sharedSchema.isEnabled, hasAppliedFiles: environment.hasAppliedFiles)
         availability = AvailabilityController(
             settings, database, environment, network: configuration.cluster, known: known, table: table, now: now)
+        dropPurge = DropPurgeController(register)
         var controllers: [any Controller] = [
-            register, schema, DropPurgeController(register), availability, table, NodeStateController(), TombstoneController(),
+            register, schema, dropPurge, availability, table, NodeStateController(), TombstoneController(),
         ]
         if settings.store.builtInTables.contains(BuiltInTable.keyValues.file) {
             controllers.append(KeyPurgeController(random: Random(seed: configuration.seed).fork("key purge")))
@@ -140,6 +142,7 @@ package final class ControllerSet: ControllerContext {
     /// Fills in the parts of this host's health report that other hosts' controllers read.
     package func describe(in health: inout NodeHealth) {
         (health.hasCaughtUp, health.schema) = (readiness.hasReceivedAll, schema.summary?.health)
+        health.schema?.lacksMajority = settings.store.sharedSchema.isEnabled && dropPurge.lacksMajority
     }
 
     package var removalProblem: String? {

@@ -59,5 +59,8 @@ import Testing
         #expect(SchemaChangeGate(digest: 7, peers: [down]).retentionsBeforePurge == nil)
         #expect(SchemaChangeGate(digest: 8, peers: [up]).retentionsBeforePurge == nil)
         #expect(SchemaChangeGate(isCurrent: false, digest: 7, peers: [up]).retentionsBeforePurge == nil)
+        var cutOff = up
+        cutOff.report?.schema?.lacksMajority = true
+        #expect(SchemaChangeGate(digest: 7, peers: [up, cutOff]).retentionsBeforePurge == nil)
     }
 }

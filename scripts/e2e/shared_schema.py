@@ -289,6 +289,22 @@ def test_apply_and_revert(workspace: Workspace) -> None:
     wait_for_content(agents, "the tables of hosts with outdated files", restored)
 
 
+def test_postponed_purge(workspace: Workspace) -> None:
+    """A host that has forgotten its only peer keeps an expired table, and names that peer until it is removed."""
+    first, second = cluster(workspace, 2, schema=NOTES, db='drop_retention = "2s"', gossip="forget_after_secs = 2")
+    (actor,) = (member["id"] for member in first.members() if f":{second.gossip_port}" in str(member))
+    second.kill()
+    first.client().execute("DROP TABLE notes")
+
+    def problems() -> list[str]:
+        return [text for text in first.client().request("GET", "/v1/status").json["problems"] if "not purged" in text]
+
+    wait_until(problems, 60, "the postponed purge is reported", pause=0.2)
+    check(actor in problems()[0], f"the problem does not name the forgotten host: {problems()}")
+    first.cli("cluster", "remove", actor)
+    wait_until(lambda: not problems(), 60, "the problem is gone", pause=0.2)
+
+
 def test_concurrent_changes(workspace: Workspace) -> None:
     """Two hosts change the schema without contact. They converge, and the status lists the lost change and the merged duplicate."""
     agents = first, second = cluster(workspace, 2, schema=NOTES, db='constraints = "local"')

@@ -9,6 +9,11 @@ final class DropPurgeController: Controller {
     private let register: RegisterController
     private var missing = MissingHosts()
     private var digest: UInt64 = 0
+    private var firstExpiry: Int64?
+    /// `SchemaHealth.lacksMajority`. Until the first check, peers must assume the worst.
+    private(set) var lacksMajority = true
+    /// The forgotten hosts, while this node lacks a majority.
+    private var awaited: [ActorID] = []
     /// The horizon that the last check found. It takes effect if the next check allows purging too.
     private var proposedHorizon: Int64?
     /// The store has a horizon that did not wait for these absent hosts.
@@ -27,7 +32,7 @@ final class DropPurgeController: Controller {
             context.write(.urgent) { store, _ in store.purgeHorizon = 0 }
             if context.settings.store.sharedSchema.isEnabled { scheduleCheck(in: context) }
         case .schemaChanged(let summary):
-            digest = summary.health.digest
+            (digest, firstExpiry) = (summary.health.digest, summary.firstExpiry)
             // A host that is syncing for the first time receives the whole history.
             if let known = purgedReverts, context.readiness.hasSynced {
                 for id in summary.purgedReverts where !known.contains(id) { report(purgedRevert: id, in: context) }
@@ -47,7 +52,17 @@ final class DropPurgeController: Controller {
         }
     }
 
-    func symptoms(in context: any ControllerContext) -> [Symptom] { problems }
+    /// Hosts that are down are a problem of their own, but forgotten ones appear nowhere else.
+    func symptoms(in context: any ControllerContext) -> [Symptom] {
+        guard !awaited.isEmpty, let firstExpiry, firstExpiry < context.wall else { return problems }
+        let names = awaited.prefix(Symptom.namedLimit).map { actor in
+            context.knownHosts.hosts[actor]?.name.map { "\($0) (\(actor))" } ?? "\(actor)"
+        }
+        let text =
+            "an expired table is not purged, because this host sees no majority without \(awaited.count) forgotten hosts, such as "
+            + "\(names.joined(separator: ", ")): start them, or run `patina cluster remove ID` for each that is gone for good"
+        return problems + [Symptom(.other, text, about: "postponed purge")]
+    }
 
     private func report(purgedRevert id: String, in context: any ControllerContext) {
         let text =
@@ -69,6 +84,11 @@ final class DropPurgeController: Controller {
         let gate = SchemaChangeGate(
             hasSynced: context.readiness.hasSynced, isCurrent: context.readiness.hasReceivedAll, digest: digest,
             peers: context.schemaPeers() + forgotten.map { SchemaChangeGate.Peer(name: "\($0)", isPresent: false) })
+        awaited = gate.hasMajority ? [] : forgotten
+        if lacksMajority == gate.hasMajority {
+            lacksMajority.toggle()
+            context.emit(.report)
+        }
         let (retention, previous) = (context.settings.store.sharedSchema.dropRetention, proposedHorizon)
         proposedHorizon = gate.retentionsBeforePurge.map { context.wall - Int64($0 - 1) * retention.milliseconds }
         guard let previous, let proposedHorizon else { return }

@@ -48,11 +48,14 @@ struct SchemaChangeGate {
     /// A host that is absent, or that reports other tables, may know of a revert. A majority waits one more period for absent hosts, so
     /// that a host that never returns does not keep the tables for ever.
     var retentionsBeforePurge: Int? {
-        let present = peers.filter(\.isPresent)
-        guard hasSynced, isCurrent, present.allSatisfy({ $0.report?.schema?.digest == digest }) else { return nil }
-        if present.count == peers.count { return 1 }
-        return 2 * (present.count + 1) > peers.count + 1 ? 2 : nil
+        let reports = peers.filter(\.isPresent).map(\.report?.schema)
+        guard hasSynced, isCurrent, hasMajority, reports.allSatisfy({ $0?.digest == digest && $0?.lacksMajority == false })
+        else { return nil }
+        return reports.count == peers.count ? 1 : 2
     }
+
+    /// This depends on no peer's report, so hosts cannot keep each other waiting.
+    var hasMajority: Bool { 2 * (peers.count(where: \.isPresent) + 1) > peers.count + 1 }
 
     private func canFollow(_ peer: Peer) -> Bool {
         if peer.features.contains(.sharedSchema) { return true }

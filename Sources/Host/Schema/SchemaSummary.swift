@@ -11,6 +11,8 @@ package struct SchemaSummary: Equatable, Sendable {
     var health = SchemaHealth()
     /// The IDs of `SchemaHistory.purgedReverts`.
     var purgedReverts: [String] = []
+    /// When the retention of the oldest dropped table ends, in milliseconds since 1970.
+    var firstExpiry: Int64?
 
     /// A table is being changed. One whose change has failed does not count, because it may stay so until an operator acts.
     package var isChanging: Bool { pending.contains { $0.failure == nil } }
@@ -48,6 +50,7 @@ package struct SchemaSummaryReader: Sendable {
         guard summary.isShared else { return summary }
         let status = try store.sharedSchemaStatus()
         (summary.pending, summary.undeclared) = (status.pending, status.undeclared)
+        summary.firstExpiry = status.dropped.filter { $0.column == nil }.map(\.expiresAt).min()
         let known = Set(history.map(\.id))
         if revision != store.clusterRecordRevision {
             let read = try store.schemaHistory()

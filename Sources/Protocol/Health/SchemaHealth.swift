@@ -27,6 +27,8 @@ package struct SchemaHealth: Hashable, Sendable {
 
     /// The member's configuration selects the shared schema.
     package var isShared = false
+    /// The member does not see a majority of the hosts that it expects. A host that joined it since cannot know of those hosts.
+    package var lacksMajority = false
     /// A hash of the member's tables as they are now; 0 if it has none.
     package var digest: UInt64 = 0
     /// The number of changes in the member's history, and the sum of their tags.
@@ -78,7 +80,7 @@ package struct SchemaHealth: Hashable, Sendable {
 
     func write(to writer: inout ByteWriter) {
         writer.writeRecord { fields in
-            fields.write(UInt8(isShared ? 1 : 0))
+            fields.write(UInt8((isShared ? 1 : 0) | (lacksMajority ? 2 : 0)))
             fields.write(digest)
             fields.writeVarint(changeCount)
             fields.write(changeSum)
@@ -97,7 +99,8 @@ package struct SchemaHealth: Hashable, Sendable {
 
     init(from reader: inout ByteReader) throws(MalformedInput) {
         var fields = try reader.readRecord()
-        isShared = try fields.readByte() & 1 == 1
+        let state = try fields.readByte()
+        (isShared, lacksMajority) = (state & 1 != 0, state & 2 != 0)
         digest = try fields.readUInt64()
         changeCount = try fields.readClampedNumber()
         changeSum = try fields.readUInt32()

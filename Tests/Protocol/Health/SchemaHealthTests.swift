@@ -27,7 +27,7 @@ import Testing
         var health = NodeHealth()
         #expect(try Self.decoded(health).schema == nil)
         var schema = Self.health(of: 0..<100)
-        (schema.isShared, schema.digest, schema.waitCount) = (true, .max, 1_000)
+        (schema.isShared, schema.lacksMajority, schema.digest, schema.waitCount) = (true, true, .max, 1_000)
         let reason = String(repeating: "x", count: SchemaHealth.reasonBytes)
         schema.waits = (0..<3).map { SchemaHealth.Wait(table: $0, since: 1 << 50, hasFailed: $0 == 1, reason: reason) }
         health.schema = schema

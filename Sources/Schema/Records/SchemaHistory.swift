@@ -39,6 +39,8 @@ package struct SchemaHistoryEntry: Hashable, Sendable {
         return writes.map(\.key.table).filter { seen.insert($0).inserted }
     }
 
+    package func drops(table id: String) -> Bool { writes.contains { $0.key.table == id && $0.dropsTable } }
+
     var record: ClusterRecord {
         let payload = SchemaPayloadWriter.payload { $0.historyEntry(self) }
         return ClusterRecord(kind: .schemaHistory, key: id, value: SchemaRecordValue(stamp: stamp, payload: payload).bytes)

@@ -20,7 +20,7 @@ final class DropChecker {
     private let findings: AgentFindings
     private let hosts: [SimulatedHost]
     private var reverts: [Revert] = []
-    private var losses: [(revert: ActorVersion, isAllowed: Bool, at: Instant, detail: String)] = []
+    private var losses: [(revert: Revert, isAllowed: Bool, at: Instant, detail: String)] = []
 
     init(_ findings: AgentFindings, hosts: [SimulatedHost]) { (self.findings, self.hosts) = (findings, hosts) }
 
@@ -68,12 +68,20 @@ final class DropChecker {
         let detail =
             "node:\(host.index) purged the table \(table) at \(findings.clock.now), whose drop node:\(revert.host) had reverted in time"
         let isAllowed = hasWaited(host, since: droppedAt) && !(revert.hasSpread && isWithMajority(revert))
-        losses.append((revert.version, isAllowed, findings.clock.now, detail))
+        losses.append((revert, isAllowed, findings.clock.now, detail))
+    }
+
+    /// The purging host may not have known of that drop, but no rows are missing that should be there.
+    private func hasDroppedAgain(_ revert: Revert, _ host: SimulatedHost) -> Bool {
+        ((try? host.process?.store?.schemaHistory())?.entries ?? []).contains { entry in
+            entry.milliseconds > revert.revertedAt && entry.drops(table: revert.table)
+        }
     }
 
     /// A revert that never reaches a member, because its host was removed or is gone, does not count.
     func finish(members: [SimulatedHost]) {
-        for loss in losses where members.contains(where: { $0.has(loss.revert) }) {
+        for loss in losses where members.contains(where: { $0.has(loss.revert.version) }) {
+            if loss.isAllowed, members.contains(where: { hasDroppedAgain(loss.revert, $0) }) { continue }
             guard loss.isAllowed else { return findings.violated(.reverts, loss.detail) }
             findings.allow(.reverts, ifReported: .lostSchemaChange, since: loss.at, loss.detail)
         }

@@ -168,14 +168,7 @@ extension Subscriptions {
             stopLongRun(of: subscription)
             subscription.affectsWholeResult = false
             do throws(StoreError) {
-                var query = try evaluator.connection.examine(subscription.query)
-                // An unnamed column is named after its expression, whose parameters are numbered by now.
-                func isAlike(_ new: String, _ old: String) -> Bool { new == old || new.contains("?") && query.text.contains(new) }
-                if query.columns.elementsEqual(columns, by: isAlike) { query.columns = columns }
-                let plan = try plan(for: query)
-                guard plan.columns == columns else {
-                    throw .statementRefused(message: "the schema changed, and the query has other columns now: subscribe again", sql: "")
-                }
+                let plan = try plan(for: try evaluator.connection.examine(subscription.query), keeping: columns)
                 subscription.plan = plan
                 plan.add(subscription)
                 subscription.touched = .everything
@@ -217,7 +210,8 @@ extension Subscriptions {
                 subscription.time = found.took ?? now() - began
                 count(subscription)
                 if spareBytes < 0 { throw budget.classified(tooMuchMemory) }
-                try log.save(subscription.number, subscription.id, subscription.query, subscription.result, lastChange: 0)
+                try log.save(SubscriptionLog.Header(columns: subscription.plan.columns), of: subscription.number, subscription.id)
+                try saveResult(subscription)
                 return false
             }
             guard !changes.isEmpty else { return false }

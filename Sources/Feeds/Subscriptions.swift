@@ -271,9 +271,10 @@ public final class Subscriptions {
         nextNumber = max(nextNumber, saved.number + 1)
         do throws(StoreError) {
             let query = try evaluator.connection.examine(saved.query)
+            let header = try header(of: saved, query)
             let subscription = Subscription(
                 saved.id, number: saved.number, identity: Self.identity(of: query), hash: TextHash.hash(Array(query.expanded.utf8)),
-                parameters: query.parameters, plan: try plan(for: query))
+                parameters: query.parameters, plan: try plan(for: query, keeping: header.columns))
             add(subscription)
             // The result stays in the log until a client returns.
             subscription.resultState = .stored

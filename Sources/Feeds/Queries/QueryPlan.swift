@@ -163,10 +163,7 @@ final class QueryPlan {
         guard shape.isRowByRow else { return nil }
         var result = Set(table.key)
         for index in text.tokens.indices {
-            if text.isSymbol(index, "*") {
-                let isAll = text.isSymbol(index - 1, ",") || text.isSymbol(index - 1, ".") || text.isWord(index - 1, "select")
-                if isAll || text.isWord(index - 1, "all") { return nil }
-            }
+            if text.isWildcard(index) { return nil }
             guard text.isName(index), let column = table.column(named: text.words[index]) else { continue }
             if table.columns[column].isGenerated { return nil }
             result.insert(column)

@@ -61,6 +61,12 @@ struct QueryText {
         return tokens[index].kind == .word || tokens[index].kind == .quotedName || tokens[index].kind == .string
     }
 
+    /// True for the `*` of `SELECT *` or `t.*`, but not for a multiplication or `count(*)`.
+    func isWildcard(_ index: Int) -> Bool {
+        guard isSymbol(index, "*") else { return false }
+        return isSymbol(index - 1, ",") || isSymbol(index - 1, ".") || ["select", "all", "distinct"].contains { isWord(index - 1, $0) }
+    }
+
     /// Whether a parameter touches another token, so that its expanded value could merge with it: `?1e5`, `-?1`.
     static func hasCrowdedParameter(_ text: String) -> Bool {
         let tokens = SQLScanner.tokens(of: Array(text.utf8))

@@ -12,6 +12,13 @@ final class SubscriptionLog {
         var number: Int64
         var id: SubscriptionID
         var query: Statement
+        /// Nil if an earlier release stored the subscription.
+        var header: Header?
+    }
+
+    /// What clients learn only when their stream starts, and rely on when they resume.
+    struct Header {
+        var columns: [String]
     }
 
     /// A change with the keys of its row.
@@ -30,6 +37,10 @@ final class SubscriptionLog {
         "CREATE TABLE results (number INTEGER NOT NULL, part INTEGER NOT NULL, rows BLOB NOT NULL, PRIMARY KEY (number, part))",
         "CREATE TABLE changes (number INTEGER NOT NULL, first INTEGER NOT NULL, last INTEGER NOT NULL, body BLOB NOT NULL, "
             + "PRIMARY KEY (number, first)) WITHOUT ROWID",
+    ]
+    /// Tables that earlier releases neither create nor maintain. They can still use the log, so the format is the same.
+    private static let addedTables = [
+        "CREATE TABLE IF NOT EXISTS headers (number INTEGER PRIMARY KEY, id BLOB NOT NULL, columns BLOB NOT NULL)"
     ]
     /// The version of the layout above. A log with another version is reset.
     private static let format: Int64 = 1
@@ -50,6 +61,7 @@ final class SubscriptionLog {
             try connection.execute("PRAGMA synchronous = FULL")
             if try !continues(boot) { try reset() }
             try connection.execute("BEGIN IMMEDIATE")
+            for definition in Self.addedTables { try connection.execute(definition) }
             try write(meta: "boot", .text(Array(boot.utf8)))
             try write(meta: "closed", .integer(0))
             try connection.execute("COMMIT")
@@ -70,7 +82,7 @@ final class SubscriptionLog {
 
     private func reset() throws(StoreError) {
         try connection.execute("BEGIN IMMEDIATE")
-        for table in ["changes", "results", "queries", "meta"] { try connection.execute("DROP TABLE IF EXISTS \(table)") }
+        for table in ["changes", "results", "queries", "headers", "meta"] { try connection.execute("DROP TABLE IF EXISTS \(table)") }
         for definition in Self.tables { try connection.execute(definition) }
         try write(meta: "format", .integer(Self.format))
         try connection.execute("COMMIT")
@@ -115,22 +127,46 @@ final class SubscriptionLog {
 
     /// All stored subscriptions, oldest first.
     func saved() throws(StoreError) -> [Saved] {
-        let statement = try connection.statement("SELECT number, id, sql, parameters FROM queries ORDER BY number")
+        // An earlier release may have reused a number, so the id must match too.
+        let statement = try connection.statement(
+            "SELECT number, id, sql, parameters, columns FROM queries LEFT JOIN headers USING (number, id) ORDER BY number")
         var result: [Saved] = []
         while try statement.step() {
             guard let id = ActorID(bytes: statement.blob(1)) else { continue }
             let query = Statement(statement.text(2), .positional(Self.values(statement.blob(3))))
-            result.append(Saved(number: statement.integer(0), id: SubscriptionID(id), query: query))
+            let header = statement.value(4) == .null ? nil : Header(columns: Self.names(statement.blob(4)))
+            result.append(Saved(number: statement.integer(0), id: SubscriptionID(id), query: query, header: header))
         }
         return result
     }
 
     func delete(_ number: Int64) throws(StoreError) {
-        for table in ["changes", "results", "queries"] {
+        for table in ["changes", "results", "queries", "headers"] {
             let statement = try connection.statement("DELETE FROM \(table) WHERE number = ?1")
             try statement.bind(1, number)
             try statement.run()
         }
+    }
+
+    func save(_ header: Header, of number: Int64, _ id: SubscriptionID) throws(StoreError) {
+        let statement = try connection.statement("INSERT OR REPLACE INTO headers VALUES (?1, ?2, ?3)")
+        var columns: [UInt8] = []
+        for name in header.columns { ValueCodec.append(.text(Array(name.utf8)), to: &columns) }
+        try statement.bind(1, number)
+        try statement.bind(2, blob: id.bits.bytes)
+        try statement.bind(3, blob: columns)
+        try statement.run()
+    }
+
+    /// The number of cells in a subscription's stored rows. Nil if the log has none.
+    func width(of number: Int64) throws(StoreError) -> Int? {
+        if let entry = try entries(of: number, from: 0, atMost: 1)?.first { return Self.values(entry.change.row.cells).count }
+        let statement = try connection.statement("SELECT rows FROM results WHERE number = ?1 AND part = 0")
+        try statement.bind(1, number)
+        defer { statement.reset() }
+        guard try statement.step() else { return nil }
+        var reader = ByteReader(statement.blob(0))
+        return (try? Self.readRow(&reader)).map { _, _, _, cells in Self.values(cells).count }
     }
 
     /// Writes a checkpoint of a subscription's full result, replacing the previous one.
@@ -291,6 +327,10 @@ final class SubscriptionLog {
     private static func readRow(_ reader: inout ByteReader) throws(MalformedInput) -> (UInt64, [UInt8], [UInt8], [UInt8]) {
         let id = try reader.readVarint()
         return (id, Array(try reader.readBytes()), Array(try reader.readBytes()), Array(try reader.readBytes()))
+    }
+
+    private static func names(_ bytes: [UInt8]) -> [String] {
+        values(bytes).compactMap { if case .text(let name) = $0 { String(decoding: name, as: UTF8.self) } else { nil } }
     }
 
     private static func values(_ bytes: [UInt8]) -> [Value] {

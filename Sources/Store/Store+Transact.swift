@@ -24,7 +24,7 @@ extension Store {
     /// Runs the statements within the open transaction and turns what they changed into a version. The caller commits.
     func capture(_ statements: [Statement], key: RequestKey?, willRun: () -> Void) throws(StoreError) -> TransactionOutcome {
         guard let key else { return try capture(statements, willRun) }
-        let (log, digest) = (RequestLog(connection: connection), RequestLog.digest(statements))
+        let (log, digest) = (RequestLog(connection: connection), RequestDigest(statements))
         if let known = try log.find(key, digest) { return known }
         let outcome = try capture(statements, willRun)
         context.setCapturing(false)

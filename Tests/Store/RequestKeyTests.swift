@@ -50,6 +50,34 @@ import Testing
         #expect(RequestKey("") == nil && RequestKey(String(repeating: "k", count: 256)) == nil)
     }
 
+    private func difference(_ parameters: (name: String, value: Int64)...) -> [Statement] {
+        let named = parameters.map { Statement.NamedValue(name: $0.name, value: .integer($0.value)) }
+        return [Statement("INSERT INTO t (v) VALUES (:a - :b)", .named(named))]
+    }
+
+    @Test("request key: the order of named parameters does not matter, but their values do")
+    func parameterOrder() throws {
+        let store = try StoreHarness("request-order").store(schema: Self.schema)
+        defer { store.close() }
+        _ = try store.transact(difference((":b", 4), (":a", 3)), key: try key("k"))
+        #expect(try store.transact(difference((":a", 3), (":b", 4)), key: try key("k")).isRepeated)
+        #expect(throws: StoreError.keyOfAnotherTransaction) { try store.transact(difference((":a", 4), (":b", 3)), key: try key("k")) }
+        _ = try store.transact(difference((":a", 1), (":b", 4), (":a", 2)), key: try key("twice"))
+        #expect(try store.transact(difference((":b", 4), (":a", 1), (":a", 2)), key: try key("twice")).isRepeated)
+        #expect(throws: StoreError.keyOfAnotherTransaction) {
+            try store.transact(difference((":a", 2), (":b", 4), (":a", 1)), key: try key("twice"))
+        }
+        #expect(try store.text("SELECT v FROM t ORDER BY v") == ["-1", "-2"])
+    }
+
+    @Test("request key: a digest that an earlier release took of unsorted parameters matches a retry")
+    func earlierDigest() throws {
+        let statements = difference((":b", 4), (":a", 3))
+        let stored: [UInt8] = [0x45, 0x57, 0x2A, 0x30, 0x85, 0xBA, 0xBA, 0x1E, 0xB8, 0xE5, 0xD7, 0xDA, 0xF5, 0xC5, 0x47, 0x8B]
+        #expect(RequestDigest(statements).matches(stored) && RequestDigest(statements).bytes != stored)
+        #expect(!RequestDigest(difference((":b", 3), (":a", 4))).matches(stored))
+    }
+
     @Test("request key: transactions that share a commit know each other's")
     func together() throws {
         let store = try StoreHarness("request-together").store(schema: Self.schema)

@@ -14,20 +14,20 @@ struct RequestLog {
     let connection: Connection
 
     /// Returns the stored outcome, or nil for an unused key. Throws when the key was used for other statements.
-    func find(_ key: RequestKey, _ digest: Fingerprint) throws(StoreError) -> TransactionOutcome? {
+    func find(_ key: RequestKey, _ digest: RequestDigest) throws(StoreError) -> TransactionOutcome? {
         guard try exists else { return nil }
         let query = try connection.statement("SELECT digest, answer FROM \(Self.table) WHERE key = ?1")
         try key.bind(1, of: query)
         defer { query.clear() }
         guard try query.step() else { return nil }
-        guard query.blob(0) == Self.bytes(digest) else { throw .keyOfAnotherTransaction }
+        guard digest.matches(query.blob(0)) else { throw .keyOfAnotherTransaction }
         do throws(MalformedInput) { return try Self.decode(query.blob(1)) } catch {
             throw .corrupt(message: "the answer under the idempotency key \"\(key.text)\" cannot be read: \(error.reason)")
         }
     }
 
     /// - Parameter now: nanoseconds since 1970.
-    func record(_ key: RequestKey, _ digest: Fingerprint, _ outcome: TransactionOutcome, now: Int64) throws(StoreError) {
+    func record(_ key: RequestKey, _ digest: RequestDigest, _ outcome: TransactionOutcome, now: Int64) throws(StoreError) {
         var answer = Self.encode(outcome)
         if answer.count > Self.answerLimit {
             var outcome = outcome
@@ -47,7 +47,7 @@ struct RequestLog {
         }
         let insert = try connection.statement("INSERT INTO \(Self.table) (key, digest, at, answer) VALUES (?1, ?2, ?3, ?4)")
         try key.bind(1, of: insert)
-        try insert.bind(2, blob: Self.bytes(digest))
+        try insert.bind(2, blob: digest.bytes)
         try insert.bind(3, now / 1_000_000)
         try insert.bind(4, blob: answer)
         try insert.run()
@@ -76,33 +76,6 @@ struct RequestLog {
     }
 
     // MARK: Bytes
-
-    /// A digest of the statements and their parameters.
-    static func digest(_ statements: [Statement]) -> Fingerprint {
-        var hasher = Fingerprint.Hasher()
-        var values: [UInt8] = []
-        for statement in statements {
-            hasher.combine(Array(statement.sql.utf8))
-            values.removeAll(keepingCapacity: true)
-            switch statement.parameters {
-            case .none: break
-            case .positional(let given): for value in given { ValueCodec.append(value, to: &values) }
-            case .named(let given):
-                for each in given {
-                    ValueCodec.append(.text(Array(each.name.utf8)), to: &values)
-                    ValueCodec.append(each.value, to: &values)
-                }
-            }
-            hasher.combine(values)
-        }
-        return hasher.finish()
-    }
-
-    private static func bytes(_ digest: Fingerprint) -> [UInt8] {
-        var writer = ByteWriter()
-        writer.write(digest)
-        return writer.bytes
-    }
 
     /// The encoding: the version plus one (or zero), the timestamp, and each result. A result is the number of affected rows, then 0 for no
     /// rows, 1 followed by the rows, or 2 for rows that were too large to store.

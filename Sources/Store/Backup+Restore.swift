@@ -6,8 +6,8 @@ extension Backup {
     /// Replaces a database with a backup, which is left unchanged. No agent may have the database open. A damaged backup is refused with
     /// `BackupError.unusable` before anything is replaced.
     ///
-    /// Programs that are reading the database see the old rows until the restored ones are committed atomically. If the restore is
-    /// interrupted, the database is either unchanged or fully restored.
+    /// The database's idempotency keys are kept. Programs that are reading it see the old rows until the restored ones are committed
+    /// atomically. If the restore is interrupted, the database is either unchanged or fully restored.
     public static func restore(
         _ backup: String, to database: String, as identity: Identity, progressed: (CopyProgress) -> Void = { _ in }
     ) throws(BackupError) -> Restoration {
@@ -27,6 +27,7 @@ extension Backup {
                         + "rename it first")
             }
             FileOperations.remove(partial)
+            var keyFailure: StoreError?
             do throws(BackupError) {
                 do throws(BackupError) {
                     try copy(backup: backup, to: partial, progressed)
@@ -37,6 +38,7 @@ extension Backup {
                 }
                 if let given { try give(given, to: .file(partial)) }
                 if before ?? 0 > 0 {
+                    keyFailure = try keepKeys(of: .file(database), in: .file(partial))
                     try replacePages(of: .file(database), by: .file(partial), progressed)
                     FileOperations.remove(partial)
                 } else {
@@ -50,13 +52,15 @@ extension Backup {
                 FileOperations.remove(partial)
                 throw error
             }
-            return Restoration(bytesBefore: before, bytes: FileOperations.size(database) ?? 0, actor: given?.actor)
+            return Restoration(
+                bytesBefore: before, bytes: FileOperations.size(database) ?? 0, actor: given?.actor, keyFailure: keyFailure?.description)
         }
     }
 
     /// The steps of `restore` that need no file system, for a database on a simulated disk. They change the backup.
     package static func restore(consuming backup: StoreLocation, to database: StoreLocation, as identity: Identity) throws(BackupError) {
         if let given = try chosen(identity, database, named: "\(database)") { try give(given, to: backup) }
+        _ = try keepKeys(of: database, in: backup)
         try replacePages(of: database, by: backup) { _ in }
     }
 
@@ -119,6 +123,32 @@ extension Backup {
             let copy = try Connection(backup, readOnly: false, userStatementLimit: 0)
             defer { copy.close() }
             try BackupIdentity(connection: copy).give(identity.actor, generation: identity.generation, isRestored: true)
+        }
+    }
+
+    /// Copies the idempotency keys of the database into the backup that replaces it, because their writes come back from the peers.
+    ///
+    /// - Returns: the error that kept some of them from being read.
+    private static func keepKeys(of database: StoreLocation, in backup: StoreLocation) throws(BackupError) -> StoreError? {
+        let replaced: Connection
+        do throws(StoreError) { replaced = try Connection(database, readOnly: true, userStatementLimit: 0) } catch { return error }
+        defer { replaced.close() }
+        sqlite3_busy_timeout(replaced.handle, busyMilliseconds)
+        let actor: ActorID
+        do throws(StoreError) {
+            guard try DatabaseOrigin(replaced) == .patina else { return nil }
+            // A restored database that was never opened has no actor, but each of its entries names one.
+            actor = try BackupIdentity.read(replaced)?.actor ?? ActorID(high: 0, low: 0)
+        } catch {
+            return error
+        }
+        return try inStore { () throws(StoreError) in
+            let copy = try Connection(backup, readOnly: false, userStatementLimit: 0)
+            defer { copy.close() }
+            try copy.execute("BEGIN IMMEDIATE")
+            let failure = try RequestLog(connection: copy).takeEntries(of: RequestLog(connection: replaced), writtenBy: actor)
+            try copy.execute("COMMIT")
+            return failure
         }
     }
 

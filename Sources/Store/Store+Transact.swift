@@ -25,7 +25,7 @@ extension Store {
     func capture(_ statements: [Statement], key: RequestKey?, willRun: () -> Void) throws(StoreError) -> TransactionOutcome {
         guard let key else { return try capture(statements, willRun) }
         let (log, digest) = (RequestLog(connection: connection), RequestDigest(statements))
-        if let known = try log.find(key, digest) { return known }
+        if let known = try log.find(key, digest, replica) { return known }
         let outcome = try capture(statements, willRun)
         context.setCapturing(false)
         defer { context.setCapturing(true) }

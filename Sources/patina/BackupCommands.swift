@@ -165,6 +165,9 @@ struct RestoreCommand: ParsableCommand {
             ProgressLine.clear()
             printResult(result, of: database)
             if let warning = Self.warning(of: database, configuration.database.store) { Output.error(warning) }
+            if let reason = result.keyFailure {
+                Output.error("warning: idempotency keys of the replaced database were lost, so a retry may run twice: \(reason)")
+            }
             if let warning = RegistrationNotes.afterRestore(of: database) { Output.error(warning) }
         } catch BackupError.sameFile where format.dialect == .corrosion && identity == .fresh {
             CommandLog.main.write(.info, "reused the db path, not copying database into place")

@@ -136,6 +136,7 @@ extension APIHandler {
         if error.isFatal { return transactionFailure(500, error.message, .outcomeUnknown, inline: inline, outcome: "outcome_unknown") }
         switch error.code {
         case .forbidden: return .error(403, error.description)
+        case .outcomeUnknown: return transactionFailure(500, error.description, error.code, inline: inline, outcome: "outcome_unknown")
         case .idempotencyKeyReused: return transactionFailure(422, error.description, error.code, inline: inline)
         case let code:
             let outcome = hasKey && code.isStatementError ? "statement_failed" : nil

@@ -9,6 +9,7 @@ extension StoreError {
         switch self {
         case .sqlite(let result, let message, _): Self.code(ofResult: result, message)
         case .schema, .refusedSchema, .notReadOnly: .invalidStatement
+        case .statementRefused where self == .keyOfMissingTransaction: .outcomeUnknown
         case .statementRefused: self == .keyOfAnotherTransaction ? .idempotencyKeyReused : .invalidStatement
         case .corrupt: .storageFailed
         case .parameter: .invalidParameter
@@ -22,6 +23,11 @@ extension StoreError {
     /// The idempotency key was already used for different statements.
     public static let keyOfAnotherTransaction = StoreError.statementRefused(
         message: "the idempotency key belongs to another transaction: use a new key for each transaction", sql: "")
+
+    /// The transaction of an idempotency key was committed before a restore. It is lost unless a peer has it.
+    package static let keyOfMissingTransaction = StoreError.statementRefused(
+        message: "the transaction of this idempotency key was committed before this host was restored, and no peer has sent it back: "
+            + "retry once the host has caught up, and use a new key if the transaction is still missing then", sql: "")
 
     /// An interruption with an explanation, for which `interrupted` has no payload.
     package static func timedOut(_ message: String) -> StoreError { .sqlite(code: SQLITE_INTERRUPT, message: message, sql: nil) }

@@ -27,6 +27,8 @@ public enum Backup {
         public var bytes: Int64
         /// The actor of the restored database. Nil means that a new one is generated when it is opened.
         public var actor: ActorID?
+        /// Why some idempotency keys of the replaced database could not be read; nil if all were kept.
+        package var keyFailure: String?
     }
 
     /// Writes a consistent copy without an identity to `path`, as a single file without a WAL.

@@ -22,7 +22,8 @@ extension Subscriptions {
     /// The header of a stored subscription. One that an earlier release stored gets its header now.
     func header(of saved: SubscriptionLog.Saved, _ query: EvaluationConnection.Query) throws(StoreError) -> SubscriptionLog.Header {
         if let header = saved.header { return header }
-        let header = SubscriptionLog.Header(columns: try inferColumns(of: saved, query))
+        _ = try log.recordQuery(TextHash.hash(Array(query.expanded.utf8)), limit: limits.pastQueries)
+        let header = SubscriptionLog.Header(columns: try inferColumns(of: saved, query), epoch: 0)
         try log.save(header, of: saved.number, saved.id)
         return header
     }

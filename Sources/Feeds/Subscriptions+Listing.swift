@@ -12,7 +12,7 @@ package struct SubscriptionSummary: Hashable, Sendable {
     package var hash: UInt64
     /// The query, with its parameters expanded.
     package var sql: String
-    /// 0 before the first.
+    /// The subscription's epoch before the first.
     package var lastChange: UInt64
     /// For each table that the result may depend on, the SQL that runs when it changes.
     package var runs: [Run]

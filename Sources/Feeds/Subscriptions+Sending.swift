@@ -3,16 +3,25 @@ import PatinaStore
 
 /// Sends results and changes to subscribers.
 extension Subscriptions {
-    func begin(_ client: SubscriptionClient, of subscription: Subscription, _ request: SubscriptionRequest) {
+    /// Starts a client's stream. Returns false if the client was refused.
+    @discardableResult
+    func begin(_ client: SubscriptionClient, of subscription: Subscription, _ request: SubscriptionRequest) -> Bool {
+        guard !subscription.isOfOtherHistory(request) else {
+            let reason = "the change in `from` belongs to a subscription that no longer exists: subscribe again without `from`"
+            client.sink.refuse(.query(reason, code: .notFound))
+            leave(client.number)
+            return false
+        }
         client.sink.open(subscription.id, hash: subscription.hash)
         subscription.idleSince = nil
         client.next = subscription.lastChange + 1
-        if let from = request.from, from > 0 || request.skipsRows, request.otherwise == nil || hasChanges(behind: from, of: subscription) {
+        if let from = subscription.position(of: request), request.otherwise == nil || hasChanges(behind: from, of: subscription) {
             guard from <= subscription.lastChange else {
                 client.sink.end(
                     .failed("change \(from) does not exist yet, the last one is \(subscription.lastChange): subscribe again without `from`")
                 )
-                return leave(client.number)
+                leave(client.number)
+                return true
             }
             client.next = from + 1
         } else if !request.skipsRows {
@@ -22,6 +31,7 @@ extension Subscriptions {
         subscription.clients.append(client)
         send(to: client, of: subscription)
         endSlowest()
+        return true
     }
 
     /// Whether all changes after `change` are still available.

@@ -210,7 +210,7 @@ extension Subscriptions {
                 subscription.time = found.took ?? now() - began
                 count(subscription)
                 if spareBytes < 0 { throw budget.classified(tooMuchMemory) }
-                try log.save(SubscriptionLog.Header(columns: subscription.plan.columns), of: subscription.number, subscription.id)
+                try beginHistory(of: subscription)
                 try saveResult(subscription)
                 return false
             }

@@ -142,7 +142,7 @@ public final class Subscriptions {
             owners[client.number] = subscription
             // A result that had no clients may be stale.
             if subscription.isCurrent {
-                begin(client, of: subscription, request)
+                guard begin(client, of: subscription, request) else { return nil }
             } else {
                 starting.append((subscription, client, request))
                 subscription.idleSince = nil
@@ -275,12 +275,15 @@ public final class Subscriptions {
             let subscription = Subscription(
                 saved.id, number: saved.number, identity: Self.identity(of: query), hash: TextHash.hash(Array(query.expanded.utf8)),
                 parameters: query.parameters, plan: try plan(for: query, keeping: header.columns))
+            subscription.epoch = header.epoch
             add(subscription)
             // The result stays in the log until a client returns.
             subscription.resultState = .stored
             subscription.idleSince = now()
         } catch {
             // Usually the schema has changed. Its clients must subscribe again.
+            // Without a header, the query may be missing from the record of past queries.
+            if saved.header == nil { try? log.forgetPastQueries() }
             try? log.delete(saved.number)
         }
     }

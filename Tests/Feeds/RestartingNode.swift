@@ -52,8 +52,10 @@ final class RestartingNode {
     func downgradeLog() throws {
         let connection = try Connection.beside(.file(directory + "/log"))
         defer { connection.close() }
-        try connection.execute("DROP TABLE headers")
+        for table in ["headers", "past_queries"] { try connection.execute("DROP TABLE \(table)") }
     }
+
+    func deleteLog() throws { try FileManager.default.removeItem(atPath: directory + "/log") }
 
     /// Drops the pending commits, as the end of a process does.
     func forgetCommits() { feed.betweenCommits { _ in } }

@@ -19,7 +19,9 @@ final class Subscription {
     /// The bytes counted for it in the budget.
     var countedBytes = 0
     var isRemoved = false
-    /// The id of the last change; 0 before the first.
+    /// The change id of the initial rows.
+    var epoch: UInt64 = 0
+    /// The id of the last change; `epoch` before the first.
     var lastChange: UInt64 = 0
     /// The last change that the log's checkpoint includes.
     var savedChange: UInt64 = 0

@@ -19,6 +19,8 @@ final class SubscriptionLog {
     /// What clients learn only when their stream starts, and rely on when they resume.
     struct Header {
         var columns: [String]
+        /// The change id of the initial rows.
+        var epoch: UInt64
     }
 
     /// A change with the keys of its row.
@@ -29,6 +31,10 @@ final class SubscriptionLog {
     }
 
     private let connection: Connection
+    /// The log did not exist before it was opened.
+    private(set) var isNew = false
+    /// At least the number of rows in `past_queries`.
+    private var pastQueries = 0
 
     private static let tables = [
         "CREATE TABLE meta (key TEXT PRIMARY KEY, value) WITHOUT ROWID",
@@ -40,7 +46,8 @@ final class SubscriptionLog {
     ]
     /// Tables that earlier releases neither create nor maintain. They can still use the log, so the format is the same.
     private static let addedTables = [
-        "CREATE TABLE IF NOT EXISTS headers (number INTEGER PRIMARY KEY, id BLOB NOT NULL, columns BLOB NOT NULL)"
+        "CREATE TABLE IF NOT EXISTS headers (number INTEGER PRIMARY KEY, id BLOB NOT NULL, columns BLOB NOT NULL, epoch INTEGER NOT NULL)",
+        "CREATE TABLE IF NOT EXISTS past_queries (hash INTEGER PRIMARY KEY)",
     ]
     /// The version of the layout above. A log with another version is reset.
     private static let format: Int64 = 1
@@ -59,9 +66,11 @@ final class SubscriptionLog {
             try connection.execute("PRAGMA temp_store = MEMORY")
             try connection.execute("PRAGMA cache_size = -2048")
             try connection.execute("PRAGMA synchronous = FULL")
+            isNew = try connection.integer("SELECT count(*) FROM sqlite_schema WHERE name = 'meta'") == 0
             if try !continues(boot) { try reset() }
             try connection.execute("BEGIN IMMEDIATE")
             for definition in Self.addedTables { try connection.execute(definition) }
+            pastQueries = Int(try connection.integer("SELECT count(*) FROM past_queries"))
             try write(meta: "boot", .text(Array(boot.utf8)))
             try write(meta: "closed", .integer(0))
             try connection.execute("COMMIT")
@@ -73,18 +82,17 @@ final class SubscriptionLog {
     }
 
     private func continues(_ boot: String) throws(StoreError) -> Bool {
-        guard try connection.integer("SELECT count(*) FROM sqlite_schema WHERE name = 'meta'") > 0,
-            try read(meta: "format") == .integer(Self.format)
-        else { return false }
+        guard !isNew, try read(meta: "format") == .integer(Self.format) else { return false }
         if try read(meta: "closed") == .integer(1) { return true }
         return try read(meta: "boot") == .text(Array(boot.utf8))
     }
 
     private func reset() throws(StoreError) {
         try connection.execute("BEGIN IMMEDIATE")
-        for table in ["changes", "results", "queries", "headers", "meta"] { try connection.execute("DROP TABLE IF EXISTS \(table)") }
+        for table in ["changes", "results", "queries", "headers", "past_queries", "meta"] { try connection.execute("DROP TABLE IF EXISTS \(table)") }
         for definition in Self.tables { try connection.execute(definition) }
         try write(meta: "format", .integer(Self.format))
+        if !isNew { try forgetPastQueries() }
         try connection.execute("COMMIT")
     }
 
@@ -129,12 +137,13 @@ final class SubscriptionLog {
     func saved() throws(StoreError) -> [Saved] {
         // An earlier release may have reused a number, so the id must match too.
         let statement = try connection.statement(
-            "SELECT number, id, sql, parameters, columns FROM queries LEFT JOIN headers USING (number, id) ORDER BY number")
+            "SELECT number, id, sql, parameters, columns, epoch FROM queries LEFT JOIN headers USING (number, id) ORDER BY number")
         var result: [Saved] = []
         while try statement.step() {
             guard let id = ActorID(bytes: statement.blob(1)) else { continue }
             let query = Statement(statement.text(2), .positional(Self.values(statement.blob(3))))
-            let header = statement.value(4) == .null ? nil : Header(columns: Self.names(statement.blob(4)))
+            let epoch = UInt64(bitPattern: statement.integer(5))
+            let header = statement.value(4) == .null ? nil : Header(columns: Self.names(statement.blob(4)), epoch: epoch)
             result.append(Saved(number: statement.integer(0), id: SubscriptionID(id), query: query, header: header))
         }
         return result
@@ -149,12 +158,13 @@ final class SubscriptionLog {
     }
 
     func save(_ header: Header, of number: Int64, _ id: SubscriptionID) throws(StoreError) {
-        let statement = try connection.statement("INSERT OR REPLACE INTO headers VALUES (?1, ?2, ?3)")
+        let statement = try connection.statement("INSERT OR REPLACE INTO headers VALUES (?1, ?2, ?3, ?4)")
         var columns: [UInt8] = []
         for name in header.columns { ValueCodec.append(.text(Array(name.utf8)), to: &columns) }
         try statement.bind(1, number)
         try statement.bind(2, blob: id.bits.bytes)
         try statement.bind(3, blob: columns)
+        try statement.bind(4, Int64(bitPattern: header.epoch))
         try statement.run()
     }
 
@@ -238,6 +248,30 @@ final class SubscriptionLog {
         return (result, lastChange, savedChange)
     }
 
+    // MARK: Past queries
+
+    /// Records that a query has a subscription. Returns true if it certainly had none before.
+    ///
+    /// - Parameter limit: the number of queries that are recorded. Beyond it, every query counts as known.
+    func recordQuery(_ hash: UInt64, limit: Int) throws(StoreError) -> Bool {
+        guard try read(meta: "lost_queries") == .null else { return false }
+        guard pastQueries < limit else {
+            try forgetPastQueries()
+            try connection.execute("DELETE FROM past_queries")
+            pastQueries = 0
+            return false
+        }
+        let statement = try connection.statement("INSERT OR IGNORE INTO past_queries VALUES (?1)")
+        try statement.bind(1, Int64(bitPattern: hash))
+        try statement.run()
+        guard try connection.integer("SELECT changes()") > 0 else { return false }
+        pastQueries += 1
+        return true
+    }
+
+    /// Notes that the record of past queries is incomplete.
+    func forgetPastQueries() throws(StoreError) { try write(meta: "lost_queries", .integer(1)) }
+
     // MARK: Changes
 
     func append(_ entries: [Entry], of number: Int64) throws(StoreError) {
@@ -297,7 +331,7 @@ final class SubscriptionLog {
         return try statement.step() && statement.value(0) != .null ? UInt64(bitPattern: statement.integer(0)) : nil
     }
 
-    /// The newest change, whether it is retained or only in the checkpoint. 0 before the first.
+    /// The newest change, whether it is retained or only in the checkpoint.
     func lastChange(of number: Int64) throws(StoreError) -> UInt64 {
         let statement = try connection.statement(
             "SELECT max(last_change, coalesce((SELECT max(last) FROM changes WHERE number = ?1), 0)) FROM queries WHERE number = ?1")

@@ -29,6 +29,8 @@ public struct SubscriptionLimits: Hashable, Sendable {
     public var work = 400_000_000
     /// After a full run, the query is delayed by this multiple of its run time.
     public var restFactor = 10
+    /// How many queries are remembered as having had a subscription. Beyond it, no new subscription starts at the change id 0.
+    package var pastQueries = 100_000
 
     public init() {}
 }

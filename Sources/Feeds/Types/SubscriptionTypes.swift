@@ -105,7 +105,7 @@ public struct SubscriptionChange: Hashable, Sendable {
     public var kind: Kind
     /// For a delete, the row's last values.
     public var row: SubscriptionRow
-    /// Consecutive, starting at 1.
+    /// Consecutive, starting after the `lastChange` of `SubscriptionPart.endOfRows`.
     public var id: UInt64
 
     public init(kind: Kind, row: SubscriptionRow, id: UInt64) {
@@ -139,7 +139,8 @@ public enum SubscriptionPart: Sendable {
     case rows(ArraySlice<SubscriptionRow>)
     /// All initial rows were sent.
     /// - time: the duration of the query's first run.
-    /// - lastChange: the last change that the rows include, or 0.
+    /// - lastChange: the last change that the rows include. Before the first change, it is 0 unless the query may have had another
+    ///   subscription.
     case endOfRows(time: Duration, lastChange: UInt64)
     case changes(SubscriptionChanges)
 }

@@ -214,9 +214,9 @@ extension Response {
     static func refusal(_ refusal: SubscriptionRefusal) -> Response {
         let status =
             switch refusal {
+            case .unknown, .query(_, .notFound): 404
             case .query, .nothingToResume: 400
             case .forbidden: 403
-            case .unknown: 404
             case .overloaded, .unavailable: 503
             case .storage: 500
             }

@@ -154,7 +154,9 @@ public final class NodeRuntime: Sendable {
                 driver.start(start, in: cluster)
                 if let adoption { driver.adopted(adoption) }
             }
-            subscriptions.start(opened.readers, path: configuration.subscriptionsFile, limits: configuration.subscriptions, logger: logger)
+            subscriptions.start(
+                opened.readers, path: configuration.subscriptionsFile, hasRunBefore: database.generation > 1,
+                limits: configuration.subscriptions, logger: logger)
             for note in opened.problems + opened.notes + applied.notes { logger.warning("\(note)") }
             if let damage = opened.damagedLog { logger.warning("repaired the database at startup", metadata: ["reason": "\(damage)"]) }
             for file in opened.keptFiles { logger.warning("\(file.description)") }

@@ -62,7 +62,8 @@ final class SubscriptionThread: Sendable {
     /// - Parameters:
     ///   - readers: the connections of the store that publishes to `feed`.
     ///   - path: the subscription log's file; nil keeps it in memory.
-    func start(_ readers: ReaderSource, path: String?, limits: SubscriptionLimits, logger: Logger) {
+    ///   - hasRunBefore: an earlier process has served the database, so clients may hold its change ids.
+    func start(_ readers: ReaderSource, path: String?, hasRunBefore: Bool, limits: SubscriptionLimits, logger: Logger) {
         startThread(named: "patina-follow") { [self] in
             let longQueries = LongQueries(readers) { [state] number, result, took in
                 state.withLockSignalling { $0.commands.append(.finish(number, result, took: took)) }
@@ -70,7 +71,7 @@ final class SubscriptionThread: Sendable {
             state.withLock { $0.longQueries = longQueries }
             defer { state.withLock { $0.longQueries = nil } }
             do throws(StoreError) {
-                run(try open(readers, path, limits, longQueries, logger), logger)
+                run(try open(readers, path, hasRunBefore, limits, longQueries, logger), logger)
                 longQueries.stop(atMost: Self.timeout)
             } catch {
                 logger.error("subscriptions are unavailable", metadata: ["reason": "\(error)"])
@@ -81,17 +82,25 @@ final class SubscriptionThread: Sendable {
     }
 
     private func open(
-        _ readers: ReaderSource, _ path: String?, _ limits: SubscriptionLimits, _ longQueries: LongQueries, _ logger: Logger
+        _ readers: ReaderSource, _ path: String?, _ hasRunBefore: Bool, _ limits: SubscriptionLimits, _ longQueries: LongQueries,
+        _ logger: Logger
     ) throws(StoreError) -> Subscriptions {
         var system = SystemRandomNumberGenerator()
         let random = Random(seed: system.next())
         let boot = (try? Files.read("/proc/sys/kernel/random/boot_id")).map { String(decoding: $0, as: UTF8.self) } ?? "\(system.next())"
         func make(_ path: String?) throws(StoreError) -> Subscriptions {
             if let path { readers.makeFile(path) }
-            return try Subscriptions(
+            let subscriptions = try Subscriptions(
                 readers, feed: feed, log: path.map { .file($0) }, boot: boot, limits: limits, random: random, now: { .now },
                 worked: { .ofThread }, longRuns: longQueries,
                 resumed: { [state] number in state.withLockSignalling { $0.commands.append(.resume(number)) } })
+            do throws(StoreError) {
+                if hasRunBefore { try subscriptions.noteEarlierRuns() }
+            } catch {
+                subscriptions.abandon()
+                throw error
+            }
+            return subscriptions
         }
         guard let path else { return try make(nil) }
         do throws(StoreError) {

@@ -12,8 +12,8 @@ final class ChangeRecorder {
     private var subscribed: [SubscribedTable] = []
     /// The revision of the feed's table list when the transaction began.
     private var revision = 0
-    /// Caches the index in `subscribed` (or -1) by the address of SQLite's table name, for the current transaction.
-    private var places: [(name: UnsafePointer<CChar>, index: Int)] = []
+    /// The names of the recorded tables as C strings, in `strcmp` order, each with its index in `subscribed`.
+    private var sortedNames: [(name: [CChar], index: Int)] = []
     /// Entries and bytes when savepoint number n was opened.
     private var marks: [Mark] = []
     /// Entries of transactions that made no version.
@@ -67,6 +67,8 @@ final class ChangeRecorder {
         self.revision = revision
         (isStale, isReshaped) = (false, false)
         subscribed = tables
+        sortedNames = tables.indices.sorted { tables[$0].table.name.utf8.lexicographicallyPrecedes(tables[$1].table.name.utf8) }
+            .map { (Array(tables[$0].table.name.utf8CString), $0) }
         changes = CommittedChanges()
         changes.tables = tables.map(\.table)
         clear()
@@ -75,7 +77,6 @@ final class ChangeRecorder {
     /// Discards everything that was recorded since the transaction began.
     func clear() {
         marks.removeAll(keepingCapacity: true)
-        places.removeAll(keepingCapacity: true)
         silent.removeAll(keepingCapacity: true)
         isFull = false
         if changes.isEmpty { return }
@@ -239,11 +240,15 @@ final class ChangeRecorder {
         if !changes.incomplete.contains(name) { changes.incomplete.append(name) }
     }
 
+    /// The address of a name does not identify a table. SQLite may reload its schema within a transaction, and then reuses the memory.
     private func index(of name: UnsafePointer<CChar>) -> Int? {
-        if let known = places.first(where: { $0.name == name }) { return known.index < 0 ? nil : known.index }
-        let text = String(cString: name)
-        let index = subscribed.firstIndex { $0.table.name == text }
-        places.append((name, index ?? -1))
-        return index
+        var (low, high) = (0, sortedNames.count)
+        while low < high {
+            let middle = (low + high) / 2
+            let order = strcmp(sortedNames[middle].name, name)
+            if order == 0 { return sortedNames[middle].index }
+            if order < 0 { low = middle + 1 } else { high = middle }
+        }
+        return nil
     }
 }

@@ -61,7 +61,8 @@ final class QueryPlan {
         tables = text.mentioned(of: schema.tables, views: schema.views)
         // With `tag IN (…)`, an instance appears once for each tag, so its key does not identify a row.
         let repeatsKeys = tables.contains(ServiceInstanceSchema.name) && text.words.contains(ServiceInstanceSchema.tagName)
-        guard !repeatsKeys, let shape = SelectShape(text, tables: schema.tables, aggregates: schema.aggregates) else {
+        let named = schema.tables.filter { [tables] in tables.contains($0.name) }
+        guard !repeatsKeys, let shape = SelectShape(text, resultNames: columns, tables: named, aggregates: schema.aggregates) else {
             opaqueTables = tables
             return
         }
@@ -126,12 +127,14 @@ final class QueryPlan {
             }
             isGrowing = included != before
         }
+        let needed = (0...index).filter { included & 1 << UInt64($0) != 0 }
+        guard needed.allSatisfy({ !shape.sources[$0].isOptional || shape.sources[$0].condition != nil }) else { return step }
         // A missing row of a LEFT JOIN table shows as NULL, which may satisfy a condition that the row itself does not.
         let terms = shape.terms.filter { $0.sources & ~included == 0 && (keepsFilter || !(source.isOptional && $0.sources & own != 0)) }
         var conditions = terms.map { "(\(text.text($0.tokens)))" }
         var links = terms.map(\.sources)
         var from: [String] = []
-        for other in 0...index where included & 1 << UInt64(other) != 0 {
+        for other in needed {
             let (joined, alias) = (shape.sources[other], quoted(shape.sources[other].alias))
             let condition = joined.condition.map { text.text($0.tokens) }
             if let sources = joined.condition?.sources { links.append(sources | 1 << UInt64(other)) }

@@ -8,7 +8,7 @@ struct QueryText {
     let words: [String]
     /// The parenthesis depth of each token.
     let depths: [Int]
-    /// Whether each token is inside a subquery.
+    /// Whether each token is inside a subquery, or names the table in `x IN table`.
     let isInSubquery: [Bool]
 
     init(_ text: String) {
@@ -33,17 +33,34 @@ struct QueryText {
             isInSubquery.append(subquery != nil)
             words.append(token.kind == .word ? folded(scanner.text(of: token)) : folded(scanner.name(of: token)))
             guard case .symbol(UInt8(ascii: "(")) = token.kind else { continue }
-            if subquery == nil, index + 1 < tokens.count, tokens[index + 1].kind == .word,
-                ["select", "with", "values"].contains(folded(scanner.text(of: tokens[index + 1])))
-            {
-                subquery = depth
-            }
+            if subquery == nil, Self.isSubquery(tokens[(index + 1)...], scanner) { subquery = depth }
             depth += 1
+        }
+        for index in tokens.indices where tokens[index].kind == .word && words[index] == "in" {
+            guard index + 1 < tokens.count, tokens[index + 1].kind != .symbol(UInt8(ascii: "(")) else { continue }
+            let hasSchema = index + 3 < tokens.count && tokens[index + 2].kind == .symbol(UInt8(ascii: "."))
+            for name in (index + 1)...(index + (hasSchema ? 3 : 1)) { isInSubquery[name] = true }
         }
         self.tokens = tokens
         self.words = words
         self.depths = depths
         self.isInSubquery = isInSubquery
+    }
+
+    /// Whether the tokens after an opening parenthesis are a query.
+    private static func isSubquery(_ tokens: ArraySlice<SQLScanner.Token>, _ scanner: SQLScanner) -> Bool {
+        func startsQuery(_ token: SQLScanner.Token) -> Bool { token.kind == .word && ["SELECT", "VALUES"].contains(scanner.text(of: token)) }
+        guard let first = tokens.first, first.kind == .word else { return false }
+        guard scanner.text(of: first) == "WITH" else { return startsQuery(first) }
+        // A column can be named `with` too.
+        var depth = 0
+        for token in tokens {
+            if token.kind == .symbol(UInt8(ascii: "(")) { depth += 1 }
+            if token.kind == .symbol(UInt8(ascii: ")")) { depth -= 1 }
+            if depth < 0 { break }
+            if depth == 0, startsQuery(token) { return true }
+        }
+        return false
     }
 
     /// True for a keyword or bare name, but not for the same text in quotes.

@@ -3,7 +3,8 @@ import PatinaStore
 /// The structure of a simple SELECT: its joined tables and the conditions on them.
 ///
 /// The initializer returns nil for anything that it does not understand. Such a query is still correct, but runs in full whenever one of
-/// its tables changes.
+/// its tables changes. Likewise, a condition is left out unless it certainly means the same in a statement without the result columns and
+/// the other tables.
 struct SelectShape {
     struct Source {
         var table: QueryTable
@@ -11,7 +12,7 @@ struct SelectShape {
         var alias: String
         /// The right side of a LEFT JOIN.
         var isOptional: Bool
-        /// The ON condition of a LEFT JOIN.
+        /// The ON condition of a LEFT JOIN. Nil if it is missing or was left out.
         var condition: Term?
     }
 
@@ -39,9 +40,13 @@ struct SelectShape {
     var isRowByRow: Bool
     /// A subquery has an aggregate function, which may belong to the outer query: `SELECT (SELECT max(id)) FROM t` returns one row.
     var hasInnerAggregate = false
+    /// The folded names of the result columns. SQLite lets conditions refer to them.
+    private let resultNames: Set<String>
 
-    init?(_ text: QueryText, tables: [QueryTable], aggregates: Set<String>) {
-        guard text.isWord(0, "select") else { return nil }
+    /// - Parameter tables: at least those that the query names.
+    init?(_ text: QueryText, resultNames: [String], tables: [QueryTable], aggregates: Set<String>) {
+        guard text.isWord(0, "select"), !Self.hasEquivalentNames(text, tables) else { return nil }
+        self.resultNames = Set(resultNames.map(folded))
         var clauses: [(word: String, index: Int)] = []
         for index in text.tokens.indices where text.depths[index] == 0 && text.tokens[index].kind == .word {
             let word = text.words[index]
@@ -51,7 +56,9 @@ struct SelectShape {
                 // IS DISTINCT FROM is an operator.
                 let isOperator = text.isWord(index - 1, "distinct") && (text.isWord(index - 2, "is") || text.isWord(index - 2, "not"))
                 if !isOperator { clauses.append((word, index)) }
-            case "where", "group", "having", "window", "order", "limit": clauses.append((word, index))
+            // As in SQLite, any other `window` is a name.
+            case "window" where text.isName(index + 1) && text.isWord(index + 2, "as"): clauses.append((word, index))
+            case "where", "group", "having", "order", "limit": clauses.append((word, index))
             default: break
             }
         }
@@ -77,10 +84,20 @@ struct SelectShape {
             }
         }
         guard readSources(text, tables) else { return nil }
-        if let filter {
-            for range in Self.conjuncts(of: filter, text) {
-                if let sources = references(range, text), !hasSubquery(range, text) { terms.append(Term(tokens: range, sources: sources)) }
-            }
+        if let filter { addTerms(of: filter, text) }
+    }
+
+    /// Whether two names differ for SQLite but are equal as Swift strings, so that looking one up might find the other.
+    private static func hasEquivalentNames(_ text: QueryText, _ tables: [QueryTable]) -> Bool {
+        let declared = tables.flatMap { [$0.name] + $0.columns.map(\.name) }
+        let names = text.tokens.indices.filter(text.isName).map { text.words[$0] } + declared.map(folded)
+        guard names.contains(where: { $0.utf8.contains { $0 >= 0x80 } }) else { return false }
+        return Set(names).count != Set(names.map { Array($0.utf8) }).count
+    }
+
+    private mutating func addTerms(of condition: Range<Int>, _ text: QueryText) {
+        for part in Self.conjuncts(of: condition, text) {
+            if let sources = references(part, text) { terms.append(Term(tokens: part, sources: sources)) }
         }
     }
 
@@ -136,19 +153,14 @@ struct SelectShape {
         }
         // Column names can be resolved only once all tables are known.
         for (range, source) in conditions {
-            guard let references = references(range, text) else { return false }
-            if sources[source].isOptional {
+            if !sources[source].isOptional {
+                addTerms(of: range, text)
+            } else if let references = references(range, text) {
                 guard references >> UInt64(source + 1) == 0 else { return false }
                 sources[source].condition = Term(tokens: range, sources: references)
-            } else {
-                for part in Self.conjuncts(of: range, text) {
-                    if let references = self.references(part, text), !hasSubquery(part, text) {
-                        terms.append(Term(tokens: part, sources: references))
-                    }
-                }
             }
         }
-        return sources.allSatisfy { !$0.isOptional || $0.condition != nil }
+        return true
     }
 
     private func isJoin(_ index: Int, _ text: QueryText) -> Bool {
@@ -158,28 +170,26 @@ struct SelectShape {
         return ["join", "inner", "left", "cross", "natural", "right", "full"].contains(text.words[index])
     }
 
-    private func hasSubquery(_ range: Range<Int>, _ text: QueryText) -> Bool { range.contains { text.isInSubquery[$0] } }
-
-    /// Splits a condition at its top-level ANDs. Returns it whole if it has a top-level OR.
+    /// Splits a condition at its top-level ANDs. Returns it whole if it has a top-level OR, or if its structure is unclear.
     private static func conjuncts(of range: Range<Int>, _ text: QueryText) -> [Range<Int>] {
+        let base = text.depths[range.lowerBound]
+        let words = range.filter { text.depths[$0] == base && text.tokens[$0].kind == .word && !text.isSymbol($0 - 1, ".") }
+        // `end` can also be a name. That is certain without a CASE, and impossible if each CASE needs one.
+        let allCases = words.count { text.words[$0] == "case" }
+        guard allCases == 0 || allCases == words.count(where: { text.words[$0] == "end" }) else { return [range] }
         var parts: [Range<Int>] = []
         var start = range.lowerBound
-        var cases = 0
-        var isBetween = false
-        let base = text.depths[range.lowerBound]
-        for index in range where text.depths[index] == base && text.tokens[index].kind == .word && !text.isSymbol(index - 1, ".") {
+        var (cases, betweens) = (0, 0)
+        for index in words {
             switch text.words[index] {
             case "case": cases += 1
-            case "end": cases -= 1
+            case "end" where allCases > 0: cases -= 1
             case "or" where cases == 0: return [range]
-            case "between" where cases == 0: isBetween = true
+            case "between" where cases == 0: betweens += 1
+            case "and" where cases == 0 && betweens > 0: betweens -= 1
             case "and" where cases == 0:
-                if isBetween {
-                    isBetween = false
-                } else {
-                    parts.append(start..<index)
-                    start = index + 1
-                }
+                parts.append(start..<index)
+                start = index + 1
             default: break
             }
         }
@@ -187,25 +197,26 @@ struct SelectShape {
         return parts.contains(where: \.isEmpty) ? [range] : parts
     }
 
-    /// The tables that the tokens reference. Nil if a name cannot be resolved.
+    /// The tables that the tokens reference. Nil if they have a subquery, or a name that may refer to something else.
     private func references(_ range: Range<Int>, _ text: QueryText) -> UInt64? {
+        guard !range.contains(where: { text.isInSubquery[$0] }) else { return nil }
         var result: UInt64 = 0
-        for index in range where text.isName(index) && !text.isInSubquery[index] {
-            if text.tokens[index].kind == .string || text.isSymbol(index + 1, "(") { continue }
-            let name = text.words[index]
-            if text.isSymbol(index - 1, ".") { continue }
+        for index in range where text.isName(index) && !text.isSymbol(index + 1, "(") && !text.isSymbol(index - 1, ".") {
+            let (name, kind) = (text.words[index], text.tokens[index].kind)
             if text.isSymbol(index + 1, ".") {
                 guard let source = sources.firstIndex(where: { $0.alias == name }), !text.isSymbol(index + 3, "."),
-                    sources[source].table.column(named: text.words[index + 2]) != nil
+                    text.isName(index + 2), sources[source].table.column(named: text.words[index + 2]) != nil
                 else { return nil }
                 result |= 1 << UInt64(source)
                 continue
             }
+            if kind == .string { continue }
             let owners = sources.indices.filter { sources[$0].table.column(named: name) != nil }
             guard owners.count <= 1 else { return nil }
             if let owner = owners.first {
                 result |= 1 << UInt64(owner)
-            } else if ["rowid", "_rowid_", "oid"].contains(name) {
+            } else if kind == .quotedName || resultNames.contains(name) || ["rowid", "_rowid_", "oid"].contains(name) {
+                // SQLite would not always report such a name as unknown: it reads "kind" as a string, and `false` as 0.
                 return nil
             }
         }

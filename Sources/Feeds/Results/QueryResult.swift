@@ -55,7 +55,8 @@ struct QueryResult {
         } else {
             swap(&previous, &partitions)
         }
-        let partners = isKeyed ? Self.partners(of: found, in: previous) : Self.likelyPartners(of: found, in: Self.sorted(previous))
+        // A row never moves to another partition when the plan changes, because the log would look for it in the old one.
+        let partners = isKeyed ? Self.partners(of: found, in: previous) : Self.likelyPartners(of: found, in: previous[[]] ?? [])
         var kept = Set<UInt64>()
         for partner in partners { if let partner { kept.insert(partner.id) } }
         for (partition, row) in Self.sorted(previous) where !kept.contains(row.id) {
@@ -102,8 +103,8 @@ struct QueryResult {
 
     /// Matches rows without keys. Equal rows match first. Then rows match if their first value is unique among both the old and the new
     /// rows, like a GROUP BY key. A single remaining old row matches a single remaining new one.
-    private static func likelyPartners(of found: [FoundRow], in keyed: [(partition: [UInt8], row: Row)]) -> [Row?] {
-        let previous = keyed.map(\.row)
+    private static func likelyPartners(of found: [FoundRow], in rows: [Row]) -> [Row?] {
+        let previous = rows.sorted { $0.id < $1.id }
         var partners = [Row?](repeating: nil, count: found.count)
         var equal: [[UInt8]: [Int]] = [:]
         for (index, row) in previous.enumerated().reversed() { equal[row.cells, default: []].append(index) }

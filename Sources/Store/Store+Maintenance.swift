@@ -22,6 +22,7 @@ extension Store {
                 return false
             case .vacuum:
                 replica.shared.retryLater()
+                try saveClockDoubtIfDue()
                 return try pruneWriteLog() ? true : vacuum()
             case .ledger:
                 try writePostponedRanges()
@@ -40,6 +41,23 @@ extension Store {
         // A database that Patina did not create may lack incremental vacuum.
         let left = try connection.integer("PRAGMA freelist_count")
         return left < free && left > Self.keptFreePages
+    }
+
+    /// Makes the store doubt its wall clock after a jump, so that nothing expires early. An engine calls this before the first write.
+    ///
+    /// - Parameter steadyClock: nanoseconds since any moment. It cannot be set, and keeps running while the machine is suspended.
+    package func watchClock(against steadyClock: @escaping () -> Int64) throws(StoreError) {
+        try checkUsable()
+        try replica.watchClock(against: steadyClock)
+    }
+
+    private func saveClockDoubtIfDue() throws(StoreError) {
+        guard replica.observeClock()?.needsSaving == true else { return }
+        try write { () throws(StoreError) in
+            context.setCapturing(false)
+            try replica.saveClockDoubt()
+            context.setCapturing(true)
+        }
     }
 
     /// Records the node's progress in catching up. An engine that sets `StoreOptions.awaitsCatchUp` calls this at the start and every few

@@ -30,6 +30,8 @@ extension Store {
         context.setCapturing(false)
         defer { context.setCapturing(true) }
         try log.record(key, digest, outcome, now: options.wallClock())
+        try log.expire(now: replica.trustedTime(for: RequestLog.lifetime))
+        if replica.clockWatch?.doubt.needsSaving == true { try replica.saveClockDoubt() }
         return outcome
     }
 

@@ -1,4 +1,3 @@
-import Glibc
 import PatinaHost
 import PatinaProtocol
 
@@ -7,7 +6,6 @@ struct ClockJumpDetector {
     /// Both clocks at one moment, in nanoseconds.
     struct Reading {
         var wall: Int64
-        /// `CLOCK_BOOTTIME`, which advances during suspend, as the wall clock does.
         var boot: Int64
     }
 
@@ -20,13 +18,8 @@ struct ClockJumpDetector {
     private var jump: (by: Duration, at: Instant)?
 
     static func read(_ wallClock: () -> Int64) -> Reading? {
-        func boot() -> Int64 {
-            var time = timespec()
-            clock_gettime(CLOCK_BOOTTIME, &time)
-            return Int64(time.tv_sec) * 1_000_000_000 + Int64(time.tv_nsec)
-        }
-        let reading = (boot: boot(), wall: wallClock())
-        return boot() - reading.boot < interruption ? Reading(wall: reading.wall, boot: reading.boot) : nil
+        let reading = (boot: bootTime(), wall: wallClock())
+        return bootTime() - reading.boot < interruption ? Reading(wall: reading.wall, boot: reading.boot) : nil
     }
 
     mutating func update(with reading: Reading?, _ settings: HealthSettings, now: Instant) -> Symptom? {

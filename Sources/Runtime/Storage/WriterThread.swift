@@ -110,6 +110,7 @@ final class WriterThread: Sendable {
                 do throws(StoreError) {
                     store = try Store(location, options: options)
                     do throws(StoreError) {
+                        try store.watchClock(against: bootTime)
                         let writer = WriterThread(
                             store.interrupter, bounds: bounds, maintenance: maintenance, watchdog: watchdog, fatal: fatal,
                             schemaWatch: SchemaWatch(isEnabled: options.sharedSchema.isEnabled))

@@ -45,6 +45,7 @@ extension Simulation {
                 options.pages = host.anchor?.pages
             }
             let store = try Store(location, options: options)
+            if agents != nil { try store.watchClock { [clock] in clock.now.nanoseconds } }
             let isPostponed = try HostSettings.postponesSchemaFiles(
                 in: store, sharesSchema: sharedSchema != nil, joinsCluster: agents != nil && !host.isFirst)
             if isPostponed { host.isSchemaWorkScheduled = false } else { try applySchema(to: store, of: host) }

@@ -41,11 +41,16 @@ struct RequestLog {
         try insert.bind(4, blob: StoredAnswer(outcome).bytes)
         try insert.run()
         insert.clear()
-        // Each new entry expires up to two old ones, so that a backlog shrinks.
+    }
+
+    /// Called for each new entry. It removes up to two old ones, so that a backlog shrinks.
+    ///
+    /// - Parameter now: nanoseconds since 1970; nil while the clock is in doubt, so that only `entryLimit` applies.
+    func expire(now: Int64?) throws(StoreError) {
         let expiry = try connection.statement(
             "DELETE FROM \(Self.table) WHERE id IN (SELECT id FROM \(Self.table) ORDER BY id LIMIT 2) "
                 + "AND (at < ?1 OR id <= (SELECT max(id) FROM \(Self.table)) - ?2)")
-        try expiry.bind(1, now / 1_000_000 - Self.lifetime.nanoseconds / 1_000_000)
+        try expiry.bind(1, now.map { $0 / 1_000_000 - Self.lifetime.nanoseconds / 1_000_000 } ?? Int64.min)
         try expiry.bind(2, Self.entryLimit)
         try expiry.run()
         expiry.clear()

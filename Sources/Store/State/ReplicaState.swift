@@ -37,6 +37,8 @@ final class ReplicaState {
     /// Grows with every reload of the catalog.
     private(set) var schemaRevision: UInt64 = 0
     let shared: SharedSchemaState
+    /// Nil unless the engine has called `Store.watchClock`. The wall clock is then always trusted.
+    var clockWatch: (doubt: ClockDoubt, steadyClock: () -> Int64)?
 
     init(
         _ connection: Connection, _ context: CaptureContext, sites: SiteTable, ownSite: Int, catalog: Catalog, numbers: VersionNumbers,

@@ -51,6 +51,9 @@ extension Store {
         try replica.watchClock(against: steadyClock)
     }
 
+    /// The time in nanoseconds since 1970, for deciding what has outlived `lifetime`; nil while the clock is in doubt.
+    package func trustedTime(for lifetime: Duration) -> Int64? { replica.trustedTime(for: lifetime) }
+
     private func saveClockDoubtIfDue() throws(StoreError) {
         guard replica.observeClock()?.needsSaving == true else { return }
         try write { () throws(StoreError) in

@@ -52,6 +52,12 @@ import Testing
         func isRepeated(_ key: String) throws -> Bool {
             try store.transact([Statement("INSERT INTO t (v) VALUES (1)")], key: RequestKey(key)).isRepeated
         }
+
+        /// Runs a pass, and returns whether a tombstone has been collected.
+        func collects() throws -> Bool {
+            for task in [MaintenanceTask.clocks, .tombstones] { while try store.maintain(task) {} }
+            return try CollectedTombstones(of: #require(store.catalog.table(named: "t")), store.connection).length > 0
+        }
     }
 
     @Test("clock doubt: a jump forward expires no key, and a day of running time does (over a restart)", arguments: [false, true])
@@ -77,6 +83,31 @@ import Testing
         if restarts { try host.restart(clockMovedBy: 2) } else { host.jump(days: 2) }
         _ = try host.isRepeated("second")
         #expect(try host.isRepeated("first"))
+    }
+
+    @Test("clock doubt: a jump forward collects no tombstone, and a retention later it goes (over a restart)", arguments: [false, true])
+    func tombstones(restarts: Bool) throws {
+        let host = try Host()
+        try host.store.run("INSERT INTO t VALUES (1, 1)")
+        try host.store.run("DELETE FROM t")
+        if restarts { try host.restart(clockMovedBy: 30) } else { host.jump(days: 30) }
+        #expect(try !host.collects())
+        try host.wait(days: 6)
+        #expect(try !host.collects())
+        host.jump(days: -30)
+        try host.wait(days: 1.1)
+        #expect(try host.collects())
+    }
+
+    @Test("clock doubt: a new database with a fast clock keeps the tombstones that it receives")
+    func newDatabase() throws {
+        let (peer, host) = (try Host(runningFor: 0), try Host(runningFor: 0))
+        try host.restart(clockMovedBy: 0)
+        peer.jump(days: -30)
+        host.store.take(try peer.store.run("INSERT INTO t VALUES (1, 1)").chunks + peer.store.run("DELETE FROM t").chunks)
+        #expect(try !host.collects())
+        try host.wait(days: 7)
+        #expect(try host.collects())
     }
 
     @Test("clock doubt: it lasts as long as the jump, the largest of many jumps counts, and damaged bytes do no harm")

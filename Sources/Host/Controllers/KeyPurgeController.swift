@@ -37,10 +37,13 @@ final class KeyPurgeController: Controller {
         let (now, retention) = (context.wall, context.settings.mutant == .keysPurgedYoung ? .zero : context.settings.keyRetention)
         context.hasRows(KeyValueTable.purgeCheck(now: now, retention: retention)) { [self] result, context in
             guard transactions > 0, case .success(true) = result else { return endPass(result.map { _ in }, in: context) }
-            context.write(.ordinary) { store, versions throws(StoreError) in
-                versions.chunks = try store.transact(KeyValueTable.purge(now: now, retention: retention)).chunks
+            context.write(.ordinary) { store, versions throws(StoreError) -> Bool in
+                guard let now = store.trustedTime(for: retention) else { return false }
+                versions.chunks = try store.transact(KeyValueTable.purge(now: now / 1_000_000, retention: retention)).chunks
+                return true
             } then: { [self] result, context in
-                if case .success = result { purge(transactions: transactions - 1, in: context) } else { endPass(result, in: context) }
+                guard case .success(true) = result else { return endPass(result.map { _ in }, in: context) }
+                purge(transactions: transactions - 1, in: context)
             }
         }
     }

@@ -87,6 +87,8 @@ struct CatchUpRecord {
             try Bookkeeping.writeMeta(replica.connection, Bookkeeping.catchUpKey, record.catchUpAt)
             try Bookkeeping.writeMeta(replica.connection, Self.runningKey, record.runningAt)
             try Bookkeeping.writeMeta(replica.connection, Self.absenceKey, record.absence)
+            replica.observeClock()
+            try replica.saveClockDoubt()
             replica.context.setCapturing(true)
         }
         written = record

@@ -88,10 +88,13 @@ struct TombstoneCollector {
         // The filter is compiled even without tombstones, so that a mistake is reported early.
         let isChosen = try retention.filter?.chooser(replica.connection)
         let allowance = (retention.isByRule ? replica.options.tombstonesPerPass ?? .max : .max) - pass.place.removed
-        let window = TombstoneWindow(retention: retention.duration, at: TombstoneWindow.Times(wall: replica.options.wallClock()))
+        // This is read first, because it records the beginning of a new rule, which a doubt about the clock must not postpone.
+        let since = retention.isByRule ? try beginningOfRule(of: table, replica, owner) : nil
+        guard let now = replica.trustedTime(for: retention.duration) else { return 0 }
+        let window = TombstoneWindow(retention: retention.duration, at: TombstoneWindow.Times(wall: now))
         // A rule reaches the hosts one by one. Hosts without it do not mark insertions, so collecting now could make their writes be
         // refused.
-        if retention.isByRule, try beginningOfRule(of: table, replica, owner) >= window.wall - window.retention { return 0 }
+        if let since, since >= window.wall - window.retention { return 0 }
         guard table.mayHaveTombstones, allowance > 0 else { return 0 }
         let statement = try replica.connection.prepareUncached(
             """

@@ -9,7 +9,10 @@ struct DropExpiry {
     private static let stepTables = 8
 
     private var retention: Int64 { replica.options.sharedSchema.dropRetention.nanoseconds / 1_000_000 }
-    private var limit: Int64 { replica.options.wallClock() / 1_000_000 - retention }
+    /// What was dropped before this time has expired. Nothing has while the clock is in doubt.
+    private var limit: Int64 {
+        replica.trustedTime(for: replica.options.sharedSchema.dropRetention).map { $0 / 1_000_000 - retention } ?? .min
+    }
 
     /// The ids of the next tables to purge. A node that may not run DDL purges nothing, because it may have missed a revert.
     var tables: [String] {

@@ -23,6 +23,8 @@ package struct SubscriptionLoad: Hashable, Sendable {
     package var cost = Duration.zero
     /// Memory of the results.
     package var resultBytes = 0
+    /// How often an audit found a wrong result.
+    package var repairs = 0
     package var tableSubscribers = 0
     package var changeSubscribers = 0
 
@@ -45,6 +47,7 @@ extension Subscriptions {
                 stalled: now - (subscription.clients.lazy.filter(\.isBusy).map(\.busySince).min() ?? now))
         }
         load.cost = load.queries.reduce(previousCost) { $0 + $1.cost }
+        load.repairs = work.repairs
         load.resultBytes = limits.resultBytes - budget.spare
         (load.tableSubscribers, load.changeSubscribers) = (tables.count, changeClients.count)
         return load

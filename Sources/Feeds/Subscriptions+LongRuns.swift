@@ -23,14 +23,18 @@ extension Subscriptions {
     /// This multiple of the time slice counts as an overrun.
     private static let overrun = 5
 
-    /// Starts a full run on another thread. Changes from now on mark the query again.
-    func runLong(_ subscription: Subscription) throws(StoreError) {
-        guard let longRuns else { preconditionFailure("a long run needs other threads") }
-        let run = LongRun(
+    func makeLongRun(of subscription: Subscription) throws(StoreError) -> LongRun {
+        defer { nextLongRun += 1 }
+        return LongRun(
             number: nextLongRun, timeLimit: limits.longRun, sql: subscription.plan.wholeSQL, parameters: subscription.parameters,
             layout: subscription.plan.layout, schema: try evaluator.connection.schemaVersion(),
             share: ResultBudget.Share(budget, own: subscription.countedBytes + 1 << 20))
-        nextLongRun += 1
+    }
+
+    /// Starts a full run on another thread. Changes from now on mark the query again.
+    func runLong(_ subscription: Subscription) throws(StoreError) {
+        guard let longRuns else { preconditionFailure("a long run needs other threads") }
+        let run = try makeLongRun(of: subscription)
         subscription.placement.noteLongRunStarted()
         subscription.touched = .nothing
         subscription.longRun = .underWay(run.number)
@@ -41,6 +45,10 @@ extension Subscriptions {
     ///
     /// - Parameter took: excludes time spent waiting for a thread or a CPU.
     public func finish(_ number: UInt64, _ result: LongRunResult, took: Duration) {
+        if longAudit?.run == number {
+            longAudit?.finished = (result, took)
+            return
+        }
         let subscription = all.first { if case .underWay(number) = $0.longRun { true } else { false } }
         // The run was cancelled.
         guard let subscription else { return }
@@ -63,6 +71,7 @@ extension Subscriptions {
 
     /// Cancels a long run, because it has no clients or the schema changed.
     func stopLongRun(of subscription: Subscription) {
+        cancelLongAudit(of: subscription)
         switch subscription.longRun {
         case .none: return
         case .underWay(let number): longRuns?.cancel(number)
@@ -109,7 +118,7 @@ extension Subscriptions {
     /// Ends a subscription and all of its streams.
     func end(_ subscription: Subscription, _ refusal: SubscriptionRefusal) {
         if !subscription.clients.isEmpty, endings.count < Self.endingLimit {
-            endings.append((String(subscription.plan.text.prefix(200)), refusal.description))
+            endings.append((subscription.plan.excerpt, refusal.description))
         }
         for client in subscription.clients { client.sink.end(.failed(refusal.description, code: refusal.code)) }
         refuseStarting(subscription, refusal)

@@ -12,6 +12,10 @@ extension Subscriptions {
         subscription.countedBytes = bytes
     }
 
+    /// The limit for the rows of one run. Even if others have exhausted the budget, a result may grow a little. `shedResults` then decides
+    /// which result goes.
+    func runBytes(of subscription: Subscription) -> Int { subscription.countedBytes + max(spareBytes, 1 << 20) }
+
     var tooMuchMemory: StoreError {
         .tooLarge(
             message: "with this query, subscription results take more than \(limits.resultBytes >> 20) MiB: ask for fewer rows")

@@ -23,6 +23,7 @@ extension Subscriptions {
             if subscription.isWaiting { note(subscription.due) }
             if let idle = subscription.idleSince { note(idle + (subscription.isStored ? limits.lifetime : limits.idleTime)) }
         }
+        if let due = nextAudit(now: now()) { note(due) }
         return next
     }
 
@@ -68,6 +69,7 @@ extension Subscriptions {
         evaluator.connection.closeSnapshot()
         feed.giveBack(commits)
         isPostponed = true
+        auditSchedule.rest(after: .zero, now: now(), limits)
     }
 
     /// The second part of a turn: updates the results in the open snapshot, which matches these commits, and notifies clients.
@@ -95,6 +97,7 @@ extension Subscriptions {
         }
         let mayLoseSchema = changed.changesSchema || hasOldSchema
         let (evaluated, updated) = bringUpToDate()
+        audit()
         // Losing the snapshot also rolled back the new schema's temporary tables.
         hasOldSchema = mayLoseSchema && !evaluator.connection.hasSnapshot
         evaluator.connection.closeSnapshot()
@@ -202,6 +205,7 @@ extension Subscriptions {
         if mutant == .takesBagsForSets { found.rows = Self.withoutRepetitions(found.rows) }
         let isKeyed = subscription.plan.partitionTable != nil
         let changes = subscription.result.replace(found.partitions, with: found.rows, isKeyed: isKeyed)
+        if longAudit?.subscription === subscription { longAudit?.noteEvaluation(of: found.partitions) }
         subscription.resultState = .maintained
         subscription.failures = 0
         if wasStored, mutant == .forgetsWhatChangedMeanwhile { return false }
@@ -237,8 +241,7 @@ extension Subscriptions {
             share.giveBack()
             return (rows, nil, took)
         }
-        // Even if others have exhausted the budget, this run may grow a little. `shedResults` then decides which result goes.
-        let bytes = subscription.countedBytes + max(spareBytes, 1 << 20)
+        let bytes = runBytes(of: subscription)
         let began = clock.start()
         let isOffloaded = subscription.placement.isOffloaded(at: began.wall)
         if case .partitions(let touched) = subscription.touched, plan.partitionTable != nil, !isOffloaded {
@@ -329,7 +332,7 @@ extension Subscriptions {
     }
 
     /// The approximate duration of one SQLite VM step. Measured time would make simulations nondeterministic.
-    private static let step = Duration.nanoseconds(25)
+    static let step = Duration.nanoseconds(25)
 
     private func rest(_ subscription: Subscription, took: Duration) {
         let ran = longRuns == nil ? Self.step * evaluator.work : took

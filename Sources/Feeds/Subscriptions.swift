@@ -37,6 +37,10 @@ public final class Subscriptions {
     /// Holds the sum of all subscriptions' `countedBytes`.
     let budget: ResultBudget
     var endings: [(query: String, reason: String)] = []
+    var auditSchedule: AuditSchedule
+    var longAudit: LongAudit?
+    /// The queries whose results an audit found to be wrong, until `takeRepairs`.
+    var repairs: [String] = []
     /// Database corruption that a subscribed query has found.
     public internal(set) var damage: StoreError?
     /// The memory of the snapshots that clients are receiving.
@@ -82,6 +86,7 @@ public final class Subscriptions {
         clock = WorkClock(now: now, worked: worked)
         self.resumed = resumed
         self.longRuns = longRuns
+        auditSchedule = AuditSchedule(firstRound: now() + limits.auditInterval)
         budget = ResultBudget(limit: limits.resultBytes)
         evaluator = try Evaluator(try readers.makeEvaluation())
         self.log = try SubscriptionLog(log, boot: boot)

@@ -12,7 +12,7 @@ import Testing
         #expect(outcome.failure == nil)
         #expect(outcome.refused == 0)
         // A result that is always computed whole would pass everything.
-        #expect(outcome.work.wholeRuns > 0)
+        #expect(outcome.work.wholeRuns > 0 && outcome.work.audits > 0)
     }
 
     @Test func partitionsAreUsed() throws {

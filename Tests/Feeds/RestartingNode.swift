@@ -1,6 +1,7 @@
 import Foundation
 import PatinaProtocol
 import RandomQueries
+import Testing
 
 @testable import PatinaFeeds
 @testable import PatinaStore
@@ -73,6 +74,7 @@ final class RestartingNode {
     func turn(after pause: Duration = .seconds(1)) {
         time.now = time.now + pause
         running?.turn()
+        #expect(running?.takeRepairs() ?? [] == [])
     }
 
     @discardableResult

@@ -1,5 +1,6 @@
 import PatinaProtocol
 import RandomQueries
+import Testing
 
 @testable import PatinaFeeds
 @testable import PatinaStore
@@ -39,6 +40,8 @@ final class SubscriptionNode {
     let subscriptions: Subscriptions
     let time = Time()
     let later = Later()
+    /// Any other repair by an audit fails the test.
+    var expectedRepairs = 0
 
     init(_ schema: String, usesThreads: Bool = false, limits: SubscriptionLimits = SubscriptionLimits()) throws {
         var options = StoreOptions()
@@ -52,6 +55,7 @@ final class SubscriptionNode {
     }
 
     deinit {
+        #expect(subscriptions.work.repairs == expectedRepairs)
         subscriptions.close()
         store.close()
     }

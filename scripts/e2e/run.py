@@ -123,6 +123,7 @@ def call(test: Test, workspace: Workspace) -> Tally:
         check(not in_threads, f"a thread of the test failed:\n{''.join(in_threads[:1])}")
         for agent in workspace.agents:
             agent.check_no_crash()
+            agent.check_no_repaired_result()
 
     threading.excepthook = record
     try:

@@ -51,6 +51,8 @@ package struct DatabaseStatistics: Hashable, Sendable {
     package var logBytes: UInt64 = 0
     /// CPU time of all subscriptions since the node started, including those that have ended.
     package var subscriptionCost = Duration.zero
+    /// How often an audit found and repaired a wrong subscription result.
+    package var subscriptionRepairs = 0
     /// Memory used by subscription results.
     package var resultBytes: UInt64 = 0
     /// The number of clients subscribed to a table's updates, and to the feed of all changes.

@@ -117,6 +117,9 @@ extension PrometheusMetric {
             "patina_subscription_cost_seconds_total", .counter, "CPU time spent on subscription queries",
             value: { $0.database.subscriptionCost.inSeconds }),
         PrometheusMetric(
+            "patina_subscription_repairs_total", .counter, "subscription results that differed from a full run and were repaired",
+            count: { $0.database.subscriptionRepairs }),
+        PrometheusMetric(
             "patina_subscription_backlog", .gauge, "changes queued for the slowest subscriber",
             count: { $0.database.subscriptions.map(\.backlog).max() ?? 0 }),
         PrometheusMetric(

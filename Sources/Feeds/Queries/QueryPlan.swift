@@ -44,6 +44,9 @@ final class QueryPlan {
         return RowLayout(visible: columns.count, partition: partition, others: keyColumns - partition)
     }
 
+    /// The start of the query, for the agent's log.
+    var excerpt: String { String(text.prefix(200)) }
+
     /// The insertion order in the `PlanIndex`.
     var number = 0
     var statements = PlanStatements()

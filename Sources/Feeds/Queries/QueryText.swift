@@ -49,7 +49,9 @@ struct QueryText {
 
     /// Whether the tokens after an opening parenthesis are a query.
     private static func isSubquery(_ tokens: ArraySlice<SQLScanner.Token>, _ scanner: SQLScanner) -> Bool {
-        func startsQuery(_ token: SQLScanner.Token) -> Bool { token.kind == .word && ["SELECT", "VALUES"].contains(scanner.text(of: token)) }
+        func startsQuery(_ token: SQLScanner.Token) -> Bool {
+            token.kind == .word && ["SELECT", "VALUES"].contains(scanner.text(of: token))
+        }
         guard let first = tokens.first, first.kind == .word else { return false }
         guard scanner.text(of: first) == "WITH" else { return startsQuery(first) }
         // A column can be named `with` too.

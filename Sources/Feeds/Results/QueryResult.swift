@@ -84,6 +84,21 @@ struct QueryResult {
         return changes
     }
 
+    /// Whether a full run returned exactly these rows, in any order, apart from the ignored partitions.
+    func matches(_ found: [FoundRow], except ignored: Set<[UInt8]>) -> Bool {
+        struct Content: Hashable { var partition, cells: [UInt8] }
+        var surplus: [Content: Int] = Dictionary(minimumCapacity: count)
+        // unordered: counted
+        for (partition, rows) in partitions where !ignored.contains(partition) {
+            for row in rows { surplus[Content(partition: partition, cells: row.cells), default: 0] += 1 }
+        }
+        for row in found where !ignored.contains(row.partition) {
+            surplus[Content(partition: row.partition, cells: row.cells), default: 0] -= 1
+        }
+        // unordered: all must agree
+        return surplus.values.allSatisfy { $0 == 0 }
+    }
+
     private static func size(_ row: Row, _ partition: [UInt8]) -> Int {
         partition.count + row.key.count + row.cells.count + FoundRow.overhead
     }

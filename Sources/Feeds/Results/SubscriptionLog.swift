@@ -89,7 +89,9 @@ final class SubscriptionLog {
 
     private func reset() throws(StoreError) {
         try connection.execute("BEGIN IMMEDIATE")
-        for table in ["changes", "results", "queries", "headers", "past_queries", "meta"] { try connection.execute("DROP TABLE IF EXISTS \(table)") }
+        for table in ["changes", "results", "queries", "headers", "past_queries", "meta"] {
+            try connection.execute("DROP TABLE IF EXISTS \(table)")
+        }
         for definition in Self.tables { try connection.execute(definition) }
         try write(meta: "format", .integer(Self.format))
         if !isNew { try forgetPastQueries() }

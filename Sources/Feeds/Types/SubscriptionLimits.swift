@@ -31,6 +31,13 @@ public struct SubscriptionLimits: Hashable, Sendable {
     public var restFactor = 10
     /// How many queries are remembered as having had a subscription. Beyond it, no new subscription starts at the change id 0.
     package var pastQueries = 100_000
+    /// The minimum time between the starts of two rounds of audits, each of which reruns every result in full.
+    package var auditInterval = Duration.seconds(30)
+    /// A turn starts no further audit once it has spent this time on them.
+    package var auditSlice = Duration.milliseconds(4)
+    /// After such a slice, audits pause for `auditRestFactor` times as long as they ran, and at least for `auditPause`.
+    package var auditRestFactor = 100
+    package var auditPause = Duration.milliseconds(500)
 
     public init() {}
 }

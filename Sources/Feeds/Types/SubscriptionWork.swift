@@ -5,6 +5,10 @@ public struct SubscriptionWork: Hashable, Sendable {
     /// Runs over some partitions only.
     public var partialRuns = 0
     public var changes = 0
+    /// Comparisons of a result with a full run, which `wholeRuns` does not count.
+    package var audits = 0
+    /// The audits that found a difference.
+    package var repairs = 0
 
     public init() {}
 
@@ -12,5 +16,7 @@ public struct SubscriptionWork: Hashable, Sendable {
         left.wholeRuns += right.wholeRuns
         left.partialRuns += right.partialRuns
         left.changes += right.changes
+        left.audits += right.audits
+        left.repairs += right.repairs
     }
 }

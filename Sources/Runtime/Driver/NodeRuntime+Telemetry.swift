@@ -30,6 +30,7 @@ extension NodeRuntime: Telemetry {
         let load = await subscriptions.loads()
         reading.subscriptions = load.queries.sorted { $0.cost > $1.cost }.map { DatabaseStatistics.Subscription($0) }
         (reading.subscriptionCost, reading.resultBytes) = (load.cost, UInt64(clamping: load.resultBytes))
+        reading.subscriptionRepairs = load.repairs
         (reading.tableSubscribers, reading.changeSubscribers) = (load.tableSubscribers, load.changeSubscribers)
         if case .file(let path) = census.location {
             (reading.databaseBytes, reading.logBytes) = (Self.size(of: path), Self.size(of: path + "-wal"))

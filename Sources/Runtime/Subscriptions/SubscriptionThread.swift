@@ -216,6 +216,11 @@ final class SubscriptionThread: Sendable {
         for ending in subscriptions.takeEndings() {
             logger.warning("a subscription ended", metadata: ["query": "\(ending.query)", "reason": "\(ending.reason)"])
         }
+        for query in subscriptions.takeRepairs() {
+            let advice = "report this, unless another program wrote to the database or the query depends on an unspecified row order"
+            logger.warning(
+                "a subscription's result differed from a full run; repairing it", metadata: ["query": "\(query)", "advice": "\(advice)"])
+        }
         if let error {
             if let line = failures.line(error.description, now: .now) {
                 logger.warning("subscriptions are delayed because the database cannot be read", metadata: line)

@@ -125,6 +125,10 @@ public struct QueryCase {
                     return outcome
                 }
             }
+            if let query = subscriptions.takeRepairs().first {
+                outcome.failure = "seed \(seed), transaction \(step): an audit repaired the result of \(query)"
+                return outcome
+            }
         }
         outcome.work += subscriptions.work
         subscriptions.close()
@@ -156,8 +160,11 @@ public struct QueryCase {
     ) throws -> Subscriptions {
         let clock = Mutex<Int64>(0)
         let time = Clock(clock)
+        // Every turn audits every result.
+        var limits = SubscriptionLimits()
+        (limits.auditInterval, limits.auditPause, limits.auditRestFactor, limits.auditSlice) = (.zero, .zero, 0, .seconds(1))
         let subscriptions = try Subscriptions(
-            store.readers(), feed: feed, log: .file(logPath), boot: "one", random: random.fork("ids"), now: { time.next() },
+            store.readers(), feed: feed, log: .file(logPath), boot: "one", limits: limits, random: random.fork("ids"), now: { time.next() },
             resumed: { _ in })
         subscriptions.mutant = mutant
         return subscriptions

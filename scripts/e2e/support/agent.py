@@ -63,6 +63,8 @@ class Agent:
 
     # For tests that cause crashes on purpose.
     may_crash = False
+    # For tests that make a subscription miss a change on purpose.
+    may_repair_results = False
 
     def __init__(
         self, workspace: "Workspace", name: str, bootstrap: Iterable["Agent"] = (), authority: Authority | None = None,
@@ -262,6 +264,11 @@ bootstrap = [{known}]
                 raise Failure(f"{self.name} crashed with {signal.Signals(number).name}\n{self.log_end()}")
             if number == signal.SIGKILL and process not in self._killed_processes:
                 raise Failure(f"{self.name} got a SIGKILL that the test did not send, perhaps from the OOM killer\n{self.log_end()}")
+
+    def check_no_repaired_result(self) -> None:
+        """Fails if an audit found a wrong subscription result, which the repair would otherwise hide."""
+        repairs = [line for line in self.log_text().splitlines() if "result differed from a full run" in line]
+        check(self.may_repair_results or not repairs, f"{self.name} had to repair a subscription: {repairs[:1]}")
 
     def check_alive(self, when: str) -> None:
         check(self.started_process.poll() is None, f"{self.name} died {when}\n{self.log_end()}")

@@ -70,8 +70,11 @@ final class HostSubscriptions {
     init(_ store: Store, feed: CommitFeed, log: StoreLocation, boot: String, random: Random, clock: VirtualClock) throws(StoreError) {
         self.feed = feed
         reader = try store.makeReader()
+        // Runs are short, so results are audited more often than in an agent.
+        var limits = SubscriptionLimits()
+        limits.auditInterval = .seconds(1)
         subscriptions = try Subscriptions(
-            store.readers(), feed: feed, log: log, boot: boot, random: random, now: { clock.now }, resumed: { _ in })
+            store.readers(), feed: feed, log: log, boot: boot, limits: limits, random: random, now: { clock.now }, resumed: { _ in })
     }
 
     /// Discards the state without a clean shutdown, as a crash does.

@@ -57,6 +57,9 @@ final class SubscriberPool {
             check(client, at: host, queries)
             if !queries.subscriptions.needsTurn { time(client) }
         }
+        for query in queries.subscriptions.takeRepairs() where referee.checks.watches(.eventsMatchQuery) {
+            referee.checks.violated(.eventsMatchQuery, at: clock.now, "node:\(host.index), \(query): an audit had to repair the result")
+        }
         // Continue while queries are deferred or clients still have to connect.
         let isWaiting = host.clients.contains { $0.number == nil && isPresent($0) } && host.acceptsSubscribers
         return isWaiting || queries.subscriptions.needsTurn

@@ -36,14 +36,14 @@ public struct QueryCase {
     public static let queries = 10
 
     private static let schema = """
-        CREATE TABLE apps (id INTEGER PRIMARY KEY NOT NULL, x INTEGER, y TEXT, z REAL DEFAULT 1);
-        CREATE TABLE placed (k TEXT NOT NULL, n INTEGER NOT NULL, x, w TEXT, PRIMARY KEY (k, n));
-        CREATE TABLE hosts (h TEXT PRIMARY KEY NOT NULL, x INTEGER DEFAULT 2, up INTEGER);
+        CREATE TABLE apps (id INTEGER PRIMARY KEY NOT NULL, x INTEGER, end TEXT, with REAL DEFAULT 1);
+        CREATE TABLE placed (k TEXT NOT NULL, n INTEGER NOT NULL, x, window TEXT, PRIMARY KEY (k, n));
+        CREATE TABLE hosts (h TEXT PRIMARY KEY NOT NULL, x INTEGER DEFAULT 2, left INTEGER);
         """
     private static let larger = """
-        CREATE TABLE apps (id INTEGER PRIMARY KEY NOT NULL, x INTEGER, y TEXT, z REAL DEFAULT 1, added TEXT DEFAULT 't');
-        CREATE TABLE placed (k TEXT NOT NULL, n INTEGER NOT NULL, x, w TEXT, PRIMARY KEY (k, n));
-        CREATE TABLE hosts (h TEXT PRIMARY KEY NOT NULL, x INTEGER DEFAULT 2, up INTEGER);
+        CREATE TABLE apps (id INTEGER PRIMARY KEY NOT NULL, x INTEGER, end TEXT, with REAL DEFAULT 1, added TEXT DEFAULT 't');
+        CREATE TABLE placed (k TEXT NOT NULL, n INTEGER NOT NULL, x, window TEXT, PRIMARY KEY (k, n));
+        CREATE TABLE hosts (h TEXT PRIMARY KEY NOT NULL, x INTEGER DEFAULT 2, left INTEGER);
         CREATE INDEX hosts_x ON hosts (x);
         CREATE INDEX placed_x ON placed (x);
         """
@@ -192,10 +192,10 @@ public struct QueryCase {
         func number() -> String { ["0", "1", "2", "3", "NULL"][random.below(5)] }
         let (id, key) = (random.below(6), ["0", "1", "t", "u"][random.below(4)])
         return switch random.below(12) {
-        case 0, 1: "INSERT OR REPLACE INTO apps (id, x, y) VALUES (\(id), \(number()), \(value()))"
-        case 2, 3: "INSERT OR REPLACE INTO placed (k, n, x, w) VALUES ('\(key)', \(random.below(3)), \(value()), \(value()))"
-        case 4: "INSERT OR REPLACE INTO hosts (h, up) VALUES ('\(key)', \(number()))"
-        case 5: "UPDATE apps SET x = \(number()), z = \(number()) WHERE id >= \(id)"
+        case 0, 1: "INSERT OR REPLACE INTO apps (id, x, end) VALUES (\(id), \(number()), \(value()))"
+        case 2, 3: "INSERT OR REPLACE INTO placed (k, n, x, window) VALUES ('\(key)', \(random.below(3)), \(value()), \(value()))"
+        case 4: "INSERT OR REPLACE INTO hosts (h, left) VALUES ('\(key)', \(number()))"
+        case 5: "UPDATE apps SET x = \(number()), with = \(number()) WHERE id >= \(id)"
         case 6: "UPDATE placed SET x = \(value()) WHERE n = \(random.below(3))"
         case 7: "UPDATE hosts SET x = \(number()) WHERE h <= '\(key)'"
         case 8: "DELETE FROM apps WHERE id = \(id)"

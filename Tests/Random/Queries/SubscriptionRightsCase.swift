@@ -8,11 +8,11 @@ import PatinaStore
 /// What must hold: the token gets the same rows, changes and errors from all three, and no query without `hosts` is forbidden.
 package struct SubscriptionRightsCase {
     private static let own = """
-        CREATE TABLE apps (id INTEGER PRIMARY KEY NOT NULL, x INTEGER, y TEXT, z REAL DEFAULT 1);
-        CREATE TABLE placed (k TEXT NOT NULL, n INTEGER NOT NULL, x, w TEXT, PRIMARY KEY (k, n));
+        CREATE TABLE apps (id INTEGER PRIMARY KEY NOT NULL, x INTEGER, end TEXT, with REAL DEFAULT 1);
+        CREATE TABLE placed (k TEXT NOT NULL, n INTEGER NOT NULL, x, window TEXT, PRIMARY KEY (k, n));
         """
     private static let others = [
-        "CREATE TABLE hosts (h TEXT PRIMARY KEY NOT NULL, x INTEGER DEFAULT 2, up INTEGER)",
+        "CREATE TABLE hosts (h TEXT PRIMARY KEY NOT NULL, x INTEGER DEFAULT 2, left INTEGER)",
         "CREATE TABLE hosts (h TEXT PRIMARY KEY NOT NULL, other)", "",
     ]
     /// Words that are no tables here, although a plan takes them for one.

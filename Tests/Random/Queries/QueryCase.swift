@@ -9,7 +9,8 @@ import Synchronization
 
 /// Random queries that are subscribed to over a random history, and compared with a plain run after each transaction.
 ///
-/// The history has local transactions and those of a peer, a restart of the subscriptions, and a change of the schema.
+/// The history has local transactions and those of a peer, with savepoints and ANALYZE, a restart of the subscriptions, and a change of the
+/// schema.
 public struct QueryCase {
     public struct Outcome: Sendable {
         /// Queries whose subscription lasted to the end.
@@ -183,8 +184,16 @@ public struct QueryCase {
     }
 
     private static func write(_ random: inout Random, _ store: Store) throws -> TransactionOutcome {
-        let statements = (0..<(1 + random.below(4))).map { _ in Statement(change(&random)) }
-        return try store.transact(statements)
+        var statements = (0..<(1 + random.below(4))).map { _ in change(&random) }
+        // ANALYZE changes query plans. A rollback to a savepoint after it makes SQLite reload the schema within the transaction.
+        if random.below(8) == 0 { statements.append("ANALYZE") }
+        if random.below(4) == 0 {
+            statements.append("SAVEPOINT s")
+            for _ in 0..<random.below(3) { statements.append(random.below(4) == 0 ? "ANALYZE" : change(&random)) }
+            statements.append(random.below(4) == 0 ? "RELEASE s" : "ROLLBACK TO s")
+            for _ in 0..<random.below(4) { statements.append(change(&random)) }
+        }
+        return try store.transact(statements.map { Statement($0) })
     }
 
     private static func change(_ random: inout Random) -> String {

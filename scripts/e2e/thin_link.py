@@ -154,6 +154,24 @@ def test_stop_hands_over(workspace: Workspace) -> None:
         check("no peer has confirmed" in writers[1].log_text(), f"no warning\n{writers[1].log_end()}")
 
 
+def test_stop_hands_over_every_version(workspace: Workspace) -> None:
+    """A stop without a warning has delivered a large write that more than 512 small ones overtook."""
+    with ShapedNetwork(workspace) as network:
+        peer, writer = [network.agent(f"node-{number}", "[perf]\nshutdown_timeout = 60").start() for number in (1, 2)]
+        workspace.wait_for_members([peer, writer])
+        wait_for_features([peer, writer])
+        network.limit(writer, 1_000_000)
+        client = writer.client()
+        for row in range(530):
+            if row == 5:
+                write_blob(writer, "large", 1_500_000)
+            client.execute(["INSERT INTO rows (id) VALUES (?)", [row]])
+        check_equal(writer.terminate(65)[0], 0, f"exit code\n{writer.log_end()}")
+        check("no peer has confirmed" not in writer.log_text(), f"a false warning\n{writer.log_end()}")
+        check(has(peer, "large"), f"the peer lacks the large write\n{writer.log_end()}")
+        check_equal(peer.client().scalar("SELECT count(*) FROM rows"), 530, "the peer's small rows")
+
+
 def main() -> int:
     parser = argparse.ArgumentParser(description="A new agent catches up over a thin link that resets its connections.")
     parser.add_argument("--patina", default=".build/release/patina", help="the executable under test")

@@ -20,16 +20,17 @@ package struct HandoverOutcome: Hashable, Sendable {
 
 /// Decides how long a stopping node waits for its own writes to reach at least one peer (`docs/internals/runtime.md`, "Shutdown").
 ///
-/// Broadcast and sync carry the writes as always. This machine only observes: a peer with this node's digest has all of them, and the rest
-/// are asked about with the questions of `Confirmations`, which older releases answer too.
+/// Broadcast and sync carry the writes as always. This machine only observes, and counts a version only if a peer has shown that it has
+/// that very version, because versions arrive in any order. Digests and sync sessions show whole ranges. The remaining versions are asked
+/// about with the questions of `Confirmations`, a page at a time. Every release provides all three.
 struct WriteHandover: Sendable {
     /// Long enough for a peer to notice the difference and open a sync session.
     static let stallTimeout = Duration.seconds(3)
     /// How often the question is repeated, and to how many peers. Each round takes the next ones.
     static let questionInterval = Duration.seconds(1)
     static let askedPeers = 3
-    /// This many of the newest versions are asked about one by one.
-    static let exactVersions: UInt64 = 512
+    /// A question names this many of the oldest unconfirmed versions. A peer keeps those that it lacks in a table that all writers share.
+    static let pageSize = VersionList.readLimit
     /// The node cannot see bytes leave that it has given to the transport. They count as progress for as long as they take at 256 kbit/s.
     private static let nanosecondsPerByte: Int64 = 32_000
     private static let longestTransfer = Duration.seconds(3_600)
@@ -37,19 +38,24 @@ struct WriteHandover: Sendable {
     private static let longestBacklog: Int64 = 60_000_000_000
 
     private struct Wait: Sendable {
-        /// The unconfirmed versions. Each group is represented by its lowest version, which sync delivers last.
-        var groups: [ClosedRange<UInt64>]
+        /// Shrinks with each confirmation. It is recomputed for each round and before the outcome, because peers come and go.
+        var unconfirmed = IntervalSet()
         let deadline: Instant
         var activeUntil: Instant
         var nextQuestion: Instant
         var asked = 0
+        /// The highest version of the last question.
+        var pageEnd: UInt64 = 0
+        /// The peer that last reduced `unconfirmed`.
+        var lastHolder: Address?
         var timerAt = Instant.zero
     }
 
     private let actor: ActorID
     private let envelope: Envelope
-    /// The last digest that a peer shared with this node, and this node's highest version at that time.
-    private var agreed = (digest: Fingerprint.zero, version: UInt64(0))
+    /// The last digest that a peer shared with this node, and this node's own versions at that time.
+    private var agreed = (digest: Fingerprint.zero, versions: IntervalSet())
+    private var holdings = PeerHoldings()
     /// Until this time, large local writes may still be on their way to a peer that does not pull them.
     private var pushingUntil = Instant.zero
     /// The same for sync responses, and for the other writes, which are pushed to every peer. The questions queue behind those.
@@ -65,11 +71,26 @@ struct WriteHandover: Sendable {
 
     // MARK: Observations
 
-    @inline(__always)
-    mutating func heard(_ digest: Fingerprint, _ ledger: borrowing VersionLedger) {
-        guard digest == ledger.fingerprint, digest != agreed.digest else { return }
-        (agreed, pushingUntil, backlogUntil) = ((digest, ledger.head(of: actor)), .zero, .zero)
+    /// Records that a peer has this node's current digest.
+    mutating func agrees(_ peer: MemberRecord, with ledger: borrowing VersionLedger, now: Instant) {
+        if ledger.fingerprint != agreed.digest {
+            (agreed, pushingUntil, backlogUntil) = ((ledger.fingerprint, ledger[actor]?.complete ?? IntervalSet()), .zero, .zero)
+        }
+        holds(peer, agreed.versions, now: now)
     }
+
+    /// Records that a peer has these versions of this node.
+    mutating func holds(_ peer: MemberRecord, _ versions: IntervalSet, now: Instant) {
+        guard peer.actor != actor, !versions.isEmpty else { return }
+        holdings.insert(versions, at: peer)
+        guard let before = wait?.unconfirmed else { return }
+        wait?.unconfirmed.remove(versions)
+        guard wait?.unconfirmed != before else { return }
+        wait?.lastHolder = peer.address
+        served(at: now)
+    }
+
+    mutating func joined(_ member: MemberRecord) { holdings.forgetPredecessors(of: member) }
 
     /// Records a local transaction, of which `copies` share the node's uplink.
     mutating func wrote(bytes: Int, copies: Int, now: Instant) {
@@ -89,67 +110,55 @@ struct WriteHandover: Sendable {
         if let until = wait?.activeUntil { wait?.activeUntil = max(until, end) } else { backlogUntil = max(backlogUntil, end) }
     }
 
-    mutating func confirmed(_ list: VersionList, now: Instant) {
-        guard let before = wait?.groups.count, list.actor == actor else { return }
-        let versions = Set(list.versions)
-        wait?.groups.removeAll { versions.contains($0.lowerBound) }
-        if wait?.groups.count != before { served(at: now) }
+    mutating func confirmed(_ list: VersionList, by peer: MemberRecord, now: Instant) {
+        guard isWaiting, list.actor == actor else { return }
+        var versions = IntervalSet()
+        for version in list.versions { versions.insert(version) }
+        holds(peer, versions, now: now)
     }
 
     // MARK: Waiting
 
     /// - Parameter isPushing: some peer gets large writes pushed, so their progress is invisible.
-    mutating func begin(timeout: Duration, ledger: VersionLedger, isPushing: Bool, now: Instant) {
+    mutating func begin(timeout: Duration, isPushing: Bool, now: Instant) {
+        holdings.isLimited = false
         wait = Wait(
-            groups: Self.groups(of: unconfirmed(in: ledger)), deadline: now + min(timeout, Self.longestTransfer),
-            activeUntil: max(now, backlogUntil, isPushing ? pushingUntil : now), nextQuestion: now)
+            deadline: now + min(timeout, Self.longestTransfer), activeUntil: max(now, backlogUntil, isPushing ? pushingUntil : now),
+            nextQuestion: now)
     }
 
-    private func unconfirmed(in ledger: VersionLedger) -> IntervalSet {
-        var versions = ledger[actor]?.complete ?? IntervalSet()
-        versions.remove(0...agreed.version)
-        return versions
-    }
-
-    /// Divides versions into as many groups as one question can name. Groups grow with their age, because a peer that lacks an old version
-    /// missed a long run of them.
-    static func groups(of versions: IntervalSet) -> [ClosedRange<UInt64>] {
-        var groups: [ClosedRange<UInt64>] = []
-        var rest = versions
-        var newer: UInt64 = 0
-        while let range = rest.ranges.last, let lowest = rest.min {
-            let size = newer < exactVersions ? 1 : newer / 16
-            let start = range.upperBound - min(size - 1, range.upperBound - range.lowerBound)
-            let group = (groups.count + 1 < VersionList.readLimit ? start : lowest)...range.upperBound
-            groups.append(group)
-            rest.remove(group)
-            newer += range.upperBound - start + 1
-        }
-        return groups
-    }
-
-    /// Repeats the question if that is due. Returns the outcome once the node should stop waiting.
+    /// Sends the questions that are due. Returns the outcome once the node should stop waiting.
     ///
-    /// - Parameter peers: the other present members, nearest first. Evaluated only for a question.
+    /// - Parameters:
+    ///   - peers: the other present members, nearest first. Evaluated only for a round of questions.
+    ///   - member: the current entry of an actor, or nil if it has been removed or forgotten.
     mutating func advance(
-        address: Address, ledger: VersionLedger, hasPeers: Bool, peers: () -> [Address], now: Instant, into effects: inout some EffectSink
+        address: Address, ledger: VersionLedger, hasPeers: Bool, peers: () -> [Address], member: (ActorID) -> Member?, now: Instant,
+        into effects: inout some EffectSink
     ) -> HandoverOutcome? {
         guard var wait = wait.take() else { return nil }
-        if let newest = wait.groups.first, newest.upperBound <= agreed.version { wait.groups = [] }
+        if wait.nextQuestion <= now || reasonToStop(wait, hasPeers: hasPeers, now: now) != nil {
+            wait.unconfirmed = holdings.missing(of: ledger[actor]?.complete ?? IntervalSet()) { peer in
+                guard let member = member(peer.actor), member.record.generation == peer.generation else { return false }
+                // A departed peer may be gone for good. It counts only if no other is left, as when a whole cluster stops.
+                return member.state.isPresent || !hasPeers
+            }
+        }
         if let reason = reasonToStop(wait, hasPeers: hasPeers, now: now) {
-            var versions = IntervalSet()
-            for group in wait.groups.reversed() { versions.insert(group) }
-            return HandoverOutcome(reason: reason, unconfirmed: versions.intersection(unconfirmed(in: ledger)))
+            return HandoverOutcome(reason: reason, unconfirmed: wait.unconfirmed)
         }
         if wait.nextQuestion <= now {
-            var writer = envelope.writer()
-            writer.write(.question, VersionList(address: address, actor: actor, versions: wait.groups.map(\.lowerBound)))
-            let peers = peers()
+            let (question, peers) = (nextQuestion(&wait, from: address), peers())
             for _ in 0..<min(Self.askedPeers, peers.count) {
-                effects.send(writer.bytes, to: peers[wait.asked % peers.count], as: .broadcast)
+                effects.send(question, to: peers[wait.asked % peers.count], as: .broadcast)
                 wait.asked += 1
             }
             wait.nextQuestion = now + Self.questionInterval
+        } else if let holder = wait.lastHolder, wait.unconfirmed.max ?? 0 > wait.pageEnd,
+            wait.unconfirmed.intersection(IntervalSet(0...wait.pageEnd)).count <= Self.pageSize / 2
+        {
+            // A page then takes a round trip instead of a round.
+            effects.send(nextQuestion(&wait, from: address), to: holder, as: .broadcast)
         }
         if wait.timerAt <= now {
             wait.timerAt = min(wait.nextQuestion, wait.deadline, wait.activeUntil + Self.stallTimeout)
@@ -159,8 +168,22 @@ struct WriteHandover: Sendable {
         return nil
     }
 
+    private func nextQuestion(_ wait: inout Wait, from address: Address) -> [UInt8] {
+        var page: [UInt64] = []
+        for range in wait.unconfirmed.ranges {
+            for version in range {
+                guard page.count < Self.pageSize else { break }
+                page.append(version)
+            }
+        }
+        wait.pageEnd = page.last ?? 0
+        var writer = envelope.writer()
+        writer.write(.question, VersionList(address: address, actor: actor, versions: page))
+        return writer.bytes
+    }
+
     private func reasonToStop(_ wait: Wait, hasPeers: Bool, now: Instant) -> HandoverOutcome.Reason? {
-        if wait.groups.isEmpty { return .complete }
+        if wait.unconfirmed.isEmpty { return .complete }
         if !hasPeers { return .noPeer }
         if now >= wait.deadline { return .timedOut }
         return now >= wait.activeUntil + Self.stallTimeout ? .stalled : nil

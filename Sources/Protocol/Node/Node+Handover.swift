@@ -2,7 +2,7 @@
 extension Node {
     mutating func beginHandover(timeout: Duration, now: Instant) {
         let isPushing = !broadcast.usesOffers || presentPeers.contains { !$0.attributes.features.contains(.offers) }
-        handover.begin(timeout: timeout, ledger: ledger, isPushing: isPushing, now: now)
+        handover.begin(timeout: timeout, isPushing: isPushing, now: now)
     }
 
     mutating func advanceHandover(now: Instant, into effects: inout Effects) {
@@ -11,7 +11,7 @@ extension Node {
         handover.served(at: broadcast.offered.ownServedAt)
         let outcome = handover.advance(
             address: configuration.address, ledger: ledger, hasPeers: membership.members.count > 1,
-            peers: { presentPeers.map(\.record.address) }, now: now, into: &effects)
+            peers: { presentPeers.map(\.record.address) }, member: { member($0) }, now: now, into: &effects)
         self.handover = handover
         if let outcome { effects.append(notification: .handedOver(outcome)) }
     }

@@ -174,10 +174,10 @@ public struct Node {
             routeBroadcast(now: now, into: &effects)
         }
         if broadcast.pulls.isActive { pullOfferedChunks(now: now, into: &effects) }
-        routeSync(into: &effects)
+        routeSync(now: now, into: &effects)
         if sync.isHolding {
             toSync(.applyQueueChanged, now)
-            routeSync(into: &effects)
+            routeSync(now: now, into: &effects)
         }
         fillStore(into: &effects)
         confirmations.answer(from: ledger, into: &effects)
@@ -301,7 +301,9 @@ public struct Node {
             // This comes with every probe, so it bypasses `toSync` and the cost of building a context.
             case .digestHeard(let peer, let digest):
                 sync.absent.heard(digest, ledger)
-                handover.heard(digest, ledger)
+                if digest == ledger.fingerprint, let member = membership.members.member(peer) {
+                    handover.agrees(member, with: ledger, now: now)
+                }
                 sync.heard(digest, from: peer, now: now, into: &syncOutputs)
             case .notify(let notice):
                 effects.append(.notify(notice))
@@ -337,7 +339,7 @@ public struct Node {
                 if isGraft { effects.append(.measure(.repaired(chunk.id))) }
             case .asked(let list): confirmations.asked(list, ledger: ledger, now: now, into: &effects)
             case .confirmed(let list, let holder):
-                handover.confirmed(list, now: now)
+                if let member = membership.members.member(holder) { handover.confirmed(list, by: member, now: now) }
                 confirmations.confirmed(list, by: holder, asker: membership.members.member(list.actor), into: &effects)
             case .sent(let list, let asked):
                 confirmations.sent(list, to: membership.members.member(asked), into: &effects)
@@ -354,7 +356,7 @@ public struct Node {
         giveBack(&outputs, to: &broadcastOutputs)
     }
 
-    private mutating func routeSync(into effects: inout Effects) {
+    private mutating func routeSync(now: Instant, into effects: inout Effects) {
         guard !syncOutputs.isEmpty else { return }
         var outputs = take(&syncOutputs)
         outputs.drain { output in
@@ -379,6 +381,8 @@ public struct Node {
                 }
             case .arrivedTogether(let chunks, let empties):
                 applyQueue.offerTogether(chunks.filter { !ledger.contains($0.id) }, empties)
+            case .ownVersionsSeen(let versions, let peer):
+                if let member = membership.members.member(peer) { handover.holds(member, versions, now: now) }
             case .schedule(let timer, let instant): effects.append(.schedule(.sync(timer), at: instant))
             case .notify(let notice): effects.append(.notify(notice))
             case .measure(let measurement): effects.append(.measure(measurement))

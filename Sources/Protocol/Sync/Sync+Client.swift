@@ -146,6 +146,9 @@ extension Sync {
         incomplete.asks(own[index].server.actor, now: now)
         let missing = context.ledger.needs(comparedTo: state)
         absent.compared(with: state, needs: missing, context.ledger)
+        // A state that omits this node's actor proves nothing: the server has either all of its versions or none.
+        let ownVersions = state.complete(of: actor)
+        if !ownVersions.isEmpty { outputs.append(.ownVersionsSeen(ownVersions, at: own[index].server.actor)) }
         // A session that leaves something out must not count as proof that the node has caught up.
         let isPartial = missing.count > 1 && chaos.point(.needsForgotten)
         if isPartial { own[index].hasLostChunks = true }

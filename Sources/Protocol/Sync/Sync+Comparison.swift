@@ -167,6 +167,10 @@ extension Sync {
         _ state: PeerState, behind start: ByteWriter, at index: Int, ledger: VersionLedger, into outputs: inout [Output]
     ) {
         served[index].state = .idle
+        // The client has the same versions of every actor that the state omits.
+        if state.complete(of: actor).isEmpty, let client = served[index].actor, let versions = ledger[actor]?.complete {
+            outputs.append(.ownVersionsSeen(versions, at: client))
+        }
         var writer = start
         let frameBytes = chaos.point(.stateSplit) ? 64 : configuration.stateFrameBytes
         for frame in SyncFrame.StateFrame.frames(of: state, fingerprint: ledger.fingerprint, bytes: frameBytes) {

@@ -60,6 +60,8 @@ public struct Sync {
         case arrived(Chunk)
         /// Chunks and empty versions for the apply queue that must be merged in one transaction.
         case arrivedTogether([Chunk], [EmptyVersions])
+        /// A comparison has shown that a peer has these of this node's own versions.
+        case ownVersionsSeen(IntervalSet, at: ActorID)
         case schedule(Timer, at: Instant)
         case notify(Notice)
         case measure(Measurement)

@@ -68,7 +68,8 @@ import Testing
             node.beginHandover(timeout: .seconds(60), now: .zero)
             node.noteServedParts()
             let ended = node.handover.advance(
-                address: Sample.address(0), ledger: ledger, hasPeers: true, peers: { [Sample.address(1)] }, now: now, into: &effects)
+                address: Sample.address(0), ledger: ledger, hasPeers: true, peers: { [Sample.address(1)] }, member: { _ in nil }, now: now,
+                into: &effects)
             return ended?.reason
         }
         #expect(outcome(writer: 0) == nil)

@@ -48,6 +48,8 @@ struct WriteHandover: Sendable {
         var pageEnd: UInt64 = 0
         /// The peer that last reduced `unconfirmed`.
         var lastHolder: Address?
+        /// Empty unless `isSampling`.
+        var assumed = IntervalSet()
         var timerAt = Instant.zero
     }
 
@@ -61,6 +63,8 @@ struct WriteHandover: Sendable {
     /// The same for sync responses, and for the other writes, which are pushed to every peer. The questions queue behind those.
     private var backlogUntil = Instant.zero
     private var wait: Wait?
+    /// A deliberate bug for the simulator's tests: the oldest unconfirmed version stands for all others but the newest 512.
+    var isSampling = false
 
     init(configuration: NodeConfiguration) {
         actor = configuration.actor
@@ -68,6 +72,7 @@ struct WriteHandover: Sendable {
     }
 
     @inline(__always) var isWaiting: Bool { wait != nil }
+    var unconfirmedCount: UInt64 { wait?.unconfirmed.count ?? 0 }
 
     // MARK: Observations
 
@@ -143,6 +148,7 @@ struct WriteHandover: Sendable {
                 // A departed peer may be gone for good. It counts only if no other is left, as when a whole cluster stops.
                 return member.state.isPresent || !hasPeers
             }
+            if isSampling { sample(&wait) }
         }
         if let reason = reasonToStop(wait, hasPeers: hasPeers, now: now) {
             return HandoverOutcome(reason: reason, unconfirmed: wait.unconfirmed)
@@ -180,6 +186,13 @@ struct WriteHandover: Sendable {
         var writer = envelope.writer()
         writer.write(.question, VersionList(address: address, actor: actor, versions: page))
         return writer.bytes
+    }
+
+    private func sample(_ wait: inout Wait) {
+        if wait.asked == 0, let oldest = wait.unconfirmed.min, let newest = wait.unconfirmed.max, newest - oldest > 512 {
+            wait.assumed = IntervalSet((oldest + 1)...(newest - 512))
+        }
+        wait.unconfirmed.remove(wait.assumed)
     }
 
     private func reasonToStop(_ wait: Wait, hasPeers: Bool, now: Instant) -> HandoverOutcome.Reason? {

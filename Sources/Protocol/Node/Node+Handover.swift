@@ -1,5 +1,11 @@
 /// Connects `WriteHandover` to the other state machines.
 extension Node {
+    /// The number of versions that a handover is waiting for.
+    package var unconfirmedVersions: UInt64 { handover.unconfirmedCount }
+
+    /// Injects the simulator's mutant `handover-sampled`.
+    package mutating func sampleHandover() { handover.isSampling = true }
+
     mutating func beginHandover(timeout: Duration, now: Instant) {
         let isPushing = !broadcast.usesOffers || presentPeers.contains { !$0.attributes.features.contains(.offers) }
         handover.begin(timeout: timeout, isPushing: isPushing, now: now)

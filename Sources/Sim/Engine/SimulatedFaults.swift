@@ -105,6 +105,7 @@ extension LeaveAction: SimulatedFault {
             simulation.faultEffects.mark(firing)
             if isFinal { simulation.hosts[node].process?.isStopping = true }
             simulation.deliver(input: .command(.handOver(timeout: handover)), to: simulation.hosts[node])
+            simulation.agents?.handovers.began(at: simulation.hosts[node])
         }
     }
 }

@@ -252,7 +252,9 @@ public final class Simulation {
         case .removal(let event):
             if case .forgot(let member, .removed) = event { referee.forgot(member.record.actor, at: host) }
             removals?.observe(event, at: host, in: self)
-        case .handedOver: deliver(.commanded(.leave), to: host)
+        case .handedOver(let outcome):
+            agents?.handovers.check(outcome, at: host, in: self)
+            deliver(.commanded(.leave), to: host)
         case .clusterIdentityChanged(let identity): host.clusterIdentity = identity
         case .caughtUp: agents?.availability.caughtUp(host)
         case .otherClusterCalled, .foreignNodeSeen, .audited, .absentVersionsChanged: break

@@ -4,6 +4,7 @@ import PatinaProtocol
 package struct HostOutcome: Sendable {
     package var readyProcesses: UInt64 = 0
     package var isolations: UInt64 = 0
+    package var longHandovers: UInt64 = 0
     package var refusedMigrations: UInt64 = 0
     package var conflicts: UInt64 = 0
     package var splitTransactions: UInt64 = 0
@@ -22,6 +23,7 @@ package struct HostOutcome: Sendable {
     static let metrics: [MetricDefinition<RunMetrics>] = [
         metric("host.ready", "processes that became ready after they had caught up with a peer") { $0.readyProcesses },
         metric("host.isolations", "times that a host found itself isolated") { $0.isolations },
+        metric("host.long_handovers", "complete handovers that began with more than 512 unconfirmed versions") { $0.longHandovers },
         metric("host.refused_ddl", "transactions of DDL faults that found a host's DDL gate closed") { $0.refusedMigrations },
         metric("host.conflicts", "writes of workloads to a row whose previous write the host did not have") { $0.conflicts },
         metric("host.split_transactions", "transactions of more than one chunk") { $0.splitTransactions },
@@ -46,6 +48,7 @@ package struct HostOutcome: Sendable {
 package enum HostCheck: String, CaseIterable, Sendable {
     case readiness = "a ready host has the data"
     case isolation = "an isolated host doubts"
+    case handover = "a handover leaves nothing behind"
     case gate = "DDL waits for the cluster"
     case reverts = "no revert is purged"
     case keys = "no put is purged"
@@ -58,6 +61,8 @@ package enum HostCheck: String, CaseIterable, Sendable {
         switch self {
         case .readiness: ("a host is ready only once it has what all others had", "a host was ready without data that all others had")
         case .isolation: ("a host that loses all peers at once doubts their failure", "an isolated host took its peers for dead")
+        case .handover:
+            ("a host that stops without a warning has each of its writes on a peer", "a host stopped silently with unsent writes")
         case .gate: ("only a host that knows the cluster’s schema accepts DDL", "a host accepted DDL before it had synced")
         case .reverts: ("a table whose drop is reverted in time keeps its rows", "a table was purged although its drop had been reverted")
         case .keys: ("a purge of deleted keys removes no put", "a purge removed an acknowledged put")

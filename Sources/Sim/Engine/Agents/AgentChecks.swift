@@ -12,6 +12,7 @@ final class AgentChecks {
     let keys: KeyChecker
     let tokens: TokenChecker
     let drops: DropChecker
+    let handovers: HandoverChecker
     private let findings: AgentFindings
     private let hosts: [SimulatedHost]
     private let mayDiffer: Bool
@@ -26,6 +27,7 @@ final class AgentChecks {
         availability = AvailabilityChecker(findings, hosts: hosts)
         (identities, keys) = (IdentityChecker(findings), KeyChecker(findings, hosts: hosts))
         (tokens, drops) = (TokenChecker(findings), DropChecker(findings, hosts: hosts))
+        handovers = HandoverChecker(findings, hosts: hosts)
     }
 
     var clock: VirtualClock { findings.clock }
@@ -54,6 +56,7 @@ final class AgentChecks {
 
     func processEnds(at host: SimulatedHost) {
         findings.readStatus(of: host)
+        handovers.processEnds(at: host)
         host.lastLedger = host.ledger
     }
 

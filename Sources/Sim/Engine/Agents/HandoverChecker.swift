@@ -1,0 +1,56 @@
+import PatinaProtocol
+
+/// Checks that when a handover ends, each of the host's versions is either named in its warning or stored on another host.
+///
+/// The check cannot wait for the end of the run, because a simulated process serves its peers for longer than an agent would.
+final class HandoverChecker {
+    /// A handover counts as long if it begins with more unconfirmed versions than this.
+    private static let longVersions: UInt64 = 512
+
+    private struct EndedProcess {
+        let host: Int
+        let actor: ActorID
+        let generation: UInt64
+        let ledger: VersionLedger
+    }
+
+    private let findings: AgentFindings
+    private let hosts: [SimulatedHost]
+    private var ended: [EndedProcess] = []
+    /// Whether each host's latest handover is long.
+    private var isLong: [Bool]
+
+    init(_ findings: AgentFindings, hosts: [SimulatedHost]) {
+        (self.findings, self.hosts) = (findings, hosts)
+        isLong = hosts.map { _ in false }
+    }
+
+    func processEnds(at host: SimulatedHost) {
+        isLong[host.index] = false
+        guard let node = host.process?.node, let ledger = host.ledger else { return }
+        let generation = max(node.configuration.generation, node.member(host.identity)?.record.generation ?? 0)
+        ended.append(EndedProcess(host: host.index, actor: host.identity, generation: generation, ledger: ledger))
+    }
+
+    func began(at host: SimulatedHost) { isLong[host.index] = host.process?.node.unconfirmedVersions ?? 0 > Self.longVersions }
+
+    func check(_ outcome: HandoverOutcome, at host: SimulatedHost, in cluster: some ClusterView) {
+        if isLong[host.index], outcome.reason == .complete { findings.outcome.longHandovers += 1 }
+        isLong[host.index] = false
+        var ledgers = hosts.filter { $0 !== host }.compactMap(\.ledger)
+        ledgers += ended.filter { $0.host != host.index && !knowsSuccessor(of: $0, host, in: cluster) }.map(\.ledger)
+        var missing = host.ledger?[host.identity]?.complete.subtracting(outcome.unconfirmed) ?? IntervalSet()
+        for ledger in ledgers { missing.remove(ledger[host.identity]?.complete ?? IntervalSet()) }
+        guard !missing.isEmpty else { return }
+        findings.violated(.handover, "node:\(host.index) stops without a warning about its versions \(missing), which no other host has")
+    }
+
+    /// Until an observer hears of a later process, it cannot know that the disk of an ended one may have changed.
+    private func knowsSuccessor(of process: EndedProcess, _ observer: SimulatedHost, in cluster: some ClusterView) -> Bool {
+        let host = hosts[process.host]
+        guard host.isUp, !cluster.isShared(host.identity) else { return false }
+        return observer.aliveMembers.contains { member in
+            member.actor == host.identity && (member.actor != process.actor || member.generation > process.generation)
+        }
+    }
+}

@@ -267,8 +267,10 @@ bootstrap = [{known}]
 
     def check_no_repaired_result(self) -> None:
         """Fails if an audit found a wrong subscription result, which the repair would otherwise hide."""
+        if self.may_repair_results or not self.log.is_file():
+            return
         repairs = [line for line in self.log_text().splitlines() if "result differed from a full run" in line]
-        check(self.may_repair_results or not repairs, f"{self.name} had to repair a subscription: {repairs[:1]}")
+        check(not repairs, f"{self.name} had to repair a subscription: {repairs[:1]}")
 
     def check_alive(self, when: str) -> None:
         check(self.started_process.poll() is None, f"{self.name} died {when}\n{self.log_end()}")

@@ -146,7 +146,7 @@ extension Check.Invariant {
             "each store's rows, clocks and bookkeeping agree; one node is checked per second, in turn, and all nodes at the end"
         case .eventsMatchQuery:
             "after each event that it receives, every client of a `subscribe` workload has the correct result of its query"
-        case .confirmedIsHeld: "a node that confirms a transaction to its writer really has it"
+        case .confirmedIsHeld: "a node that confirms a transaction to its writer has it, and still has it after a crash"
         case .matchesOracle:
             "at the end, every live node that has all versions has the rows that an independent model of the merge predicts; "
                 + "the check fails if no live node has all versions"

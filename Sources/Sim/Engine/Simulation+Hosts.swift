@@ -117,6 +117,7 @@ extension Simulation {
         timeline.trace.record(.started, host: host.index, at: clock.now)
         for firing in host.slowdowns { faultEffects.mark(firing) }
         referee.started(host, in: self)
+        confirmations?.checkStart(of: host)
         agents?.availability.started(host)
         mirror(at: host, isStarting: true)
         deliver(.started, to: host)
@@ -131,6 +132,7 @@ extension Simulation {
         guard let process = host.process else { return }
         referee.ends(host, isPaused: host.pausedBy > 0, at: clock.now)
         stores.origins.note(host.identity, host.ownHead)
+        confirmations?.processEnds(at: host)
         agents?.processEnds(at: host)
         timeline.trace.record(.crashed, host: host.index, at: clock.now)
         count(process.node.auditStatus)

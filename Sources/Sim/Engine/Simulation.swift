@@ -25,6 +25,8 @@ public final class Simulation {
     let stores: StoreChecker
     /// Nil unless the scenario removes hosts, or checks what dead hosts leave behind.
     let removals: RemovalChecker?
+    /// Nil unless the scenario checks `confirmed-is-held`.
+    let confirmations: ConfirmationChecker?
     /// Nil unless the scenario has DDL.
     let sharedSchema: SharedSchemaChecker?
     /// Nil unless the scenario selects an agent's defaults.
@@ -94,6 +96,7 @@ public final class Simulation {
         oracle = OracleChecker(scenario: scenario, faults: faults, hosts: hosts, clock: clock, referee: referee)
         stores = StoreChecker(scenario: scenario, hosts: hosts, clock: clock, referee: referee)
         removals = RemovalChecker(scenario: scenario, hosts: hosts, clock: clock, referee: referee)
+        confirmations = ConfirmationChecker(hosts: hosts, clock: clock, referee: referee)
         sharedSchema = SharedSchemaChecker(scenario: scenario, hosts: hosts)
         agents = AgentChecks(scenario: scenario, hosts: hosts, clock: clock, referee: referee)
         sqlRunner =
@@ -300,6 +303,7 @@ public final class Simulation {
             case .notify(let notice):
                 referee.noticed(notice, at: host, in: self)
                 removals?.observe(notice, at: host, in: self)
+                confirmations?.observe(notice, at: host, in: self)
                 agents?.availability.observe(notice, at: host)
                 if !host.clients.isEmpty, case .versionApplied(let actor, let version) = notice {
                     subscribers.awaitEvents(version, writtenBy: hostOf[actor], at: host)

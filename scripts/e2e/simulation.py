@@ -210,6 +210,7 @@ HOST_MUTANTS = {
     "files-trusted": "never version-reused", "ranges-trusted": "no identity is issued twice", "ready-at-once": "a ready host has the data",
     "isolation-ignored": "an isolated host doubts", "gate-open": "DDL waits for the cluster", "drops-purged-alone": "no revert is purged",
     "keys-purged-young": "no put is purged", "revocations-ignored": "revoked tokens stay revoked",
+    "handover-sampled": "a handover leaves nothing behind",
 }
 
 

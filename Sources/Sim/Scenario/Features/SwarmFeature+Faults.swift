@@ -42,6 +42,20 @@ extension SwarmFeature {
             draw.sometimes("flap", ("up", "300ms..2s"), ("down", "100ms..1s"))
             draw.sometimes("restart")
         },
+        SwarmFeature(name: "long-handovers", metrics: ["host.long_handovers"]) { draw in
+            let (node, start) = ("node:\(draw.random.below(draw.nodes))", draw.moment() + .milliseconds(100))
+            func time(_ milliseconds: Int) -> String { Quantity.print(start + .milliseconds(milliseconds)) }
+            // About 640 writes, too quickly for a digest to confirm them. Few keys keep the tables small, and the seed cheap.
+            let (keys, writer) = (("keys", #"{ dist = "uniform", n = 20 }"#), ("at", node))
+            draw.workload("upsert", ("rate", "3200/s"), ("row", "16B"), keys, writer, ("from", time(0)), ("to", time(200)))
+            // The peers get some early writes late, because they are large or their table is paused.
+            let (table, rows) = (("table", "services"), ("keys", #"{ dist = "sequential" }"#))
+            draw.workload("upsert", table, ("every", "5ms"), ("row", "20KiB"), rows, writer, ("from", time(5)), ("to", time(15)))
+            if draw.has("table-pauses") {
+                draw.fault("table-pause", at: start - .milliseconds(100), [("select", node), ("tables", #"["services"]"#)])
+            }
+            draw.fault("restart", at: start + .milliseconds(210), [("select", node)])
+        },
         SwarmFeature(name: "stalls", faultKinds: ["pause", "slow-cpu"]) { draw in
             for kind in ["pause", "slow-cpu"] { draw.sometimes(kind) }
         },

@@ -32,6 +32,7 @@ package final class ControllerSet: ControllerContext {
         dropPurge = DropPurgeController(register)
         var controllers: [any Controller] = [
             register, schema, dropPurge, availability, table, NodeStateController(), TombstoneController(),
+            WriteDelayController(database, known: known),
         ]
         if settings.store.builtInTables.contains(BuiltInTable.keyValues.file) {
             controllers.append(KeyPurgeController(random: Random(seed: configuration.seed).fork("key purge")))

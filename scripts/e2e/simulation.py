@@ -211,6 +211,7 @@ HOST_MUTANTS = {
     "isolation-ignored": "an isolated host doubts", "gate-open": "DDL waits for the cluster", "drops-purged-alone": "no revert is purged",
     "keys-purged-young": "no put is purged", "revocations-ignored": "revoked tokens stay revoked",
     "handover-sampled": "a handover leaves nothing behind",
+    "writes-at-once": "first writes wait for peers",
 }
 
 

@@ -8,6 +8,12 @@ extension Settings {
             "gossip.strict_readiness", ours: true, "true",
             "if `false`, a node is [ready](../guides/availability.md) after 10 seconds without a peer, and does not wait for schema files"
         ) { (reader, key, new) throws(ConfigurationError) in new.availability.isStrict = try reader.boolean(key) ?? true },
+        Setting(
+            "gossip.write_delay_secs", ours: true, "20",
+            "the most seconds for which a new or restored node [delays writes](../guides/availability.md#first-writes), 0 to 86400"
+        ) { (reader, key, new) throws(ConfigurationError) in
+            if let seconds = try reader.integer(key, in: 0...86_400) { new.availability.writeDelay = .seconds(seconds) }
+        },
         isolationTime("window", 30, from: 1, "within which a node must lose most members to count as isolated") { $0.isolationWindow = $1 },
         isolationTime("last_known", 300, from: 0, "for which an isolated node serves the last known healthy instances") {
             $0.lastKnownTime = $1

@@ -8,6 +8,8 @@ package struct AvailabilitySettings: Hashable, Sendable {
     package var lastKnownTime = Duration.seconds(300)
     /// How long it then returns errors, before it accepts the loss.
     package var errorTime = Duration.seconds(300)
+    /// The longest time for which a new or restored node delays writes while it catches up.
+    package var writeDelay = Duration.seconds(20)
 
     package init() {}
 }

@@ -42,7 +42,7 @@ package struct ReadinessTracker: Sendable {
     private var dueSince: Instant?
     private var preparation: Preparation?
     /// The mark that the database should have.
-    private(set) var mark: SyncMark
+    package private(set) var mark: SyncMark
     /// The node has received its peers' versions, or has stopped waiting for peers.
     private(set) var isCurrent = false
     /// A preparation has finished since the node joined this cluster.

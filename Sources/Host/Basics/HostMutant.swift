@@ -8,4 +8,5 @@ package enum HostMutant: String, Hashable, Sendable {
     case dropsPurgedAlone = "drops-purged-alone"
     case keysPurgedYoung = "keys-purged-young"
     case revocationsIgnored = "revocations-ignored"
+    case writesAtOnce = "writes-at-once"
 }

@@ -32,11 +32,22 @@ extension Node {
     /// Evaluated after every event until it is true. It is inlined because a call from a mutating method would copy the whole node.
     @inline(__always)
     var isCaughtUpNow: Bool {
-        !sync.keepsBack && !applyQueue.hasGroups && !sync.snapshotReceiver.excludesVersions
-            && sync.landing.allSatisfy { $0.taken <= applyQueue.answeredFor }
+        hasStoredFetchedVersions
             && sync.caughtUp.suffice(
                 among: membership.members, ledger, hasDifferences: !sync.peerDigests.differences.isEmpty,
                 bootstrap: membership.discovery.bootstrap.count)
+    }
+
+    /// True if this node has the versions of a peer that reports having caught up itself, and no peer has offered more. That is usually
+    /// seconds before `isLevel`, which waits to hear from several peers.
+    package var isLevelWithCurrentPeer: Bool {
+        hasStoredFetchedVersions && sync.caughtUp.includes(among: membership.members, ledger) { health(of: $0)?.health.hasCaughtUp == true }
+    }
+
+    @inline(__always)
+    private var hasStoredFetchedVersions: Bool {
+        !sync.keepsBack && !applyQueue.hasGroups && !sync.snapshotReceiver.excludesVersions
+            && sync.landing.allSatisfy { $0.taken <= applyQueue.answeredFor }
     }
 
     /// Distinguishes missing versions from version numbers that were skipped.

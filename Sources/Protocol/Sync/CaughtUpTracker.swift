@@ -93,6 +93,15 @@ struct CaughtUpTracker: Sendable {
         guard needed > 0, peers.count >= needed, peers.count(where: { members.member($0) != nil }) >= needed else { return false }
         // Some peer has new versions, but none has reported how many yet.
         if behindSessions == 0, hasDifferences, refusedAt != nil || ledger.fingerprint == .zero { return false }
+        return hasReachedLeads(among: members, ledger)
+    }
+
+    /// Like `suffice`, for a caller to which one peer is enough if `isComplete` vouches for it.
+    func includes(among members: MemberTable, _ ledger: VersionLedger, peerThat isComplete: (ActorID) -> Bool) -> Bool {
+        peers.contains { members.member($0) != nil && isComplete($0) } && hasReachedLeads(among: members, ledger)
+    }
+
+    private func hasReachedLeads(among members: MemberTable, _ ledger: VersionLedger) -> Bool {
         guard let most = leads.first(where: { members.member($0.peer) != nil }) else { return true }
         return ledger.completeCount >= most.versions
     }

@@ -42,6 +42,7 @@ extension NodeDriver {
         case .publish(let availability):
             link.board.publish(availability)
             if availability.isReady { link.ready.complete(()) }
+        case .delayWrites(let isDelaying): running?.writer.updateState { $0.queue.delayLocal(isDelaying) }
         case .report: if ownHealth.findings != nil { report() }
         case .log(let level, let text, let metadata):
             switch level {

@@ -40,6 +40,8 @@ struct WriterQueue: Sendable {
     private let bounds: WriterLimits
     private var control = Queue<WriterJob>()
     private var local = Queue<WriterJob>()
+    /// Takes the place of `local` while writes are delayed. Its jobs do not count as waiting, so that merges do not yield to them.
+    private var delayed: Queue<WriterJob>?
     private var operations = Queue<WriterJob>()
     /// A store task that yielded. It runs before the rest of its lane.
     private var returned: WriterJob?
@@ -55,6 +57,15 @@ struct WriterQueue: Sendable {
     private var hasOperations: Bool { returned != nil || !operations.isEmpty }
     /// Local transactions that wait.
     var localCount: Int { local.count }
+    var delayedCount: Int { delayed?.count ?? 0 }
+
+    /// Keeps new local jobs from running, or lets them run in the order of their arrival.
+    mutating func delayLocal(_ isDelaying: Bool) {
+        if isDelaying { delayed = delayed ?? Queue() } else { for job in removeDelayed() { local.append(job) } }
+    }
+
+    /// Ends the delay, and returns its jobs instead of running them.
+    mutating func removeDelayed() -> [WriterJob] { delayed.take().map { Array($0) } ?? [] }
 
     /// False when the lane is full.
     mutating func append(_ job: WriterJob, to lane: Lane) -> Bool {
@@ -62,8 +73,8 @@ struct WriterQueue: Sendable {
         case .control:
             control.append(job)
         case .local:
-            guard local.count < bounds.local else { return false }
-            local.append(job)
+            guard local.count + delayedCount < bounds.local else { return false }
+            if delayed == nil { local.append(job) } else { delayed?.append(job) }
         case .operation:
             guard operations.count < bounds.operations else { return false }
             operations.append(job)
@@ -98,6 +109,7 @@ struct WriterQueue: Sendable {
 
     /// Removes a queued local transaction; nil if it is not in the queue.
     mutating func removeLocal(_ id: JobID) -> WriterJob? {
+        if let index = delayed?.firstIndex(where: { $0.id == id }) { return delayed?.remove(at: index) }
         guard let index = local.firstIndex(where: { $0.id == id }) else { return nil }
         return local.remove(at: index)
     }
@@ -109,7 +121,7 @@ struct WriterQueue: Sendable {
             return Array(control)
         case .local:
             defer { local.removeAll() }
-            return Array(local)
+            return Array(local) + removeDelayed()
         case .operation:
             defer { (returned, operations) = (nil, Queue()) }
             return [returned].compactMap(\.self) + operations

@@ -279,7 +279,7 @@ final class WriterThread: Sendable {
     // MARK: Requests, from any thread
 
     /// Local transactions that wait.
-    var waitingTransactions: Int { state.withLock { $0.queue.localCount } }
+    var waitingTransactions: Int { state.withLock { $0.queue.localCount + $0.queue.delayedCount } }
 
     /// Commits of local transactions so far, and how many transactions were in them.
     var sharedCommits: (commits: UInt64, transactions: UInt64) { state.withLock { ($0.commits, $0.committedTransactions) } }
@@ -382,12 +382,13 @@ final class WriterThread: Sendable {
     // MARK: Shutdown
 
     /// Stops accepting local transactions, and waits up to `duration` for the accepted ones. After that the running one is interrupted and
-    /// queued ones are refused.
+    /// queued ones are refused. Delayed ones are refused at once.
     func drain(atMost duration: Duration) async {
-        let isDrained = state.withLock { state in
+        let (isDrained, delayed) = state.withLock { state in
             if state.phase == .running { state.phase = .draining }
-            return state.queue.localCount == 0 && !state.isBusy
+            return (state.queue.localCount == 0 && !state.isBusy, state.queue.removeDelayed())
         }
+        for job in delayed { job.abandon(.closed) }
         if isDrained { drained.complete(()) }
         if await drained.wait(atMost: duration) != nil { return }
         let late = state.withLock { $0.queue.removeAll(in: .local) }

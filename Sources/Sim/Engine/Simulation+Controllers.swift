@@ -17,6 +17,10 @@ extension Simulation {
             case .wake(let instant): schedule(.wake, at: host, max(instant, clock.now))
             case .prepare: schedule(.preparation, at: host)
             case .publish(let availability): agents?.availability.published(availability, by: host)
+            case .delayWrites(let isDelaying):
+                process.agent?.delaysWrites = isDelaying
+                // A stopping agent refuses the transactions that it has delayed.
+                if !process.isStopping { scheduleCommit(at: host) }
             case .report: sendHealthReport(at: host)
             case .log(_, let text, _): referee.recorder?.note(host.index, .sync, text, at: clock.now)
             }

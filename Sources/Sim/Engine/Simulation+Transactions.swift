@@ -39,8 +39,8 @@ extension Simulation {
     private static let waitingMaximum = 1_024
 
     /// Schedules one commit for all waiting transactions.
-    private func scheduleCommit(at host: SimulatedHost) {
-        guard !host.isAwaited, !host.waiting.isEmpty else { return }
+    func scheduleCommit(at host: SimulatedHost) {
+        guard !host.isAwaited, !host.waiting.isEmpty, host.process?.agent?.delaysWrites != true else { return }
         host.isAwaited = true
         timeline.heap.push(.transactionFinishes(host: host.index, processID: host.processID), at: write(at: host).nanoseconds)
     }
@@ -54,6 +54,7 @@ extension Simulation {
         let group = Array(host.waiting.prefix(count))
         host.waiting.removeFirst(count)
         if let mutant, injector.pretendsToCommit(group[0], at: host, by: mutant) { return }
+        agents?.availability.beginsWriting(at: host)
         let results = commit(group, process, at: host)
         // Read this first, because a failure may end the process and change it.
         let writer = host.writer

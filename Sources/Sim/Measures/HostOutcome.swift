@@ -55,6 +55,7 @@ package enum HostCheck: String, CaseIterable, Sendable {
     case identities = "no identity is issued twice"
     case tokens = "revoked tokens stay revoked"
     case differences = "differences are reported"
+    case firstWrites = "first writes wait for peers"
 
     /// What the check requires, and what its failure means.
     package var words: (holds: String, fails: String) {
@@ -69,6 +70,7 @@ package enum HostCheck: String, CaseIterable, Sendable {
         case .identities: ("no two rows get the same identity value", "two rows got the same identity value")
         case .tokens: ("no host accepts a token whose revocation it has", "a revoked token was accepted")
         case .differences: ("hosts end with equal rows, or one reports that they may differ", "hosts differ and report that all is well")
+        case .firstWrites: ("a new or restored host catches up before it writes", "a new or restored host wrote before it had caught up")
         }
     }
 }

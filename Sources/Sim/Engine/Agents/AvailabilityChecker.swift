@@ -6,6 +6,7 @@ import PatinaProtocol
 /// - A host that becomes ready has every version that all other hosts had when its process started. The exceptions are those of the manual:
 ///   a host without bootstrap addresses, one with `availability.strict = false`, one with a paused table, and one that refuses
 ///   versions and says so.
+/// - A new or restored host that lacks such versions runs no workload's write until it has caught up, or has waited for its peers.
 /// - A host that has lost all of at least two peers within the isolation window doubts that they have failed.
 /// - A host that joins a cluster accepts no DDL before it has caught up for the first time.
 final class AvailabilityChecker {
@@ -13,6 +14,8 @@ final class AvailabilityChecker {
         /// Nil if nothing is required of the process any more.
         var required: [(actor: ActorID, versions: IntervalSet)]?
         var isIsolated = false
+        /// The process started from a new or restored database, and has not caught up yet.
+        var lacksPast = false
         /// The members that the process has declared down and not seen again.
         var losses: [(actor: ActorID, at: Instant)] = []
     }
@@ -30,6 +33,7 @@ final class AvailabilityChecker {
 
     func started(_ host: SimulatedHost) {
         watches[host.index] = Watch()
+        watches[host.index].lacksPast = [.never, .restored].contains(host.process?.core.controllers?.readiness.mark)
         let others = hosts.filter { $0 !== host }.map { $0.ledger ?? $0.lastLedger ?? VersionLedger() }
         guard !host.isFirst, host.settings.availability.isStrict, let first = others.first else { return }
         watches[host.index].required = first.actors.map { actor in
@@ -46,7 +50,29 @@ final class AvailabilityChecker {
     /// A database that has synced has got a new actor ID.
     func inherits(_ actor: ActorID, from former: ActorID) { if synced.contains(former) { synced.insert(actor) } }
 
-    func caughtUp(_ host: SimulatedHost) { synced.insert(host.identity) }
+    func caughtUp(_ host: SimulatedHost) {
+        synced.insert(host.identity)
+        watches[host.index].lacksPast = false
+    }
+
+    func beginsWriting(at host: SimulatedHost) {
+        guard watches[host.index].lacksPast, let required = watches[host.index].required,
+            findings.clock.now - host.upSince < min(host.settings.availability.writeDelay, WriteDelay.aloneTimeout),
+            host.process?.store?.waitingVersions == 0, let missing = missing(of: required, at: host)
+        else { return }
+        findings.violated(.firstWrites, "node:\(host.index) writes without \(missing), which all others had")
+    }
+
+    private func missing(of required: [(actor: ActorID, versions: IntervalSet)], at host: SimulatedHost) -> String? {
+        guard let ledger = host.ledger, host.process?.store?.isPausing == false, host.process?.node.refusedWrites.isEmpty == true else {
+            return nil
+        }
+        for (actor, versions) in required {
+            let missing = versions.subtracting(ledger[actor]?.complete ?? IntervalSet())
+            if !missing.isEmpty { return "versions \(missing) of \(actor)" }
+        }
+        return nil
+    }
 
     func observe(_ notice: Notice, at host: SimulatedHost) {
         switch notice {
@@ -59,15 +85,10 @@ final class AvailabilityChecker {
     func published(_ availability: Availability, by host: SimulatedHost) {
         if availability.isIsolated, !watches[host.index].isIsolated { findings.outcome.isolations += 1 }
         watches[host.index].isIsolated = availability.isIsolated
-        guard availability.isReady, let required = watches[host.index].required.take(), let ledger = host.ledger else { return }
+        guard availability.isReady, let required = watches[host.index].required.take() else { return }
         findings.outcome.readyProcesses += 1
-        guard host.process?.store?.isPausing == false, host.process?.node.refusedWrites.isEmpty == true else { return }
-        for (actor, versions) in required {
-            let missing = versions.subtracting(ledger[actor]?.complete ?? IntervalSet())
-            guard !missing.isEmpty else { continue }
-            return findings.violated(
-                .readiness, "node:\(host.index) is ready without versions \(missing) of \(actor), which all others had")
-        }
+        guard let missing = missing(of: required, at: host) else { return }
+        findings.violated(.readiness, "node:\(host.index) is ready without \(missing), which all others had")
     }
 
     func checkIsolation(of host: SimulatedHost) {

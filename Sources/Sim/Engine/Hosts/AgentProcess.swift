@@ -15,6 +15,8 @@ final class AgentProcess {
     var pausesReading = false
     /// The number of writes that an agent would run before any client's.
     var urgentWrites = 0
+    /// `HostOutput.delayWrites`
+    var delaysWrites = false
 
     init(_ settings: HostSettings, _ database: OpenedDatabase, isFounder: Bool, file: IdentityFile) {
         schemaReader = SchemaSummaryReader(isEnabled: settings.store.sharedSchema.isEnabled)

@@ -3,8 +3,6 @@ import PatinaTOML
 
 /// The features of the store and of the controllers. Their retentions and thresholds are so small that the rare paths run in every seed.
 extension SwarmFeature {
-    private static let earlyWrites = "open case Q9: a new host acknowledges writes before it has caught up"
-
     static let data: [SwarmFeature] = [
         SwarmFeature(name: "conflicts", metrics: ["host.conflicts"]) { draw in
             draw.workload("hot", ("every", "1s"))
@@ -44,7 +42,7 @@ extension SwarmFeature {
             // Until an audit has repaired them, the rows do not match their bookkeeping.
             draw.lift(.always(.bookkeepingMatchesRows), .always(.eventsMatchQuery))
         },
-        SwarmFeature(name: "tombstones", metrics: ["host.collectors"], exclusions: [("reused-addresses", earlyWrites)]) { draw in
+        SwarmFeature(name: "tombstones", metrics: ["host.collectors"]) { draw in
             draw.set("node.disk.tombstone_retention", FeatureDraw.tombstoneRetention)
             draw.set("node.disk.maintenance_interval", "4s")
             draw.workload("delete", ("every", "500ms"), ("keys", #"{ dist = "uniform", n = 60 }"#))

@@ -20,6 +20,7 @@ package enum ScenarioMutant: String, Hashable, Sendable, CaseIterable {
     case dropsPurgedAlone = "drops-purged-alone"
     case keysPurgedYoung = "keys-purged-young"
     case revocationsIgnored = "revocations-ignored"
+    case writesAtOnce = "writes-at-once"
 
     /// The guard that it switches off in the host, if it is not one that the simulator injects from outside.
     package var ofHost: HostMutant? { HostMutant(rawValue: rawValue) }
@@ -43,6 +44,7 @@ package enum ScenarioMutant: String, Hashable, Sendable, CaseIterable {
         case .dropsPurgedAlone: "a host purges a dropped table without waiting for the hosts that it cannot reach"
         case .keysPurgedYoung: "a host purges the mark of a deleted key whatever its age"
         case .revocationsIgnored: "a host ignores the records that revoke a token, so that a concurrent rotation revives it"
+        case .writesAtOnce: "a new or restored host accepts writes before it has caught up"
         }
     }
 }

@@ -44,7 +44,8 @@ import Testing
         }
     }
 
-    @Test("restored keys: a retry is repeated once its write is back, and unknown until then (same actor)", arguments: [true, false], [1, 2])
+    @Test(
+        "restored keys: a retry is repeated once its write is back, and unknown until then (same actor)", arguments: [true, false], [1, 2])
     func kept(keepsActor: Bool, restores: Int) throws {
         let host = try Host()
         let before = try host.add(key: "before", owner: "app")

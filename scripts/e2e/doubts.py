@@ -21,7 +21,7 @@ def wait_for_rows(agents: list[Agent], expected: list[list[Any]]) -> None:
     wait_until(lambda: all(rows(agent) == expected for agent in agents), 20, f"all hosts have the rows {expected}")
 
 
-def send_with_key(agent: Agent, statement: str, key: str) -> Any:
+def send_with_key(agent: Agent, statement: str, key: str) -> dict[str, Any]:
     connection = agent.client().connection
     headers = {"content-type": "application/json", "idempotency-key": key}
     connection.request("POST", "/v1/transactions", json.dumps([statement]), headers)

@@ -1,3 +1,5 @@
+import PatinaCore
+
 /// A JSON value as a tree, for small documents such as admin frames and configuration dumps. Rows are never stored this way.
 public indirect enum JSONValue: Hashable, Sendable {
     case null
@@ -62,7 +64,7 @@ public indirect enum JSONValue: Hashable, Sendable {
     /// The member of an object by its key (the last one when it is repeated); nil when there is none, or this is no object.
     public subscript(key: String) -> JSONValue? {
         guard case .object(let members) = self else { return nil }
-        return members.last { $0.key == key }?.value
+        return members.last { $0.key === key }?.value
     }
 
     public var string: String? {

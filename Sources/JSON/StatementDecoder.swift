@@ -20,7 +20,7 @@ public enum StatementDecoder {
         try readStatements(body) { next in
             var next = next
             // Consecutive statements usually differ only in their parameters, so they share the SQL string.
-            if let last = statements.last, last.sql == next.sql { next.sql = last.sql }
+            if let last = statements.last, last.sql === next.sql { next.sql = last.sql }
             statements.append(next)
         }
         return statements
@@ -145,7 +145,7 @@ public enum StatementDecoder {
     /// In the order in which they are written; a name that is repeated has its last value.
     static func named(_ reader: inout JSONReader, isTyped: Bool = false) throws(JSONError) -> [Statement.NamedValue] {
         var values: [Statement.NamedValue] = []
-        var positions: [String: Int] = [:]
+        var positions: BytewiseDictionary<Int> = [:]
         try reader.readObject { (reader, name) throws(JSONError) in
             let value = isTyped ? try TypedStatement.value(&reader) : try parameter(&reader)
             if let position = positions[name] {

@@ -84,7 +84,7 @@ struct SharedSchemaDriver {
             let declarations = outcome
             store.localVersions.committed(declarations)
             (context.buffer, context.isFlushed) = (data, false)
-            context.recorder?.noteIncomplete(tables: Set(data.events.map { replica.catalog.tables[$0.table].name }))
+            context.recorder?.noteIncomplete(tables: BytewiseSet(data.events.map { replica.catalog.tables[$0.table].name }))
             outcome = try flush()
             outcome.chunks = declarations.chunks + outcome.chunks
             if outcome.version == nil { (outcome.version, outcome.timestamp) = (declarations.version, declarations.timestamp) }

@@ -15,7 +15,7 @@ extension Store {
         try SchemaEditor(replica).create(.pauses, self)
         try replica.readPauses()
         let now = options.wallClock()
-        let pause = replica.pauses.active.first { $0.table == table } ?? TablePause(table: table, since: now / 1_000_000, host: host)
+        let pause = replica.pauses.active.first { $0.table === table } ?? TablePause(table: table, since: now / 1_000_000, host: host)
         let id = "\(actor.hexadecimal)-\(ledger.head(of: actor))-\(now)"
         return try replaceSwitches(of: table, by: [.text(table), .text(id), .integer(pause.since), .text(pause.host)])
     }
@@ -28,8 +28,8 @@ extension Store {
         try replica.readPauses()
         // A table that was dropped while it was paused is still resumed by its name.
         let known = [catalog.table(named: name)].compactMap(\.self) + catalog.tables(configuredAs: name)
-        let table = known.map { folded($0.wireID) }.first { id in replica.pauses.active.contains { $0.table == id } } ?? folded(name)
-        guard replica.pauses.active.contains(where: { $0.table == table }) else { return nil }
+        let table = known.map { folded($0.wireID) }.first { id in replica.pauses.active.contains { $0.table === id } } ?? folded(name)
+        guard replica.pauses.active.contains(where: { $0.table === table }) else { return nil }
         return try replaceSwitches(of: table, by: nil)
     }
 

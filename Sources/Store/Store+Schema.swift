@@ -17,7 +17,7 @@ extension Store {
         try checkUsable()
         if isSchemaShared { return try sharedSchema.compareWithSharedSchema(files) }
         var report = try apply(files, allowDestructive: allowDestructive)
-        let declared = Set(files.flatMap(\.tableNames).map(folded))
+        let declared = BytewiseSet(files.flatMap(\.tableNames).map(folded))
         report.undeclaredTables = SchemaDescriber(replica: replica).applicationTables.map(\.name).filter { !declared.contains(folded($0)) }
         return report
     }

@@ -17,7 +17,7 @@ struct RowsJSON {
                 return list(row, "[", "]", depth: 1, &writer) { value, writer in write(value, &writer) }
             }
             // Of several columns with one name, the first counts.
-            let named = zip(columns, row).enumerated().filter { columns.firstIndex(of: $0.element.0) == $0.offset }.map(\.element)
+            let named = zip(columns, row).enumerated().filter { columns.bytewiseIndex(of: $0.element.0) == $0.offset }.map(\.element)
             list(named, "{", "}", depth: 1, &writer) { cell, writer in
                 writer.string(cell.0)
                 writer.raw(isPretty ? ": " : ":")

@@ -129,7 +129,7 @@ struct TemplateFunctions {
         case .array(let values, _): return .positional(values.map(value))
         case .map(let map, _):
             // A name without a sigil matches no parameter.
-            let named = map.items.filter { ":$@".contains($0.key.prefix(1)) && !$0.key.isEmpty }
+            let named = map.items.filter { $0.key.utf8.first.map(":$@".utf8.contains) ?? false }
             return .named(named.map { Statement.NamedValue(name: $0.key, value: value($0.value)) })
         default: return nil
         }

@@ -30,7 +30,7 @@ final class TemplateRenderer {
         warnings = []
         files = [rule.source: FileStamp(rule.source)]
         let text = try TextFile.read(rule.source)
-        if program?.text != text {
+        if program?.text !== text {
             program = nil
             do {
                 program = (text, try ScriptProgram(text, .template, limits: rule.limits))

@@ -1,3 +1,5 @@
+import PatinaCore
+
 /// Computes the difference between two texts in the format of `diff -u`.
 enum TextDifference {
     private enum Line {
@@ -11,7 +13,7 @@ enum TextDifference {
 
     /// - Parameter old: nil when there is no file yet.
     static func unified(_ old: String?, _ new: String, path: String) -> String {
-        guard old != new else { return "" }
+        guard old !== new else { return "" }
         let lines = compare(split(old ?? ""), split(new))
         var text = "--- \(old == nil ? "/dev/null" : path)\n+++ \(path)\n"
         var (oldLine, newLine, index) = (1, 1, 0)
@@ -66,7 +68,7 @@ enum TextDifference {
     }
 
     private static func compare(_ old: [Substring], _ new: [Substring]) -> [Line] {
-        let difference = new.difference(from: old)
+        let difference = new.difference(from: old) { $0.utf8.elementsEqual($1.utf8) }
         var removed: Set<Int> = []
         var added: Set<Int> = []
         for change in difference {

@@ -37,6 +37,12 @@ struct StatementDecoderTests {
         ])
     func forms(text: String, expected: Statement) throws { #expect(try decode(text) == expected) }
 
+    @Test("statement: parameter names that differ only in Unicode normalisation are different parameters")
+    func equivalentNames() throws {
+        let expected: [Statement.NamedValue] = [.init(name: ":\u{E9}", value: .integer(1)), .init(name: ":e\u{301}", value: .integer(2))]
+        #expect(try decode("[\"S\", {\":\u{E9}\": 1, \":e\u{301}\": 2}]") == Statement("S", .named(expected)))
+    }
+
     @Test(
         "statement: every encoding of a parameter",
         arguments: [

@@ -53,7 +53,7 @@ struct SchemaRulesTests {
         #expect(table.shape.name == "my table" && table.line == 1)
         #expect(table.columnTexts["from"] == "'from' TEXT NOT NULL" && table.columnTexts["a[b"] == "[a[b] INT")
         #expect(table.columnTexts["x\"y"] == "\"x\"\"y\"" && table.columnTexts["or`der"] == "`or``der`")
-        #expect(Set(table.columnLines.keys).isSuperset(of: table.shape.columns.map(\.name)))
+        #expect(Set(table.columnLines.sortedKeys).isSuperset(of: table.shape.columns.map(\.name)))
         #expect(table.columnLines["it's"] == 3 && table.shape.createdIndexes.map(\.name) == ["an index"])
     }
 

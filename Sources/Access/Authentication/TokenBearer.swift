@@ -52,7 +52,7 @@ package struct TokenBearer: Sendable {
 
 extension Rights.Tables {
     /// Accepts names in any order and case. `*` stands for all tables.
-    package init(listing names: [String]) { self = names.contains("*") ? .all : .named(Set(names.map(Self.lowered)).sorted()) }
+    package init(listing names: [String]) { self = names.contains("*") ? .all : .named(BytewiseSet(names.map(Self.lowered)).sorted()) }
 
     /// The inverse of `init(listing:)`.
     package var listing: [String] { if case .named(let names) = self { names } else { ["*"] } }

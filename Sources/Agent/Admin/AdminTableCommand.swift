@@ -55,7 +55,7 @@ public enum AdminTableCommand: Hashable, Sendable {
         _ isPaused: Bool, _ name: String, wait: Int, _ node: any NodeAccess
     ) async throws(StoreError) -> [AdminResponse] {
         let names = try await node.tableReplication().map(\.name)
-        guard let table = names.first(where: { folded($0) == folded(name) }) else {
+        guard let table = names.first(where: { folded($0) === folded(name) }) else {
             let shown = String(name.prefix(200))
             let advice = Spelling.nearest(to: folded(shown), among: names.map(folded)).map { "did you mean '\($0)'?" }
             return [.failure("there is no replicated table '\(shown)': \(advice ?? "`patina table list` shows them")", code: .noSuchTable)]

@@ -70,7 +70,7 @@ public enum ChangesetCodec {
 
     private static func readTables(_ reader: inout ByteReader) throws(MalformedInput) -> [Changeset.Table] {
         let tableCount = try reader.readCount(limit: reader.remaining, of: "number of tables")
-        var names = Set<String>()
+        var names = BytewiseSet()
         var tables: [Changeset.Table] = []
         for _ in 0..<tableCount {
             let table = try readTable(&reader)
@@ -88,7 +88,7 @@ public enum ChangesetCodec {
     private static func readNames(_ reader: inout ByteReader, of owner: @autoclosure () -> String) throws(MalformedInput) -> [String] {
         let count = try reader.readCount(limit: reader.remaining, of: "number of columns")
         var names: [String] = []
-        var known = Set<String>()
+        var known = BytewiseSet()
         for _ in 0..<count {
             let name = try reader.readString()
             guard known.insert(name).inserted else { throw MalformedInput("\(owner()) has column \(name) twice in a changeset") }

@@ -26,10 +26,14 @@ package struct ClusterRecord: Hashable, Sendable {
     package static let (kindCountLimit, kindByteLimit) = (16_384, 8 << 20)
 
     package let kind: Kind
-    package let key: String
+    @Bytewise package private(set) var key: String
     package let value: [UInt8]
 
-    package init(kind: Kind, key: String, value: [UInt8]) { (self.kind, self.key, self.value) = (kind, key, value) }
+    package init(kind: Kind, key: String, value: [UInt8]) {
+        self.kind = kind
+        self.key = key
+        self.value = value
+    }
 }
 
 /// One step of a transaction on cluster records.

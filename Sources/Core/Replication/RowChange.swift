@@ -73,5 +73,9 @@ public struct Changeset: Hashable, Sendable {
             self.columns = columns
             self.keys = keys
         }
+
+        public static func == (left: Table, right: Table) -> Bool {
+            left.name === right.name && left.columns === right.columns && left.keys === right.keys
+        }
     }
 }

@@ -43,9 +43,11 @@ public struct Statement: Hashable, Sendable {
             self.name = name
             self.value = value
         }
+
+        public static func == (left: NamedValue, right: NamedValue) -> Bool { left.name === right.name && left.value == right.value }
     }
 
-    public static func == (left: Statement, right: Statement) -> Bool { left.sql == right.sql && left.parameters == right.parameters }
+    public static func == (left: Statement, right: Statement) -> Bool { left.sql === right.sql && left.parameters == right.parameters }
 
     public func hash(into hasher: inout Hasher) {
         hasher.combine(sql)

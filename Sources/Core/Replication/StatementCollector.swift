@@ -19,7 +19,7 @@ public struct StatementCollector: Sendable {
     public mutating func append(_ statement: Statement) {
         var statement = statement
         // Most statements differ from the previous one only in their parameters, and can share its text.
-        if let last = statements.last, last.sql == statement.sql { statement.sql = last.sql }
+        if let last = statements.last, last.sql === statement.sql { statement.sql = last.sql }
         if PackedParameters.bytes(of: statement.parameters) <= Self.longestPacked {
             waiting.append((statements.count, UInt32(page.count)))
             PackedParameters.append(statement.parameters, to: &page)

@@ -70,7 +70,7 @@ extension APIHandler {
     func handleChanges(_ call: Route.Call) throws {
         let (query, exchange) = (call.query, call.exchange)
         let (last, heartbeat) = (try query.unsigned("after"), try Heartbeat(query))
-        let tables = Set((query.text("tables") ?? "").split(separator: ",").map(String.init))
+        let tables = BytewiseSet((query.text("tables") ?? "").split(separator: ",").map(String.init))
         if let rights = call.bearer?.rights, let refusal = RoutePermission.follow.refusal(of: rights, tables: tables.sorted()) {
             return exchange.respond(refusal)
         }

@@ -18,13 +18,13 @@ final class ChangeFeedWriter: ChangeFeedSink, @unchecked Sendable {
     private let heartbeat: Heartbeat
     private let inlineCodes: Bool
     /// The tables whose changes are sent. Empty means all tables.
-    private let tables: Set<String>
+    private let tables: BytewiseSet
     /// The number of batches with no change for this client since it last received a position.
     private var silentGroups = 0
     /// A subscriber to a quiet table receives the position at least this often, so that it can resume from there.
     private static let silentGroupsMaximum = 16
 
-    init(to exchange: Exchange, tables: Set<String>, slot: ConcurrencyLimit.Slot, heartbeat: Heartbeat, inlineCodes: Bool) {
+    init(to exchange: Exchange, tables: BytewiseSet, slot: ConcurrencyLimit.Slot, heartbeat: Heartbeat, inlineCodes: Bool) {
         self.heartbeat = heartbeat
         self.inlineCodes = inlineCodes
         self.exchange = exchange

@@ -39,7 +39,7 @@ package struct SchemaSummaryReader: Sendable {
     private var revision: UInt64?
     private var purgedReverts: [String] = []
     /// For each pending table, the time of its oldest change that is not in force.
-    private var since: [String: Int64] = [:]
+    private var since: BytewiseDictionary<Int64> = [:]
 
     /// - Parameter isEnabled: the configuration selects the shared schema.
     package init(isEnabled: Bool) { self.isEnabled = isEnabled }
@@ -57,7 +57,7 @@ package struct SchemaSummaryReader: Sendable {
             (history, purgedReverts) = (read.entries, read.purgedReverts.map(\.id))
         }
         // A table that has just become pending waits for the changes that have just arrived. After a restart, only its newest is certain.
-        var (arrived, newest) = ([String: Int64](), [String: Int64]())
+        var (arrived, newest) = (BytewiseDictionary<Int64>(), BytewiseDictionary<Int64>())
         for entry in history where !status.pending.isEmpty {
             for table in entry.tables {
                 newest[table] = entry.milliseconds
@@ -65,7 +65,7 @@ package struct SchemaSummaryReader: Sendable {
             }
         }
         let times = status.pending.map { ($0.id, since[$0.id] ?? arrived[$0.id] ?? newest[$0.id] ?? 0) }
-        since = Dictionary(times) { first, _ in first }
+        since = BytewiseDictionary(times)
         revision = store.clusterRecordRevision
         summary.purgedReverts = purgedReverts
         summary.health.setHistory(history.map(\.id))

@@ -158,9 +158,9 @@ struct Audit: Sendable {
         passed(survey)
     }
 
-    private func isHopeless(_ table: String) -> Bool { doubtful.table == table && doubtful.rows >= Self.uncertainLimit }
+    private func isHopeless(_ table: String) -> Bool { doubtful.table === table && doubtful.rows >= Self.uncertainLimit }
 
-    private mutating func noteUncertainty(_ table: String) { doubtful = (table, doubtful.table == table ? doubtful.rows + 1 : 1) }
+    private mutating func noteUncertainty(_ table: String) { doubtful = (table, doubtful.table === table ? doubtful.rows + 1 : 1) }
 
     private mutating func findSuspects(_ ours: AuditAnswer, _ theirs: AuditAnswer, _ survey: AuditSurvey) {
         for range in theirs.ranges {
@@ -182,7 +182,7 @@ struct Audit: Sendable {
     }
 
     private mutating func suspect(_ row: AuditedRow, _ survey: AuditSurvey) {
-        let isKnown = suspects.contains { $0.table == survey.table && $0.row.key == row.key }
+        let isKnown = suspects.contains { $0.table === survey.table && $0.row.key == row.key }
         guard !isKnown, !examined.contains(row.key) else { return }
         guard !isFull, examined.count < Self.slicedLimit else {
             overflow += 1
@@ -200,7 +200,7 @@ struct Audit: Sendable {
     mutating func question(for voter: ActorID) -> AuditQuestion? {
         guard let first = suspects.first(where: { !$0.isAnswered(by: voter) }) else { return nil }
         var question = AuditQuestion(table: first.table, shape: first.shape)
-        for suspect in suspects where suspect.table == first.table && !suspect.isAnswered(by: voter) {
+        for suspect in suspects where suspect.table === first.table && !suspect.isAnswered(by: voter) {
             question.keys.append(AuditQuestion.Key(key: suspect.row.key, needs: suspect.row.marks))
         }
         step = .voting(question, nil)
@@ -209,13 +209,13 @@ struct Audit: Sendable {
 
     mutating func count(_ answer: AuditAnswer, to question: AuditQuestion, by voter: ActorID) {
         for row in answer.rows {
-            guard let index = suspects.firstIndex(where: { $0.table == question.table && $0.row.key == row.key }),
+            guard let index = suspects.firstIndex(where: { $0.table === question.table && $0.row.key == row.key }),
                 !suspects[index].isAnswered(by: voter)
             else { continue }
             suspects[index].votes.append((voter, row))
         }
         for uncertainty in answer.uncertainRows {
-            guard let index = suspects.firstIndex(where: { $0.table == question.table && $0.row.key == uncertainty.key }),
+            guard let index = suspects.firstIndex(where: { $0.table === question.table && $0.row.key == uncertainty.key }),
                 !suspects[index].isAnswered(by: voter)
             else { continue }
             suspects[index].abstentions.append((voter, uncertainty.reason))

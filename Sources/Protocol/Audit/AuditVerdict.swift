@@ -68,7 +68,7 @@ extension AuditedRow {
     /// it. A different column version under the same mark proves nothing: one of the two clocks is corrupted.
     fileprivate func lacksCell(of other: AuditedRow) -> Bool {
         other.cells.contains { cell in
-            !cells.contains { $0.column == cell.column && ($0.columnVersion >= cell.columnVersion || $0.mark == cell.mark) }
+            !cells.contains { $0.column === cell.column && ($0.columnVersion >= cell.columnVersion || $0.mark == cell.mark) }
         }
     }
 }
@@ -78,7 +78,7 @@ extension AuditedRow {
     func author(against other: AuditedRow) -> ActorID? {
         var author: ActorID?
         for cell in cells {
-            guard let rival = other.cells.first(where: { $0.column == cell.column }), rival != cell else { continue }
+            guard let rival = other.cells.first(where: { $0.column === cell.column }), rival != cell else { continue }
             guard cell.mark.actor == rival.mark.actor, author ?? cell.mark.actor == cell.mark.actor else { return nil }
             author = cell.mark.actor
         }

@@ -191,7 +191,7 @@ final class TableCensus: Sendable {
     }
 
     private func keep(_ rows: UInt64?, counted before: TableActivity.Entry, cost: Duration, isLarge: Bool) {
-        let after = entries.first { $0.name == before.name && $0.life == before.life } ?? before
+        let after = entries.first { $0.name === before.name && $0.life == before.life } ?? before
         state.withLock { state in
             var finding = Finding(value: rows, table: before, at: .now, cost: cost)
             // Rows written during the count may or may not be in it, whereas the tracked count includes them all.

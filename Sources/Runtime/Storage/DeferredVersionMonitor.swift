@@ -40,12 +40,12 @@ struct DeferredVersionMonitor {
             state.pauseProblems = tables.compactMap { table in table.problem.map { Symptom(.other, $0, about: "table \(table.name)") } }
             return state.maintenance?.logger
         }
-        for table in tables where !stopped.contains(where: { $0.name == table.name && $0.state == table.state }) {
+        for table in tables where !stopped.contains(where: { $0.name === table.name && $0.state == table.state }) {
             guard case .paused(let pause) = table.state else { continue }
             logger?.warning(
                 "a table is paused", metadata: ["table": "\(table.name)", "since": "\(pause.sinceText)", "by": "\(pause.host)"])
         }
-        for table in stopped where !tables.contains(where: { $0.name == table.name }) {
+        for table in stopped where !tables.contains(where: { $0.name === table.name }) {
             logger?.notice("a table has resumed after a pause", metadata: ["table": "\(table.name)"])
         }
         stopped = tables

@@ -1,4 +1,5 @@
 import CSQLite
+import PatinaCore
 
 /// Rewrites the calls in SQL text that an older SQLite lacks and that a user-defined function cannot emulate.
 ///
@@ -106,7 +107,7 @@ package struct SQLRewriter {
     private mutating func note(_ call: Call, end: Int) {
         let old = String(decoding: source[call.source..<end], as: UTF8.self)
         // A multi-row INSERT repeats the same call in each row.
-        let isKnown = changes.last?.old == old
+        let isKnown = changes.last?.old === old
         // A marker comment distinguishes the rewrite from an identical call that the client wrote.
         if !isSchema { text.insert(contentsOf: Array("/*n\(changes.count - (isKnown ? 1 : 0))*/".utf8), at: text.count - 1) }
         if !isKnown { changes.append(RewrittenCall(new: String(decoding: text[call.start...], as: UTF8.self), old: old)) }

@@ -12,7 +12,7 @@ import PatinaCore
     /// The name of the database in error messages.
     package let name: String
     /// Patina's own statements, by SQL text.
-    @exclusivity(unchecked) private var internalStatements: [String: PreparedStatement] = [:]
+    @exclusivity(unchecked) private var internalStatements: BytewiseDictionary<PreparedStatement> = [:]
     /// Indexed by `TransactionStatement`.
     @exclusivity(unchecked) private var transactionStatements: [PreparedStatement?] = Array(
         repeating: nil, count: TransactionStatement.allCases.count)
@@ -106,7 +106,7 @@ import PatinaCore
 
     /// Empties the statement caches. Call this after a schema change, which may have changed the columns.
     package func dropStatements() {
-        internalStatements.removeAll()
+        internalStatements = [:]
         transactionStatements = Array(repeating: nil, count: TransactionStatement.allCases.count)
         numberedStatements.removeAll()
         userStatements.removeAll()

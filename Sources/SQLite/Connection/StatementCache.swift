@@ -1,4 +1,5 @@
 import Glibc
+import PatinaCore
 
 /// An LRU cache of compiled client statements, small enough for a linear search.
 ///
@@ -30,26 +31,15 @@ package struct StatementCache {
         sql.utf8.withContiguousStorageIfAvailable { keyHash(UnsafeRawBufferPointer($0)) } ?? UInt64(sql.utf8.count)
     }
 
-    /// Compares bytes. Swift's `==` treats canonically equivalent Unicode strings as equal, but SQLite does not.
-    package static func haveSameBytes(_ left: String, _ right: String) -> Bool {
-        let isSame = left.utf8.withContiguousStorageIfAvailable { left in
-            right.utf8.withContiguousStorageIfAvailable { right in
-                guard left.count == right.count, let one = left.baseAddress, let other = right.baseAddress else { return false }
-                return one == other || memcmp(one, other, left.count) == 0
-            }
-        }
-        return isSame == true
-    }
-
     /// Removes and returns a statement, so that an open cursor never shares it.
     mutating func take(_ sql: String) -> PreparedStatement? {
-        if let last = newest, Self.haveSameBytes(last.sql, sql) {
+        if let last = newest, last.sql === sql {
             newest = nil
             bytes -= last.statement.bytes
             return last.statement
         }
         let hash = Self.hash(sql)
-        guard let index = statements.lastIndex(where: { $0.hash == hash && $0.sql == sql }) else { return nil }
+        guard let index = statements.lastIndex(where: { $0.hash == hash && $0.sql === sql }) else { return nil }
         bytes -= statements[index].statement.bytes
         return statements.remove(at: index).statement
     }

@@ -6,7 +6,7 @@ import PatinaCore
 final class SideConnection {
     private let connection: Connection
     /// The expressions that are compiled.
-    private var known: Set<String> = []
+    private var known: BytewiseSet = []
 
     /// The number of cached statements. The cache is emptied when it is exceeded.
     private static let statementLimit = 64

@@ -1,4 +1,5 @@
 import CSQLite
+import PatinaCore
 
 /// Folds the case of a name as SQLite does for comparisons: only ASCII letters become lower case.
 package func folded(_ name: String) -> String {
@@ -8,7 +9,7 @@ package func folded(_ name: String) -> String {
 
 /// Maps names to their indexes, ignoring case as SQLite does. The declared form is found with a single lookup.
 package struct NameIndex {
-    private var numbers: [String: Int] = [:]
+    private var numbers: BytewiseDictionary<Int> = [:]
 
     package init(_ names: [String]) {
         for (number, name) in names.enumerated() {

@@ -15,17 +15,17 @@ package struct DeclaredSchema: Hashable, Sendable {
     /// The visible table with this name, ignoring case. The search is linear.
     package func table(named name: String) -> DeclaredTable? {
         let name = folded(name)
-        return tables.first { !$0.isHidden && folded($0.name) == name }
+        return tables.first { !$0.isHidden && folded($0.name) === name }
     }
 
     /// The search is linear.
-    package func table(id: String) -> DeclaredTable? { tables.first { $0.id == id } }
+    package func table(id: String) -> DeclaredTable? { tables.first { $0.id === id } }
 }
 
 /// A key and a text that are stored with an object. The store does not interpret them.
 package struct Annotation: Hashable, Sendable {
-    package var key: String
-    package var value: String
+    @Bytewise package var key: String
+    @Bytewise package var value: String
 
     package init(key: String, value: String) { (self.key, self.value) = (key, value) }
 }
@@ -33,9 +33,9 @@ package struct Annotation: Hashable, Sendable {
 extension [Annotation] {
     /// The value of a key. Setting it keeps the list ordered by key.
     package subscript(key key: String) -> String? {
-        get { first { $0.key == key }?.value }
+        get { first { $0.key === key }?.value }
         set {
-            removeAll { $0.key == key }
+            removeAll { $0.key === key }
             guard let newValue else { return }
             insert(Annotation(key: key, value: newValue), at: firstIndex { key.utf8.lexicographicallyPrecedes($0.key.utf8) } ?? count)
         }
@@ -43,13 +43,13 @@ extension [Annotation] {
 }
 
 package struct DeclaredTable: Hashable, Sendable {
-    package var id: String
+    @Bytewise package var id: String
     /// A hidden table keeps its last name, which a visible table may have too.
-    package var name: String
+    @Bytewise package var name: String
     package var columns: [DeclaredColumn]
     /// Column ids. Empty if the table has a hidden key.
-    package var primaryKey: [String]
-    package var primaryKeyName: String?
+    @Bytewise package var primaryKey: [String]
+    @Bytewise package var primaryKeyName: String?
     package var indexes: [DeclaredIndex]
     package var constraints: [DeclaredConstraint]
     package var isStrict: Bool
@@ -58,10 +58,10 @@ package struct DeclaredTable: Hashable, Sendable {
     package var isHidden: Bool
     package var annotations: [Annotation]
     /// The ids of the key columns that are declared DESC.
-    package var descendingKeys: [String] = []
+    @Bytewise package var descendingKeys: [String] = []
     package var isAutoincrement = false
     /// The action of the primary key's ON CONFLICT clause in upper case; nil for ABORT.
-    package var keyConflictAction: String?
+    @Bytewise package var keyConflictAction: String?
 
     package init(
         id: String, name: String, columns: [DeclaredColumn] = [], primaryKey: [String] = [], primaryKeyName: String? = nil,
@@ -73,11 +73,11 @@ package struct DeclaredTable: Hashable, Sendable {
         (self.isHidden, self.annotations) = (isHidden, annotations)
     }
 
-    package func column(id: String) -> DeclaredColumn? { columns.first { $0.id == id } }
+    package func column(id: String) -> DeclaredColumn? { columns.first { $0.id === id } }
 
     package func column(named name: String) -> DeclaredColumn? {
         let name = folded(name)
-        return columns.first { folded($0.name) == name }
+        return columns.first { folded($0.name) === name }
     }
 
     package var hasHiddenKey: Bool { primaryKey.isEmpty }
@@ -85,7 +85,7 @@ package struct DeclaredTable: Hashable, Sendable {
     package var keyColumns: [DeclaredColumn] { primaryKey.compactMap { column(id: $0) } }
 
     /// The columns that are neither key nor generated.
-    package var replicatedColumns: [DeclaredColumn] { columns.filter { $0.generated == nil && !primaryKey.contains($0.id) } }
+    package var replicatedColumns: [DeclaredColumn] { columns.filter { $0.generated == nil && !primaryKey.containsBytewise($0.id) } }
 
     /// True if the declared primary key is another name of the rowid.
     package var isRowidAlias: Bool {
@@ -114,20 +114,20 @@ package struct DeclaredColumn: Hashable, Sendable {
     }
 
     /// Unique within the table.
-    package var id: String
-    package var name: String
+    @Bytewise package var id: String
+    @Bytewise package var name: String
     /// As written; empty if there is none.
-    package var type: String
+    @Bytewise package var type: String
     package var isNotNull: Bool
     /// The text after DEFAULT: a literal, or an expression with its parentheses.
-    package var defaultSQL: String?
+    @Bytewise package var defaultSQL: String?
     /// The value of cells that were never written. It is fixed when the column is created.
     package var fill: Value
-    package var collation: String?
+    @Bytewise package var collation: String?
     package var generated: Generated?
     package var annotations: [Annotation]
     /// The action of NOT NULL's ON CONFLICT clause in upper case; nil for ABORT.
-    package var nullConflictAction: String?
+    @Bytewise package var nullConflictAction: String?
 
     package init(
         id: String, name: String, type: String = "", isNotNull: Bool = false, defaultSQL: String? = nil, fill: Value = .null,
@@ -143,6 +143,13 @@ package struct DeclaredExpression: Hashable, Sendable {
     package enum Part: Hashable, Sendable {
         case text(String)
         case column(String)
+
+        package static func == (left: Part, right: Part) -> Bool {
+            switch (left, right) {
+            case (.text(let left), .text(let right)), (.column(let left), .column(let right)): left === right
+            default: false
+            }
+        }
     }
 
     package var parts: [Part]
@@ -157,7 +164,7 @@ package struct DeclaredIndex: Hashable, Sendable {
     package struct Term: Hashable, Sendable {
         package var expression: DeclaredExpression
         package var isDescending: Bool
-        package var collation: String?
+        @Bytewise package var collation: String?
 
         package init(expression: DeclaredExpression, isDescending: Bool = false, collation: String? = nil) {
             (self.expression, self.isDescending, self.collation) = (expression, isDescending, collation)
@@ -172,8 +179,8 @@ package struct DeclaredIndex: Hashable, Sendable {
     }
 
     /// Unique among the table's indexes and constraints.
-    package var id: String
-    package var name: String
+    @Bytewise package var id: String
+    @Bytewise package var name: String
     package var terms: [Term]
     package var predicate: DeclaredExpression?
     /// Enforced for local writes only.
@@ -201,11 +208,20 @@ package struct DeclaredConstraint: Hashable, Sendable {
         /// A primary key that was added to a table with a hidden key. Column ids.
         case primaryKey([String])
         case foreignKey(DeclaredForeignKey)
+
+        package static func == (left: Kind, right: Kind) -> Bool {
+            switch (left, right) {
+            case (.check(let left), .check(let right)): left == right
+            case (.unique(let left), .unique(let right)), (.primaryKey(let left), .primaryKey(let right)): left === right
+            case (.foreignKey(let left), .foreignKey(let right)): left == right
+            default: false
+            }
+        }
     }
 
     /// Unique among the table's indexes and constraints.
-    package var id: String
-    package var name: String
+    @Bytewise package var id: String
+    @Bytewise package var name: String
     package var kind: Kind
     package var annotations: [Annotation]
 
@@ -239,11 +255,11 @@ package struct DeclaredForeignKey: Hashable, Sendable {
     }
 
     /// Column ids of the own table.
-    package var columns: [String]
+    @Bytewise package var columns: [String]
     /// The id of the referenced table. A resolved schema lists a foreign key only while that table is visible.
-    package var parentTable: String
+    @Bytewise package var parentTable: String
     /// Column ids of the referenced table, as many as `columns`.
-    package var parentColumns: [String]
+    @Bytewise package var parentColumns: [String]
     package var onDelete: Action
     package var onUpdate: Action
     package var deferral: Deferral

@@ -1,3 +1,4 @@
+import PatinaCore
 import PatinaSQLite
 
 extension DeclaredTable {
@@ -8,7 +9,7 @@ extension DeclaredTable {
     package var outline: String {
         var parts = columns.map { column -> String in
             let fields: [String] = [
-                "column", folded(column.name), "\(affinity(of: column))", "\(column.isNotNull || primaryKey.contains(column.id))",
+                "column", folded(column.name), "\(affinity(of: column))", "\(column.isNotNull || primaryKey.containsBytewise(column.id))",
                 Self.plain(column.defaultSQL ?? "NULL"), folded(column.collation ?? "binary"),
                 column.generated.map { Self.plain(sql(of: $0.expression)) } ?? "",
             ]

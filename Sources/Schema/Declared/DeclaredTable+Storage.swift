@@ -27,7 +27,7 @@ extension DeclaredTable {
 
     /// The ids of these columns, and of all columns that they are generated from.
     package func dependencies(of ids: [String]) -> [String] {
-        var (found, seen): ([String], Set<String>) = ([], [])
+        var (found, seen): ([String], BytewiseSet) = ([], [])
         var open = ids
         while let id = open.popLast() {
             guard seen.insert(id).inserted else { continue }

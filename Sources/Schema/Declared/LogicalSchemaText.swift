@@ -1,3 +1,4 @@
+import PatinaCore
 import PatinaSQLite
 
 /// The DDL that declares a table, for people and for tools. It parses back to the same table.
@@ -52,7 +53,7 @@ extension DeclaredTable {
         case .unique(let columns): return "UNIQUE (\(nameList(columns)))"
         case .primaryKey(let columns): return "PRIMARY KEY (\(nameList(columns)))"
         case .foreignKey(let key):
-            guard let other = key.parentTable == id ? self : parent(key.parentTable) else { return nil }
+            guard let other = key.parentTable === id ? self : parent(key.parentTable) else { return nil }
             var text = "FOREIGN KEY (\(nameList(key.columns))) REFERENCES \(quotedIfNeeded(other.name))"
             text += " (\(other.nameList(key.parentColumns)))"
             if key.onDelete != .noAction { text += " ON DELETE \(key.onDelete.rawValue)" }
@@ -66,7 +67,7 @@ extension DeclaredTable {
 
     /// The PRIMARY KEY clause if the column alone is the key, and otherwise an empty text.
     package func inlineKey(on column: DeclaredColumn) -> String {
-        guard primaryKey == [column.id] else { return "" }
+        guard primaryKey === [column.id] else { return "" }
         let order = descendingKeys.isEmpty ? "" : " DESC"
         return " \(keyKeywords)\(order)\(Self.onConflict(keyConflictAction))\(isAutoincrement ? " AUTOINCREMENT" : "")"
     }
@@ -74,7 +75,7 @@ extension DeclaredTable {
     /// The table constraint for a key of several columns, if there is one.
     package var keyDefinition: [String] {
         guard primaryKey.count > 1 else { return [] }
-        let terms = primaryKey.map { nameList([$0]) + (descendingKeys.contains($0) ? " DESC" : "") }
+        let terms = primaryKey.map { nameList([$0]) + (descendingKeys.containsBytewise($0) ? " DESC" : "") }
         return ["\(keyKeywords) (\(terms.joined(separator: ", ")))\(Self.onConflict(keyConflictAction))"]
     }
 

@@ -1,3 +1,4 @@
+import PatinaCore
 import PatinaSQLite
 
 /// The statements that SQLite runs for a declared table. They never have UNIQUE or a foreign key, which would make merges fail.
@@ -9,7 +10,7 @@ package enum PhysicalSchemaText {
     {
         var entries = table.columns.map { column in
             var column = column
-            if !enforcing, !table.primaryKey.contains(column.id) { column.isNotNull = false }
+            if !enforcing, !table.primaryKey.containsBytewise(column.id) { column.isNotNull = false }
             return table.definition(of: column) + table.inlineKey(on: column)
         }
         // Concurrent drops can remove every column of a table with a hidden key, but SQLite needs one.

@@ -1,3 +1,4 @@
+import PatinaCore
 import PatinaSQLite
 
 /// The actions of ALTER TABLE.
@@ -18,7 +19,7 @@ extension DeclarationEditor {
             }
             try drop(column, from: &builder.table, cascades: cascades)
         case .alterColumn(let name, let change):
-            guard let place = builder.table.columns.firstIndex(where: { folded($0.name) == folded(name) }) else {
+            guard let place = builder.table.columns.firstIndex(where: { folded($0.name) === folded(name) }) else {
                 throw .unknownColumn(name, in: builder.table)
             }
             let before = builder.table
@@ -49,7 +50,7 @@ extension DeclarationEditor {
         switch change {
         case .rename(let name): column.name = name
         case .type(let type, let collation):
-            if folded(type) != folded(column.type) { column.type = type }
+            if folded(type) !== folded(column.type) { column.type = type }
             column.collation = collation
         case .defaultSQL(let text): column.defaultSQL = text
         case .notNull(let isNotNull): column.isNotNull = isNotNull
@@ -58,13 +59,13 @@ extension DeclarationEditor {
     }
 
     private static func isKey(_ name: String, of table: DeclaredTable) -> Bool {
-        !table.hasHiddenKey && folded(name) == folded(table.primaryKeyName ?? table.name + "_pkey")
+        !table.hasHiddenKey && folded(name) === folded(table.primaryKeyName ?? table.name + "_pkey")
     }
 
     /// The index into `rules` of a constraint, or of the unique index that a UNIQUE with collations became.
     private static func place(of name: String, in table: DeclaredTable) throws(DDLError) -> Int {
         let place = table.rules.lastIndex { rule in
-            if case .index(let index) = rule, !index.isUnique { false } else { folded(rule.name) == folded(name) }
+            if case .index(let index) = rule, !index.isUnique { false } else { folded(rule.name) === folded(name) }
         }
         guard let place else {
             throw DDLError(
@@ -82,7 +83,7 @@ extension DeclarationEditor {
 
     /// Also drops the indexes and constraints that use the column. Generated columns and foreign keys that refer to it need `cascades`.
     mutating func drop(_ column: DeclaredColumn, from table: inout DeclaredTable, cascades: Bool) throws(DDLError) {
-        if table.primaryKey.contains(column.id) { throw Self.fixedKey(of: table) }
+        if table.primaryKey.containsBytewise(column.id) { throw Self.fixedKey(of: table) }
         let (tableID, tableName) = (table.id, table.name)
         func dependency(_ dependent: String) -> DDLError {
             DDLError(
@@ -90,8 +91,8 @@ extension DeclarationEditor {
                 "cannot drop column '\(column.name)', because \(dependent) depends on it: drop that first, or add CASCADE",
                 table: tableName, column: column.name)
         }
-        var dropped: Set<String> = [column.id]
-        table.columns.removeAll { $0.id == column.id }
+        var dropped: BytewiseSet = [column.id]
+        table.columns.removeAll { $0.id === column.id }
         while let place = table.columns.firstIndex(where: { $0.generated?.expression.columns.contains(where: dropped.contains) ?? false }) {
             let generated = table.columns.remove(at: place)
             guard cascades else { throw dependency("generated column '\(generated.name)'") }
@@ -104,7 +105,7 @@ extension DeclarationEditor {
                 table: tableName, column: column.name)
         }
         func refers(_ key: DeclaredForeignKey?) -> Bool {
-            key?.parentTable == tableID && key?.parentColumns.contains(where: dropped.contains) == true
+            key?.parentTable === tableID && key?.parentColumns.contains(where: dropped.contains) == true
         }
         for (id, constraint) in foreignKeys(to: tableID) where refers(constraint.foreignKey) {
             guard let child = self.table(id: id) else { continue }

@@ -1,3 +1,4 @@
+import PatinaCore
 import PatinaSQLite
 
 /// Works out what one statement does to the declared tables, and validates the result.
@@ -7,7 +8,7 @@ struct DeclarationEditor {
     let defaults = DefaultValues()
     var plan: SchemaWritePlan
     /// The new versions of the tables that change, and their ids in the order of their first change.
-    private var edited: [String: DeclaredTable] = [:]
+    private var edited: BytewiseDictionary<DeclaredTable> = [:]
     private var editedIDs: [String] = []
 
     static func plan(
@@ -79,7 +80,7 @@ struct DeclarationEditor {
 
     private mutating func changeIndex(_ name: String, ifExists: Bool, _ change: (inout [DeclaredIndex], Int) -> Void) throws(DDLError) {
         guard var table = declarations.table(ofIndex: name).flatMap({ table(id: $0.id) }),
-            let place = table.indexes.firstIndex(where: { folded($0.name) == folded(name) })
+            let place = table.indexes.firstIndex(where: { folded($0.name) === folded(name) })
         else {
             guard ifExists else { throw DDLError(.unknownIndex, "no such index: \(name)", constraint: name) }
             return skip("index '\(name)' does not exist")
@@ -96,11 +97,11 @@ struct DeclarationEditor {
         var table = builder.table
         plan.notices += builder.notices
         let before = declarations.editableTable(id: table.id)
-        let known = Set(before?.constraints.map(\.id) ?? [])
+        let known = BytewiseSet(before?.constraints.map(\.id) ?? [])
         for (place, constraint) in table.constraints.enumerated() where !known.contains(constraint.id) {
             guard let key = constraint.foreignKey else { continue }
             let name = String(decoding: key.parentTable.utf8.dropFirst(), as: UTF8.self)
-            guard let parent = name == folded(table.name) ? table : declarations.table(named: name) else {
+            guard let parent = name === folded(table.name) ? table : declarations.table(named: name) else {
                 plan.notices.append("constraint '\(constraint.name)' is not enforced until table '\(name)' is created")
                 continue
             }
@@ -109,7 +110,7 @@ struct DeclarationEditor {
             table.constraints[place].kind = .foreignKey(bound)
         }
         store(table)
-        if before?.name != table.name { adoptForeignKeys(table) }
+        if before?.name !== table.name { adoptForeignKeys(table) }
     }
 
     private static func checkUnique(_ columns: [String], in parent: DeclaredTable) throws(DDLError) {
@@ -120,7 +121,7 @@ struct DeclarationEditor {
         }
         let indexes = parent.physicalIndexes.filter { $0.isUnique && $0.predicate == nil }
         let keys = [parent.primaryKey] + indexes.map { $0.terms.map { $0.column ?? "" } }
-        if keys.contains(where: { Set($0) == Set(columns) }) { return }
+        if keys.contains(where: { BytewiseSet($0) == BytewiseSet(columns) }) { return }
         throw DDLError(
             .invalidDefinition,
             "a foreign key must refer to a primary key or to UNIQUE columns, which (\(parent.nameList(columns))) of table "
@@ -129,15 +130,15 @@ struct DeclarationEditor {
 
     /// The foreign keys of other tables whose `parentTable` is this, with the ids of their tables.
     func foreignKeys(to parent: String) -> [(table: String, constraint: DeclaredConstraint)] {
-        var seen: Set<String> = [parent]
+        var seen: BytewiseSet = [parent]
         return (declarations.children[parent] ?? []).filter { seen.insert($0).inserted }.sorted { $0.precedes($1) }.flatMap { id in
-            (table(id: id)?.constraints ?? []).filter { $0.foreignKey?.parentTable == parent }.map { (id, $0) }
+            (table(id: id)?.constraints ?? []).filter { $0.foreignKey?.parentTable === parent }.map { (id, $0) }
         }
     }
 
     /// Replaces a constraint's foreign key, or drops the constraint.
     mutating func replace(_ constraint: DeclaredConstraint, of id: String, by key: DeclaredForeignKey?) {
-        guard var child = table(id: id), let place = child.constraints.firstIndex(where: { $0.id == constraint.id }) else { return }
+        guard var child = table(id: id), let place = child.constraints.firstIndex(where: { $0.id === constraint.id }) else { return }
         if let key {
             child.constraints[place].kind = .foreignKey(key)
         } else {
@@ -174,11 +175,11 @@ struct DeclarationEditor {
         let old = declarations.editableTable(id: id)
         guard let new = edited[id], new != old else { return }
         let names = new.isHidden ? [] : [new.name] + new.indexes.map(\.name)
-        var seen: Set<String> = []
+        var seen: BytewiseSet = []
         for (place, name) in names.enumerated() {
             let owner = declarations.owners[folded(name)]
-            guard !seen.insert(folded(name)).inserted || (owner.map { $0.table != id } ?? false) else { continue }
-            let isTable = owner.map { $0.object == .table } ?? (folded(name) == folded(new.name))
+            guard !seen.insert(folded(name)).inserted || (owner.map { $0.table !== id } ?? false) else { continue }
+            let isTable = owner.map { $0.object == .table } ?? (folded(name) === folded(new.name))
             throw DDLError(
                 place == 0 ? .duplicateTable : .duplicateIndex, "\(isTable ? "table" : "index") \(name) already exists", table: new.name,
                 constraint: place == 0 ? nil : name)
@@ -192,17 +193,17 @@ struct DeclarationEditor {
 
     /// An object that lost its name in a conflict keeps the replacement when the name becomes free. Otherwise a table that was just dropped
     /// would seem to be still there.
-    private mutating func keepConflictNames(_ new: DeclaredTable, names: Set<String>) {
+    private mutating func keepConflictNames(_ new: DeclaredTable, names: BytewiseSet) {
         var losers = declarations.displaced.filter { loser in
-            declarations.owners[folded(loser.claim.name)]?.table == new.id && !names.contains(folded(loser.claim.name))
+            declarations.owners[folded(loser.claim.name)]?.table === new.id && !names.contains(folded(loser.claim.name))
         }
         losers += (declarations.local[new.id]?.displaced ?? []).filter { loser in
             if case .column = loser.claim.object { return new.column(named: loser.claim.name) == nil }
-            return !new.constraints.contains { folded($0.name) == folded(loser.claim.name) }
+            return !new.constraints.contains { folded($0.name) === folded(loser.claim.name) }
         }
         for loser in losers {
             let key = SchemaRecordKey(loser.claim.table, loser.claim.object, .name)
-            let written = plan.writes.filter { $0.key.table == key.table && $0.key.object == key.object }.map(\.key.attribute)
+            let written = plan.writes.filter { $0.key.table === key.table && $0.key.object == key.object }.map(\.key.attribute)
             if written.contains(.name) || written.contains(.removed) { continue }
             plan.put(key) { $0.text(loser.name) }
             guard case .column(let id) = key.object, !written.contains(.notNull), new.column(id: id)?.isNotNull == false else { continue }

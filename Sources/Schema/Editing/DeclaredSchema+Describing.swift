@@ -11,7 +11,7 @@ extension DeclaredSchema {
         }
         let defaults = DefaultValues()
         var builders: [TableBuilder] = []
-        var places: [String: Int] = [:]
+        var places: BytewiseDictionary<Int> = [:]
         for case .createTable(let written, _) in commands where places[folded(written.name)] == nil {
             guard let builder = try? TableBuilder(creating: written, isUsed: nil, defaults) else { continue }
             places[builder.table.id] = builders.count

@@ -1,3 +1,4 @@
+import PatinaCore
 import PatinaSQLite
 
 extension DeclaredSchema {
@@ -10,7 +11,7 @@ extension DeclaredSchema {
         func label(_ constraint: DeclaredConstraint, _ table: DeclaredTable) -> String? {
             constraint.foreignKey.map { folded("\(table.name) (\(table.nameList($0.columns)))") }
         }
-        let present = Set(current.visibleTables.flatMap { table in table.constraints.compactMap { label($0, table) } })
+        let present = BytewiseSet(current.visibleTables.flatMap { table in table.constraints.compactMap { label($0, table) } })
         var removed: [String] = []
         for (index, table) in tables.enumerated() {
             let absent = table.constraints.filter { label($0, table).map { !present.contains($0) } ?? false }

@@ -1,3 +1,4 @@
+import PatinaCore
 import PatinaSQLite
 
 /// The DDL that turns one schema into another. Objects are matched by name, so a rename looks like a drop and an addition. The order of
@@ -28,12 +29,12 @@ package struct SchemaDiff: Hashable, Sendable {
     private enum Phase: CaseIterable { case releases, columns, tables, rules, foreignKeys, droppedColumns }
 
     private struct Lookup {
-        let byName: [String: DeclaredTable]
-        let byID: [String: DeclaredTable]
+        let byName: BytewiseDictionary<DeclaredTable>
+        let byID: BytewiseDictionary<DeclaredTable>
 
         init(_ schema: DeclaredSchema) {
-            byName = Dictionary(schema.visibleTables.map { (folded($0.name), $0) }) { first, _ in first }
-            byID = Dictionary(schema.visibleTables.map { ($0.id, $0) }) { first, _ in first }
+            byName = BytewiseDictionary(schema.visibleTables.map { (folded($0.name), $0) })
+            byID = BytewiseDictionary(schema.visibleTables.map { ($0.id, $0) })
         }
     }
 
@@ -62,7 +63,7 @@ package struct SchemaDiff: Hashable, Sendable {
                 return
             }
             func key(_ table: DeclaredTable) -> [String] { table.logicalKey.map { folded(table.nameList([$0])) } }
-            let isSameKey = key(old) == key(new) && (old.hasHiddenKey || old.isRowidAlias == new.isRowidAlias)
+            let isSameKey = key(old) === key(new) && (old.hasHiddenKey || old.isRowidAlias == new.isRowidAlias)
             guard isSameKey || old.logicalKey.isEmpty, old.options == new.options else {
                 return obstacles.append("table '\(new.name)' differs in its primary key, STRICT or WITHOUT ROWID: \(DDLError.copyAdvice)")
             }
@@ -76,36 +77,36 @@ package struct SchemaDiff: Hashable, Sendable {
             for column in dropped.filter({ $0.generated != nil }) + dropped.filter({ $0.generated == nil }) {
                 extra("column \(new.name).\(column.name)", .droppedColumns, "\(alter) DROP COLUMN \(quotedIfNeeded(column.name))")
             }
-            if key(old) != key(new) { steps.append((.rules, "\(alter) ADD PRIMARY KEY (\(new.nameList(new.logicalKey)))")) }
+            if key(old) !== key(new) { steps.append((.rules, "\(alter) ADD PRIMARY KEY (\(new.nameList(new.logicalKey)))")) }
             planIndexes(from: old, to: new)
             planConstraints(from: old, to: new)
         }
 
         private mutating func plan(_ new: DeclaredColumn, of table: DeclaredTable, from old: DeclaredColumn, of oldTable: DeclaredTable) {
             let expressions = (old.generated.map { oldTable.sql(of: $0.expression) }, new.generated.map { table.sql(of: $0.expression) })
-            guard words(expressions.0) == words(expressions.1), old.generated?.isStored == new.generated?.isStored else {
+            guard words(expressions.0) === words(expressions.1), old.generated?.isStored == new.generated?.isStored else {
                 return obstacles.append("column '\(new.name)' of table '\(table.name)' is generated differently: drop it and add it again")
             }
             let alter = "ALTER TABLE \(quotedIfNeeded(table.name)) ALTER COLUMN \(quotedIfNeeded(new.name))"
             // A type cannot be removed, and BLOB means the same as none.
             let types = [old.type, new.type].map { $0.isEmpty ? "BLOB" : $0 }
-            if words(types[0]) != words(types[1]) || old.collation.map(folded) != new.collation.map(folded) {
+            if words(types[0]) !== words(types[1]) || old.collation.map(folded) !== new.collation.map(folded) {
                 steps.append((.columns, "\(alter) TYPE \(types[1])" + (new.collation.map { " COLLATE \(quotedIfNeeded($0))" } ?? "")))
             }
-            if words(old.defaultSQL) != words(new.defaultSQL) {
+            if words(old.defaultSQL) !== words(new.defaultSQL) {
                 steps.append((.columns, alter + (new.defaultSQL.map { " SET DEFAULT \($0)" } ?? " DROP DEFAULT")))
             }
             if old.isNotNull != new.isNotNull { steps.append((.columns, "\(alter) \(new.isNotNull ? "SET" : "DROP") NOT NULL")) }
         }
 
         private mutating func planIndexes(from old: DeclaredTable, to new: DeclaredTable) {
-            let wanted = Dictionary(new.indexes.map { (folded($0.name), words(new.createStatement(of: $0))) }) { first, _ in first }
-            var kept: Set<String> = []
+            let wanted = BytewiseDictionary(new.indexes.map { (folded($0.name), words(new.createStatement(of: $0))) })
+            var kept: BytewiseSet = []
             for index in old.indexes {
                 let drop = "DROP INDEX \(quotedIfNeeded(index.name))"
                 switch wanted[folded(index.name)] {
                 case nil: extra("index \(index.name)", .releases, drop)
-                case words(old.createStatement(of: index)): kept.insert(folded(index.name))
+                case let statement? where statement === words(old.createStatement(of: index)): kept.insert(folded(index.name))
                 default: steps.append((.releases, drop))
                 }
             }
@@ -117,13 +118,13 @@ package struct SchemaDiff: Hashable, Sendable {
             let (before, after) = (old.constraints.filter { $0.addedKey == nil }, new.constraints.filter { $0.addedKey == nil })
             let present = before.map { words(old.definition(of: $0) { current.byID[$0] }) }
             let needed = after.map { words(new.definition(of: $0) { wanted.byID[$0] }) }
-            let missing = zip(after, needed).filter { !present.contains($0.1) }.map(\.0)
-            var taken: Set<String> = []
+            let missing = zip(after, needed).filter { !present.containsBytewise($0.1) }.map(\.0)
+            var taken: BytewiseSet = []
             for (constraint, definition) in zip(before, present) {
                 let drop = "ALTER TABLE \(quotedIfNeeded(new.name)) DROP CONSTRAINT \(quotedIfNeeded(constraint.name))"
-                if needed.contains(definition) {
+                if needed.containsBytewise(definition) {
                     taken.insert(folded(constraint.name))
-                } else if missing.contains(where: { folded($0.name) == folded(constraint.name) }) {
+                } else if missing.contains(where: { folded($0.name) === folded(constraint.name) }) {
                     steps.append((.releases, drop))
                 } else {
                     extra("constraint \(new.name).\(constraint.name)", .releases, drop)

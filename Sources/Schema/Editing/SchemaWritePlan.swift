@@ -1,3 +1,5 @@
+import PatinaCore
+
 /// The records that a change writes, before it has a stamp.
 struct SchemaWritePlan {
     /// The time of drops.
@@ -27,7 +29,7 @@ struct SchemaWritePlan {
         func key(_ attribute: SchemaRecordKey.Attribute) -> SchemaRecordKey { SchemaRecordKey(new.id, .table, attribute) }
         if let old {
             write(new.id, .table, from: (old.name, old.annotations), to: (new.name, new.annotations))
-            if old.primaryKeyName != new.primaryKeyName { put(key(.keyName)) { $0.optional(new.primaryKeyName) } }
+            if old.primaryKeyName !== new.primaryKeyName { put(key(.keyName)) { $0.optional(new.primaryKeyName) } }
             if !old.isHidden, new.isHidden {
                 // The latest stamp that the node had seen for the table marks later ones as concurrent.
                 let seen = records.objects.flatMap { records[$0].entries.map(\.value.stamp) }.max() ?? .zero
@@ -43,7 +45,7 @@ struct SchemaWritePlan {
     }
 
     private mutating func writeColumns(from old: [DeclaredColumn], to new: [DeclaredColumn], _ records: TableRecords) {
-        var remaining = Dictionary(old.map { ($0.id, $0) }) { first, _ in first }
+        var remaining = BytewiseDictionary(old.map { ($0.id, $0) })
         var position = Int64(records.objects.count { if case .column = $0 { true } else { false } })
         for column in new {
             func key(_ attribute: SchemaRecordKey.Attribute) -> SchemaRecordKey {
@@ -55,15 +57,15 @@ struct SchemaWritePlan {
                 continue
             }
             write(records.id, .column(column.id), from: (before.name, before.annotations), to: (column.name, column.annotations))
-            if (before.type, before.collation) != (column.type, column.collation) { put(key(.type)) { $0.typeAndCollation(of: column) } }
+            if before.type !== column.type || before.collation !== column.collation { put(key(.type)) { $0.typeAndCollation(of: column) } }
             if before.isNotNull != column.isNotNull { put(key(.notNull)) { $0.flag(column.isNotNull) } }
-            if before.defaultSQL != column.defaultSQL { put(key(.defaultSQL)) { $0.optional(column.defaultSQL) } }
+            if before.defaultSQL !== column.defaultSQL { put(key(.defaultSQL)) { $0.optional(column.defaultSQL) } }
         }
         for column in old where remaining[column.id] != nil { remove(.column(column.id), records) }
     }
 
     private mutating func writeRules(from old: [DeclaredRule], to new: [DeclaredRule], _ records: TableRecords) {
-        var remaining = Dictionary(old.map { ($0.id, $0) }) { first, _ in first }
+        var remaining = BytewiseDictionary(old.map { ($0.id, $0) })
         for rule in new {
             guard let before = remaining.removeValue(forKey: rule.id) else {
                 put(SchemaRecordKey(records.id, .rule(rule.id), .creation)) { $0.rule(rule) }
@@ -80,10 +82,10 @@ struct SchemaWritePlan {
     private typealias Labels = (name: String, annotations: [Annotation])
 
     private mutating func write(_ table: String, _ object: SchemaRecordKey.Object, from old: Labels, to new: Labels) {
-        if old.name != new.name { put(SchemaRecordKey(table, object, .name)) { $0.text(new.name) } }
+        if old.name !== new.name { put(SchemaRecordKey(table, object, .name)) { $0.text(new.name) } }
         guard old.annotations != new.annotations else { return }
         let dropped = old.annotations.map(\.key).filter { new.annotations[key: $0] == nil }
-        for key in dropped + new.annotations.map(\.key) where old.annotations[key: key] != new.annotations[key: key] {
+        for key in dropped + new.annotations.map(\.key) where old.annotations[key: key] !== new.annotations[key: key] {
             put(SchemaRecordKey(table, object, .annotation(key))) { $0.optional(new.annotations[key: key]) }
         }
     }

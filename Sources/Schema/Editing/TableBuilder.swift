@@ -31,8 +31,8 @@ struct TableBuilder {
         self.init(editing: head, records: nil, isDescribing: isUsed == nil, defaults)
         let keys = written.constraints.filter { if case .primaryKey = $0.kind { true } else { false } }
         guard keys.count <= 1 else { throw invalid("table '\(table.name)' has more than one primary key") }
-        var keyNames: Set<String> = []
-        if case .primaryKey(let terms, _) = keys.first?.kind { keyNames = Set(terms.compactMap(\.expression.name).map(folded)) }
+        var keyNames: BytewiseSet = []
+        if case .primaryKey(let terms, _) = keys.first?.kind { keyNames = BytewiseSet(terms.compactMap(\.expression.name).map(folded)) }
         for column in written.columns { try append(column, isKey: keyNames.contains(folded(column.column.name))) }
         for (place, column) in written.columns.enumerated() { try bindGenerated(column, at: place) }
         if let key = keys.first { try setKey(key) }
@@ -151,7 +151,7 @@ struct TableBuilder {
         guard names.count == terms.count else {
             throw invalid("expressions are not allowed in PRIMARY KEY and UNIQUE constraints: use CREATE UNIQUE INDEX")
         }
-        var seen: Set<String> = []
+        var seen: BytewiseSet = []
         return try columnIDs(names).filter { seen.insert($0).inserted }
     }
 
@@ -177,7 +177,9 @@ struct TableBuilder {
         case .primaryKey(let terms, _):
             guard table.logicalKey.isEmpty else { throw invalid("table '\(table.name)' already has a primary key: add UNIQUE instead") }
             let columns = try columnIDs(of: terms)
-            for place in table.columns.indices where columns.contains(table.columns[place].id) { table.columns[place].isNotNull = true }
+            for place in table.columns.indices where columns.containsBytewise(table.columns[place].id) {
+                table.columns[place].isNotNull = true
+            }
             kind = .primaryKey(columns)
         case .foreignKey(var key):
             (key.columns, key.parentTable) = (try columnIDs(key.columns), DeclaredForeignKey.unbound(key.parentTable))
@@ -202,7 +204,7 @@ struct TableBuilder {
 
     /// The name that PostgreSQL would choose.
     private func defaultName(of constraint: DeclaredConstraint) -> String {
-        var seen: Set<String> = []
+        var seen: BytewiseSet = []
         var names = constraint.columns.filter { seen.insert($0).inserted }.compactMap { table.column(id: $0)?.name }
         let suffix: String
         switch constraint.kind {
@@ -212,7 +214,7 @@ struct TableBuilder {
         case .foreignKey: suffix = "_fkey"
         }
         let base = ([table.name] + names).joined(separator: "_").prefix(bytes: Self.idByteLimit - suffix.utf8.count) + suffix
-        let taken = Set(table.rules.map { folded($0.name) })
+        let taken = BytewiseSet(table.rules.map { folded($0.name) })
         var (name, number) = (base, 0)
         while taken.contains(folded(name)) {
             number += 1
@@ -227,7 +229,9 @@ struct TableBuilder {
         for term in written.terms {
             let expression = try bind(term.expression.asIndexTerm)
             // With a repeated column, some versions of SQLite find no row for `(a, b) IN (SELECT …)`.
-            if terms.contains(where: { $0.expression == expression && $0.collation.map(folded) == term.collation.map(folded) }) { continue }
+            if terms.contains(where: { $0.expression == expression && $0.collation.map(folded) === term.collation.map(folded) }) {
+                continue
+            }
             terms.append(DeclaredIndex.Term(expression: expression, isDescending: term.isDescending, collation: term.collation))
             try checkRoom(terms.count, "terms in an index")
         }

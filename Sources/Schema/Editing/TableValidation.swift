@@ -14,9 +14,9 @@ struct TableValidation {
         try checkNames()
         try checkKey()
         for column in new.columns {
-            if let before = old?.column(id: column.id), before.type != column.type { try checkType(of: column, from: before) }
+            if let before = old?.column(id: column.id), before.type !== column.type { try checkType(of: column, from: before) }
         }
-        let known = Set(old?.rules.map(\.id) ?? [])
+        let known = BytewiseSet(old?.rules.map(\.id) ?? [])
         var notices: [String] = []
         for rule in new.rules where !known.contains(rule.id) {
             guard let (what, reason) = new.localOnly(rule) else { continue }
@@ -33,7 +33,7 @@ struct TableValidation {
     }
 
     private func checkNames() throws(DDLError) {
-        let known = Set(old.map { [$0.name] + $0.columns.map(\.name) + $0.rules.map(\.name) } ?? [])
+        let known = BytewiseSet(old.map { [$0.name] + $0.columns.map(\.name) + $0.rules.map(\.name) } ?? [])
         for name in [new.name] + new.columns.map(\.name) + new.rules.map(\.name) where !known.contains(name) {
             guard (1...Self.nameByteLimit).contains(name.utf8.count), !name.utf8.contains(where: { $0 < 0x20 }) else {
                 throw DDLError(
@@ -44,7 +44,7 @@ struct TableValidation {
             guard let part = folded(name).hasPrefix("sqlite_") ? "sqlite_" : ReservedNames.reservedPart(of: name) else { continue }
             throw DDLError(.invalidDefinition, "the name '\(name)' is reserved, because it has '\(part)': choose another", table: new.name)
         }
-        var seen: Set<String> = []
+        var seen: BytewiseSet = []
         for column in new.columns {
             guard seen.insert(folded(column.name)).inserted else {
                 throw DDLError(.duplicateColumn, "duplicate column name: \(column.name)", table: new.name, column: column.name)
@@ -54,11 +54,11 @@ struct TableValidation {
                 .invalidDefinition, "the name '\(column.name)' is reserved, because it has '\(ReservedNames.infix)': choose another",
                 table: new.name, column: column.name)
         }
-        if !new.isWithoutRowid, seen.isSuperset(of: ["rowid", "_rowid_", "oid"]) {
+        if !new.isWithoutRowid, ["rowid", "_rowid_", "oid"].allSatisfy(seen.contains) {
             throw DDLError(
                 .unsupported, "table '\(new.name)' has columns named rowid, _rowid_ and oid: rename one of them", table: new.name)
         }
-        seen = Set(new.primaryKeyName.map { [folded($0)] } ?? [])
+        seen = BytewiseSet(new.primaryKeyName.map { [folded($0)] } ?? [])
         for constraint in new.constraints where !seen.insert(folded(constraint.name)).inserted {
             throw DDLError(
                 .duplicateConstraint, "constraint '\(constraint.name)' of table '\(new.name)' already exists", table: new.name,
@@ -75,7 +75,7 @@ struct TableValidation {
             throw DDLError(.invalidDefinition, "table '\(new.name)' has more than one primary key", table: new.name)
         }
         for column in new.columns where !column.isNotNull && old?.column(id: column.id)?.isNotNull == true {
-            guard new.logicalKey.contains(column.id) else { continue }
+            guard new.logicalKey.containsBytewise(column.id) else { continue }
             throw DDLError(
                 .invalidDefinition, "column '\(column.name)' is in the primary key, so it must stay NOT NULL", table: new.name,
                 column: column.name)
@@ -84,7 +84,7 @@ struct TableValidation {
 
     private func checkType(of column: DeclaredColumn, from before: DeclaredColumn) throws(DDLError) {
         let (from, to) = (new.affinity(of: before), new.affinity(of: column))
-        if new.primaryKey.contains(column.id), from != to {
+        if new.primaryKey.containsBytewise(column.id), from != to {
             throw DDLError(
                 .unsupported,
                 "key column '\(column.name)' cannot change from \(before.type) to \(column.type), because keys identify rows on every "
@@ -121,7 +121,7 @@ extension DeclaredTable {
     /// Names a rule that concurrent writes can violate, and says how. Nil for other rules.
     func localOnly(_ rule: DeclaredRule) -> (what: String, reason: String)? {
         let duplicates = "two nodes could write equal values concurrently"
-        func includesKey(_ columns: [String]) -> Bool { !hasHiddenKey && primaryKey.allSatisfy(columns.contains) }
+        func includesKey(_ columns: [String]) -> Bool { !hasHiddenKey && primaryKey.allSatisfy(columns.containsBytewise) }
         switch rule {
         case .index(let index):
             let exact = index.terms.filter { folded($0.collation ?? "binary") == "binary" }.compactMap(\.column)

@@ -17,7 +17,7 @@ package struct ColumnDefault: Hashable {
 /// A random default evaluates to NULL, or to '', 0 or x'' in a NOT NULL column.
 package final class DefaultValues {
     private struct Clause: Hashable {
-        let text: String
+        @Bytewise private(set) var text: String
         let affinity: Affinity
         let isNotNull: Bool
 

@@ -1,3 +1,4 @@
+import PatinaCore
 import PatinaSQLite
 
 /// A CREATE TABLE in a normal form, for comparing definitions.
@@ -15,18 +16,18 @@ package struct NormalizedTable {
     }
 
     /// The columns, by case-folded name.
-    package private(set) var columns: [String: Column] = [:]
+    package private(set) var columns: BytewiseDictionary<Column> = [:]
     /// The constraints of the table and its columns, except those in `Column`.
     private(set) var constraints: [[String]] = []
     /// The constraints other than CHECK and foreign keys.
     package private(set) var keys: [[String]] = []
 
-    private let names: Set<String>
+    private let names: BytewiseSet
 
     package var hasAutoincrement: Bool { keys.contains { $0.contains("autoincrement") } }
 
     package init(_ shape: TableShape) {
-        names = Set(shape.columns.map { folded($0.name) })
+        names = BytewiseSet(shape.columns.map { folded($0.name) })
         let text = Array(shape.sql.utf8)
         for definition in TableSyntax(text).definitions {
             let name = definition.column.map(folded)
@@ -37,8 +38,9 @@ package struct NormalizedTable {
             for clause in definition.clauses { read(clause, text, name, &column) }
             if let name { columns[name] = column }
         }
-        keys.sort { $0.lexicographicallyPrecedes($1) }
-        constraints = (constraints + keys).sorted { $0.lexicographicallyPrecedes($1) }
+        func precedes(_ left: [String], _ right: [String]) -> Bool { left.lexicographicallyPrecedes(right) { Bytewise($0) < Bytewise($1) } }
+        keys.sort(by: precedes)
+        constraints = (constraints + keys).sorted(by: precedes)
     }
 
     private mutating func read(_ clause: TableSyntax.Clause, _ text: [UInt8], _ column: String?, _ result: inout Column) {
@@ -84,7 +86,7 @@ package struct NormalizedTable {
 
     /// The normalized tokens of a text, without clauses that restate defaults.
     /// - Parameter names: the case-folded names in scope. SQLite treats any other double-quoted text as a string.
-    static func words(of text: [UInt8], names: Set<String>) -> [String] {
+    static func words(of text: [UInt8], names: BytewiseSet) -> [String] {
         let scanner = SQLScanner(text)
         var words: [String] = []
         for token in SQLScanner.tokens(of: text) {
@@ -106,7 +108,7 @@ package struct NormalizedTable {
 extension IndexShape {
     /// A normal form for comparing indexes. It depends on the table, because a double-quoted word is a string unless it names a column.
     package func meaning(in table: TableShape) -> [String] {
-        let names = Set(table.columns.map { folded($0.name) } + [folded(name), folded(table.name)])
+        let names = BytewiseSet(table.columns.map { folded($0.name) } + [folded(name), folded(table.name)])
         return NormalizedTable.words(of: Array((sql ?? "").utf8), names: names)
     }
 }

@@ -13,9 +13,9 @@ package final class SchemaListing {
         var triggers: [String] = []
     }
 
-    private var tables: [String: Entry] = [:]
+    private var tables: BytewiseDictionary<Entry> = [:]
     /// The statements of CREATE INDEX, by name.
-    private var indexes: [String: String] = [:]
+    private var indexes: BytewiseDictionary<String> = [:]
     private let columns: PreparedStatement
     private let indexesOfTable: PreparedStatement
     private let foreignKeys: PreparedStatement

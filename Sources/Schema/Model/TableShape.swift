@@ -3,15 +3,15 @@ import PatinaSQLite
 
 /// A table's columns, indexes and options as SQLite's PRAGMAs report them. Declared and existing tables are compared in this form.
 package struct TableShape: Hashable {
-    package var name: String
-    package var sql: String
+    @Bytewise package var name: String
+    @Bytewise package var sql: String
     package var isWithoutRowid: Bool
     package var isStrict: Bool
     package var columns: [ColumnShape]
     package var indexes: [IndexShape]
     var hasForeignKey: Bool
     /// The names of the table's triggers, except Patina's own.
-    package var triggers: [String] = []
+    @Bytewise package var triggers: [String] = []
 
     /// The columns of the primary key, in its order.
     package var keyColumns: [ColumnShape] { columns.filter { $0.keyPosition > 0 }.sorted { $0.keyPosition < $1.keyPosition } }
@@ -42,7 +42,7 @@ extension TableShape {
 
     package func column(named name: String) -> ColumnShape? {
         let name = folded(name)
-        return columns.first { folded($0.name) == name }
+        return columns.first { folded($0.name) === name }
     }
 }
 
@@ -56,11 +56,11 @@ package struct ColumnShape: Hashable {
     }
 
     package var number: Int64
-    package var name: String
-    package var type: String
+    @Bytewise package var name: String
+    @Bytewise package var type: String
     package var isNotNull: Bool
     /// The text of the DEFAULT clause.
-    package var defaultText: String?
+    @Bytewise package var defaultText: String?
     /// The position in the primary key, counting from 1; 0 for other columns.
     package var keyPosition: Int64
     package var kind: Kind
@@ -74,15 +74,15 @@ package struct IndexShape: Hashable {
         case primaryKey = "pk"
     }
 
-    package var name: String
+    @Bytewise package var name: String
     var isUnique: Bool
     package var origin: Origin
     /// Collations of the indexed columns.
-    var collations: [String]
+    @Bytewise var collations: [String]
     /// The indexed columns with their collations and directions, as text.
-    package var entries: String
+    @Bytewise package var entries: String
     /// Nil for the automatic indexes of constraints.
-    package var sql: String?
+    @Bytewise package var sql: String?
 
     package init(name: String, isUnique: Bool, origin: Origin, collations: [String], entries: String = "", sql: String? = nil) {
         (self.name, self.isUnique, self.origin) = (name, isUnique, origin)

@@ -16,18 +16,18 @@ package struct Redefinition {
     /// Nil when the table has to be rebuilt.
     package init?(of present: TableShape, as declared: TableShape) throws(StoreError) {
         let (before, after, defaults) = (NormalizedTable(present), NormalizedTable(declared), DefaultValues())
-        guard declared.columns.count >= present.columns.count, before.keys == after.keys,
-            Self.ownIndexes(present) == Self.ownIndexes(declared)
+        guard declared.columns.count >= present.columns.count, before.keys === after.keys,
+            Self.ownIndexes(present) === Self.ownIndexes(declared)
         else { return nil }
         for (old, new) in zip(present.columns, declared.columns) {
             let name = folded(old.name)
-            guard name == folded(new.name), old.kind == new.kind, old.isNotNull || !new.isNotNull,
+            guard name === folded(new.name), old.kind == new.kind, old.isNotNull || !new.isNotNull,
                 let oldMeaning = before.columns[name], let newMeaning = after.columns[name],
-                oldMeaning.collation == newMeaning.collation, oldMeaning.generated == newMeaning.generated,
-                present.isStrict ? oldMeaning.type == newMeaning.type : present.affinity(of: old) == declared.affinity(of: new),
+                oldMeaning.collation === newMeaning.collation, oldMeaning.generated === newMeaning.generated,
+                present.isStrict ? oldMeaning.type === newMeaning.type : present.affinity(of: old) == declared.affinity(of: new),
                 try defaults.value(of: old, in: present).value.isIdentical(to: defaults.value(of: new, in: declared).value)
             else { return nil }
-            if old.defaultText == new.defaultText { continue }
+            if old.defaultText === new.defaultText { continue }
             guard try defaults.suitsShortRecords(old, in: present), try defaults.suitsShortRecords(new, in: declared) else { return nil }
         }
         let usedNames = Self.namesInExpressions(present)
@@ -41,10 +41,10 @@ package struct Redefinition {
     }
 
     /// The words in generated columns and indexes. A new column with such a name would change what `"done"` or `true` means there.
-    private static func namesInExpressions(_ shape: TableShape) -> Set<String> {
+    private static func namesInExpressions(_ shape: TableShape) -> BytewiseSet {
         let sql = Array(shape.sql.utf8)
         let generated = TableSyntax(sql).definitions.flatMap(\.clauses).filter { $0.kind == .generated }.map { Array(sql[$0.range]) }
-        var names: Set<String> = []
+        var names: BytewiseSet = []
         for text in generated + shape.createdIndexes.map({ Array(($0.sql ?? "").utf8) }) {
             let scanner = SQLScanner(text)
             let tokens = SQLScanner.tokens(of: text).drop { $0.kind != .symbol(UInt8(ascii: "(")) }

@@ -73,8 +73,8 @@ package struct SchemaPlan {
         plan.change = try TableChange(table, present, defaults, allowDestructive: plan.allowsDestruction)
         let old = present.createdIndexes.map { (index: $0, meaning: $0.meaning(in: present)) }
         let new = table.shape.createdIndexes.map { (index: $0, meaning: $0.meaning(in: table.shape)) }
-        plan.droppedIndexes = old.filter { each in !new.contains { $0.meaning == each.meaning } }.map(\.index)
-        plan.createdIndexes = new.filter { each in !old.contains { $0.meaning == each.meaning } }.map(\.index)
+        plan.droppedIndexes = old.filter { each in !new.contains { $0.meaning === each.meaning } }.map(\.index)
+        plan.createdIndexes = new.filter { each in !old.contains { $0.meaning === each.meaning } }.map(\.index)
         return plan
     }
 
@@ -119,7 +119,7 @@ package struct SchemaPlan {
                 "won't drop table without the destructive flag set (table: '\(dropped.name)'): "
                     + "to delete its data on this node, \(TableChange.advice)")
         }
-        if !droppedTables.contains(name) { droppedTables.append(name) }
+        if !droppedTables.containsBytewise(name) { droppedTables.append(name) }
     }
 }
 

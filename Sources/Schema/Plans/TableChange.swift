@@ -58,10 +58,10 @@ package struct TableChange {
             }
         }
         added = declared.columns.filter { present.column(named: $0.name) == nil }
-        changesConstraints = before.constraints != after.constraints
+        changesConstraints = before.constraints !== after.constraints
         changesOrder =
             present.columns.map { folded($0.name) }.filter { declared.column(named: $0) != nil }
-            != declared.columns.map { folded($0.name) }.filter { present.column(named: $0) != nil }
+            !== declared.columns.map { folded($0.name) }.filter { present.column(named: $0) != nil }
     }
 
     static let advice = "reload with --allow-destructive or set db.allow_destructive_schema"
@@ -69,14 +69,14 @@ package struct TableChange {
 
     private static func checkKey(_ table: SchemaScript.Declaration, _ present: TableShape) throws(StoreError) {
         let name = table.shape.name
-        guard table.shape.keyColumns.map({ folded($0.name) }) == present.keyColumns.map({ folded($0.name) }) else {
+        guard table.shape.keyColumns.map({ folded($0.name) }) === present.keyColumns.map({ folded($0.name) }) else {
             let (old, new) = (
                 present.keyColumns.map(\.name).joined(separator: ", "), table.shape.keyColumns.map(\.name).joined(separator: ", ")
             )
             throw table.error("won't change the primary key of table '\(name)' from (\(old)) to (\(new)): \(newTableAdvice)")
         }
         for (new, old) in zip(table.shape.keyColumns, present.keyColumns)
-        where table.shape.affinity(of: new) != present.affinity(of: old) || (present.isStrict && folded(new.type) != folded(old.type)) {
+        where table.shape.affinity(of: new) != present.affinity(of: old) || (present.isStrict && folded(new.type) !== folded(old.type)) {
             throw table.error(
                 "won't change the type of primary key column '\(new.name)' of table '\(name)' from '\(old.type)' to '\(new.type)': "
                     + newTableAdvice, column: new.name)
@@ -99,7 +99,7 @@ package struct TableChange {
     ) throws(StoreError) -> String? {
         var isChanged = false
         var difference: String?
-        if oldMeaning.type != newMeaning.type {
+        if oldMeaning.type !== newMeaning.type {
             isChanged = true
             // A STRICT table accepts only values of the exact type.
             if present.affinity(of: old) != declared.affinity(of: new) || present.isStrict {
@@ -107,11 +107,11 @@ package struct TableChange {
                 if old.kind == .ordinary { difference = "type from '\(old.type)' to '\(new.type)'" }
             }
         }
-        if old.kind != new.kind || oldMeaning.generated != newMeaning.generated || oldMeaning.collation != newMeaning.collation {
+        if old.kind != new.kind || oldMeaning.generated !== newMeaning.generated || oldMeaning.collation !== newMeaning.collation {
             isChanged = true
         }
         let (before, after) = (try defaults.value(of: old, in: present), try defaults.value(of: new, in: declared))
-        if before != after || (before.varies && oldMeaning.defaultExpression != newMeaning.defaultExpression) {
+        if before != after || (before.varies && oldMeaning.defaultExpression !== newMeaning.defaultExpression) {
             isChanged = true
             if before.value != after.value, old.keyPosition == 0 { redefaulted.append(new.name) }
         }
@@ -119,7 +119,7 @@ package struct TableChange {
         if old.isNotNull != new.isNotNull, !(present.isRowidAlias && old.keyPosition > 0) {
             isChanged = true
             if new.isNotNull { converted.append(new.name) }
-        } else if oldMeaning.notNullConflict != newMeaning.notNullConflict {
+        } else if oldMeaning.notNullConflict !== newMeaning.notNullConflict {
             isChanged = true
         }
         if isChanged { changed.append(new.name) }

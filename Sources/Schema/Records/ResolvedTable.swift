@@ -1,10 +1,11 @@
+import PatinaCore
 import PatinaSQLite
 
 /// An object's claim to a name.
 struct NameClaim: Hashable, Sendable {
-    let table: String
+    @Bytewise private(set) var table: String
     let object: SchemaRecordKey.Object
-    let name: String
+    @Bytewise private(set) var name: String
     let stamp: SchemaStamp
 
     /// A claim that lost, and the name that the object has instead.
@@ -16,9 +17,9 @@ struct NameClaim: Hashable, Sendable {
     /// The earliest claim keeps a name. The others get the suffix `_conflict`, with a number if that name is taken too.
     /// - Parameter claims: in an order that is the same on every node.
     static func displaced(among claims: [NameClaim]) -> [Displaced] {
-        var taken = Set(claims.map { folded($0.name) })
+        var taken = BytewiseSet(claims.map { folded($0.name) })
         guard taken.count < claims.count else { return [] }
-        var granted: Set<String> = []
+        var granted: BytewiseSet = []
         var result: [Displaced] = []
         for place in claims.indices.sorted(by: { (claims[$0].stamp, $0) < (claims[$1].stamp, $1) }) {
             let claim = claims[place]
@@ -52,7 +53,7 @@ struct ResolvedTable: Sendable {
         table = head
         for column in records.columns {
             let attributes = records[.column(column.id)]
-            if attributes[.removed] != nil, !head.primaryKey.contains(column.id) {
+            if attributes[.removed] != nil, !head.primaryKey.containsBytewise(column.id) {
                 removedColumns.append(RemovedColumn(column: column, removedAt: attributes.read(.removed) { try $0.number() } ?? 0))
             } else {
                 table.columns.append(column)
@@ -70,8 +71,8 @@ struct ResolvedTable: Sendable {
     }
 
     private mutating func omitDanglingObjects(_ records: TableRecords) {
-        var present = Set(table.columns.map(\.id))
-        let removed = Set(removedColumns.map(\.column.id))
+        var present = BytewiseSet(table.columns.map(\.id))
+        let removed = BytewiseSet(removedColumns.map(\.column.id))
         // A column whose record has not arrived yet is no conflict.
         func isFinal(_ columns: [String]) -> Bool { columns.contains { removed.contains($0) } }
         while let place = table.columns.firstIndex(where: { $0.generated?.expression.columns.allSatisfy(present.contains) == false }) {
@@ -89,9 +90,9 @@ struct ResolvedTable: Sendable {
     private mutating func omitSecondKeys(_ records: TableRecords) {
         let keys = table.constraints.filter { $0.addedKey != nil }
         let first = keys.min { records[.rule($0.id)][.creation]?.stamp ?? .zero < records[.rule($1.id)][.creation]?.stamp ?? .zero }
-        for key in keys where key.id != first?.id {
+        for key in keys where key.id !== first?.id {
             lose(.rule(key.id), records, "constraint '\(key.name)' is a second primary key, and the other one was added earlier")
-            table.constraints.removeAll { $0.id == key.id }
+            table.constraints.removeAll { $0.id === key.id }
         }
     }
 
@@ -112,12 +113,12 @@ extension DeclaredTable {
         switch displaced.claim.object {
         case .table: name = displaced.name
         case .column(let id):
-            guard let place = columns.firstIndex(where: { $0.id == id }) else { return }
+            guard let place = columns.firstIndex(where: { $0.id === id }) else { return }
             columns[place].name = displaced.name
             // No client knows the new name, so the column must not make their inserts fail.
-            if columns[place].defaultSQL == nil, !primaryKey.contains(id) { columns[place].isNotNull = false }
+            if columns[place].defaultSQL == nil, !primaryKey.containsBytewise(id) { columns[place].isNotNull = false }
         case .rule(let id):
-            if let place = rules.firstIndex(where: { $0.id == id }) { rules[place].name = displaced.name }
+            if let place = rules.firstIndex(where: { $0.id === id }) { rules[place].name = displaced.name }
         }
     }
 }

@@ -11,15 +11,15 @@ package struct SchemaDeclarations: Sendable {
     package private(set) var isShared = false
     /// The ids of all tables that have records, in order.
     private(set) var tableIDs: [String] = []
-    private(set) var records: [String: TableRecords] = [:]
-    private(set) var local: [String: ResolvedTable] = [:]
-    private var resolved: [String: DeclaredTable] = [:]
+    private(set) var records: BytewiseDictionary<TableRecords> = [:]
+    private(set) var local: BytewiseDictionary<ResolvedTable> = [:]
+    private var resolved: BytewiseDictionary<DeclaredTable> = [:]
     /// The visible tables and their indexes, by their case-folded names.
-    private(set) var owners: [String: NameClaim] = [:]
+    private(set) var owners: BytewiseDictionary<NameClaim> = [:]
     /// Tables and indexes that lost their name.
     private(set) var displaced: [NameClaim.Displaced] = []
     /// The tables that have or had a foreign key to a table, by `DeclaredForeignKey.parentTable`.
-    private(set) var children: [String: [String]] = [:]
+    private(set) var children: BytewiseDictionary<[String]> = [:]
     private(set) var latest = SchemaStamp.zero
 
     /// Ignores records of other kinds, and those that this release cannot read.
@@ -57,7 +57,7 @@ package struct SchemaDeclarations: Sendable {
 
     /// True if the column was dropped, even if its other records have not arrived. That is final.
     package func isRemoved(column: String, ofTable id: String) -> Bool {
-        records[id]?[.column(column)][.removed] != nil && resolved[id]?.primaryKey.contains(column) != true
+        records[id]?[.column(column)][.removed] != nil && resolved[id]?.primaryKey.containsBytewise(column) != true
     }
 
     /// The ids of the hidden tables that were dropped before a time in milliseconds since 1970.
@@ -69,7 +69,7 @@ package struct SchemaDeclarations: Sendable {
     /// - Returns: the ids of the tables that changed, appeared or disappeared.
     package mutating func update(_ changed: [ClusterRecord]) -> [String] {
         let known = tableIDs.count
-        var seen: Set<String> = []
+        var seen: BytewiseSet = []
         let ids = changed.compactMap { $0.kind == .schema ? insert($0) : nil }.filter { seen.insert($0).inserted }
         if tableIDs.count == known + 1, let id = tableIDs.popLast() {
             var (low, high) = (0, known)
@@ -110,7 +110,7 @@ package struct SchemaDeclarations: Sendable {
     }
 
     private mutating func resolveLocally(_ id: String) {
-        let before = Set(local[id]?.table.constraints.compactMap(\.foreignKey?.parentTable) ?? [])
+        let before = BytewiseSet(local[id]?.table.constraints.compactMap(\.foreignKey?.parentTable) ?? [])
         local[id] = records[id].flatMap(ResolvedTable.init)
         var parents = before
         for key in local[id]?.table.constraints.compactMap(\.foreignKey) ?? [] where parents.insert(key.parentTable).inserted {
@@ -123,9 +123,9 @@ package struct SchemaDeclarations: Sendable {
         let claims = tableIDs.flatMap { local[$0]?.claims ?? [] }
         displaced = NameClaim.displaced(among: claims)
         let names = Dictionary(displaced.map { ($0.claim, $0.name) }) { first, _ in first }
-        owners = Dictionary(claims.map { (folded(names[$0] ?? $0.name), $0) }) { first, _ in first }
-        let byTable = Dictionary(grouping: displaced, by: \.claim.table)
-        return tableIDs.filter { link($0, displaced: byTable[$0] ?? []) }
+        owners = BytewiseDictionary(claims.map { (folded(names[$0] ?? $0.name), $0) })
+        let byTable = Dictionary(grouping: displaced) { Bytewise($0.claim.table) }
+        return tableIDs.filter { link($0, displaced: byTable[Bytewise($0)] ?? []) }
     }
 
     /// Completes a table with what depends on other tables. Returns true if it changed.
@@ -134,7 +134,7 @@ package struct SchemaDeclarations: Sendable {
         for loser in displaced { table?.apply(loser) }
         table?.constraints.removeAll { constraint in
             guard let key = constraint.foreignKey else { return false }
-            guard let parent = local[key.parentTable]?.table, !parent.isHidden || parent.id == id else { return true }
+            guard let parent = local[key.parentTable]?.table, !parent.isHidden || parent.id === id else { return true }
             return key.parentColumns.count != key.columns.count || key.parentColumns.contains { parent.column(id: $0) == nil }
         }
         guard table != resolved[id] else { return false }

@@ -35,7 +35,7 @@ package struct SchemaHistoryEntry: Hashable, Sendable {
 
     /// The ids of the tables whose records the change wrote.
     package var tables: [String] {
-        var seen: Set<String> = []
+        var seen: BytewiseSet = []
         return writes.map(\.key.table).filter { seen.insert($0).inserted }
     }
 
@@ -61,7 +61,7 @@ package struct SchemaHistory: Hashable, Sendable {
     package let entries: [SchemaHistoryEntry]
     /// The reverts of a drop that came too late: another node had not heard of them, and purged the table.
     package var purgedReverts: [SchemaHistoryEntry] {
-        var (purged, restored) = (Set<String>(), [String: Int]())
+        var (purged, restored) = (BytewiseSet(), BytewiseDictionary<Int>())
         for (index, entry) in entries.enumerated() {
             for write in entry.writes where write.key.object == .table {
                 if write.key.attribute == .removed { purged.insert(write.key.table) }
@@ -117,7 +117,7 @@ extension SchemaDeclarations {
             let overridden = entry.writes.compactMap { write in
                 replaced[write.key]?.contains(entry.stamp) == true ? nil : reason(write, entry.stamp).map { (write.key.table, $0) }
             }
-            var reported: Set<String> = []
+            var reported: BytewiseSet = []
             return ((reasons[entry.stamp] ?? []) + overridden).filter { reported.insert($0.1).inserted }.compactMap { id, reason in
                 table(id: id).map { LostSchemaChange(changeID: entry.id, table: $0.name, reason: reason) }
             }
@@ -172,10 +172,10 @@ extension SchemaDeclarations {
         switch key.object {
         case .table: return "the table"
         case .column(let id):
-            let column = table(id: key.table)?.column(id: id) ?? removedColumns(ofTable: key.table).first { $0.column.id == id }?.column
+            let column = table(id: key.table)?.column(id: id) ?? removedColumns(ofTable: key.table).first { $0.column.id === id }?.column
             return "column '\(column?.name ?? id)'"
         case .rule(let id):
-            let rule = table(id: key.table)?.rules.first { $0.id == id } ?? attributes?.read(.creation) { try $0.rule(id: id) }
+            let rule = table(id: key.table)?.rules.first { $0.id === id } ?? attributes?.read(.creation) { try $0.rule(id: id) }
             return rule?.label ?? "'\(id)'"
         }
     }

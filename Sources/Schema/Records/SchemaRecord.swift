@@ -28,6 +28,14 @@ struct SchemaRecordKey: Hashable, Sendable {
         case column(String)
         /// An index or a constraint.
         case rule(String)
+
+        static func == (left: Object, right: Object) -> Bool {
+            switch (left, right) {
+            case (.table, .table): true
+            case (.column(let left), .column(let right)), (.rule(let left), .rule(let right)): left === right
+            default: false
+            }
+        }
     }
 
     enum Attribute: Hashable, Sendable {
@@ -35,6 +43,15 @@ struct SchemaRecordKey: Hashable, Sendable {
         case creation
         case name, type, notNull, defaultSQL, keyName, parent, hidden, removed
         case annotation(String)
+
+        static func == (left: Attribute, right: Attribute) -> Bool {
+            switch (left, right) {
+            case (.annotation(let left), .annotation(let right)): left === right
+            case (.creation, .creation), (.name, .name), (.type, .type), (.notNull, .notNull), (.defaultSQL, .defaultSQL): true
+            case (.keyName, .keyName), (.parent, .parent), (.hidden, .hidden), (.removed, .removed): true
+            default: false
+            }
+        }
 
         fileprivate static let letters: [(attribute: Attribute, letter: UInt8)] = Array(
             zip([.creation, .name, .type, .notNull, .defaultSQL, .keyName, .parent, .hidden, .removed], "+ntzdkphx".utf8))
@@ -45,7 +62,7 @@ struct SchemaRecordKey: Hashable, Sendable {
     /// Names cannot contain control characters.
     static let separator: UInt8 = 0x1F
 
-    var table: String
+    @Bytewise var table: String
     var object: Object
     var attribute: Attribute
 

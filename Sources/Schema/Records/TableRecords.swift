@@ -34,13 +34,14 @@ struct TableRecords: Sendable {
         /// The change that gave the object its name.
         var nameStamp: SchemaStamp { (self[.name] ?? self[.creation])?.stamp ?? .zero }
 
-        func override(name: inout String, annotations: inout [Annotation]) {
-            guard entries.count > 1 else { return }
-            name = read(.name) { try $0.text() } ?? name
+        func overriding(name: String, annotations: [Annotation]) -> (name: String, annotations: [Annotation]) {
+            guard entries.count > 1 else { return (name, annotations) }
+            var annotations = annotations
             for (attribute, _) in entries {
                 guard case .annotation(let key) = attribute, let value = read(attribute, { try $0.texts() }) else { continue }
                 annotations[key: key] = value.first
             }
+            return (read(.name) { try $0.text() } ?? name, annotations)
         }
     }
 
@@ -69,7 +70,7 @@ struct TableRecords: Sendable {
     var head: DeclaredTable? {
         let records = self[.table]
         guard var table = records.read(.creation, { try $0.table(id: id) }) else { return nil }
-        records.override(name: &table.name, annotations: &table.annotations)
+        (table.name, table.annotations) = records.overriding(name: table.name, annotations: table.annotations)
         if let name = records.read(.keyName, { try $0.texts() }) { table.primaryKeyName = name.first }
         table.isHidden = droppedAt != nil
         return table
@@ -82,7 +83,7 @@ struct TableRecords: Sendable {
             let records = self[.column(id)]
             guard let created = records.read(.creation, { try $0.column(id: id) }) else { continue }
             var column = created.column
-            records.override(name: &column.name, annotations: &column.annotations)
+            (column.name, column.annotations) = records.overriding(name: column.name, annotations: column.annotations)
             if let type = records.read(.type, { try ($0.text(), $0.optional()) }) { (column.type, column.collation) = type }
             if let isNotNull = records.read(.notNull, { try $0.flag() }) { column.isNotNull = isNotNull }
             if let value = records.read(.defaultSQL, { try $0.texts() }) { column.defaultSQL = value.first }
@@ -97,9 +98,7 @@ struct TableRecords: Sendable {
         for case .rule(let id) in objects {
             let records = self[.rule(id)]
             guard records[.removed] == nil, var rule = records.read(.creation, { try $0.rule(id: id) }) else { continue }
-            var (name, annotations) = (rule.name, rule.annotations)
-            records.override(name: &name, annotations: &annotations)
-            (rule.name, rule.annotations) = (name, annotations)
+            (rule.name, rule.annotations) = records.overriding(name: rule.name, annotations: rule.annotations)
             if var key = rule.foreignKey, let parent = records.read(.parent, { try ($0.text(), $0.texts()) }) {
                 (key.parentTable, key.parentColumns) = parent
                 rule.foreignKey = key

@@ -1,3 +1,4 @@
+import PatinaCore
 import PatinaSQLite
 
 /// Edits parts of a CREATE TABLE and preserves all other text, including comments and layout.
@@ -112,7 +113,7 @@ package struct TableEditor {
             let expression = Array(text[item.range])
             let scanner = SQLScanner(expression)
             let words = SQLScanner.tokens(of: expression).map { folded(scanner.name(of: $0)) }
-            let names = columns.filter { words.contains(folded($0)) }
+            let names = columns.filter { words.containsBytewise(folded($0)) }
             if !names.isEmpty { editor.replace(item.range, by: names.map(quotedIfNeeded).joined(separator: ", ")) }
         }
         return editor.isUnchanged ? nil : editor.result()

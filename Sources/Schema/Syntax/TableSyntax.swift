@@ -1,3 +1,4 @@
+import PatinaCore
 import PatinaSQLite
 
 /// The positions of the columns and constraints in the text of a CREATE TABLE. It parses everything that SQLite accepts, and other text on
@@ -78,7 +79,7 @@ package struct TableSyntax {
         end = text.count
     }
 
-    package func definition(of column: String) -> Definition? { definitions.first { $0.column == column } }
+    package func definition(of column: String) -> Definition? { definitions.first { $0.column === column } }
 
     private mutating func readName(before open: Int) {
         guard var index = tokens[..<open].firstIndex(where: { $0.kind == .word && scanner.text(of: $0) == "TABLE" }) else { return }

@@ -43,7 +43,7 @@ struct DefaultRow {
         }
         // Several defaults are invalid. Find a valid row, then restore each original default that keeps it valid.
         for kind in 0..<Self.values.count {
-            var all: [String: String] = [:]
+            var all: BytewiseDictionary<String> = [:]
             for column in columns { all[column.name] = column.isNotNull ? value(column, kind) : "NULL" }
             guard try failure(with: all) == nil else { continue }
             for column in columns {
@@ -73,8 +73,8 @@ struct DefaultRow {
     }
 
     /// Inserts a row and rolls it back. `values` override the defaults.
-    private func failure(with values: [String: String]) throws(StoreError) -> StoreError? {
-        let columns = values.keys.sorted()
+    private func failure(with values: BytewiseDictionary<String>) throws(StoreError) -> StoreError? {
+        let columns = values.sortedKeys
         let names = (shape.keyColumns.map(\.name) + columns).map(quoted).joined(separator: ", ")
         var reason: StoreError?
         // Several keys are tried, because an index or generated column may reject a key regardless of the defaults.

@@ -1,3 +1,4 @@
+import PatinaCore
 import PatinaSQLite
 
 /// The result of validating schema files without a database or an agent, as `patina schema check` does.
@@ -29,7 +30,7 @@ public struct SchemaCheck: Sendable {
     public init(_ files: [SchemaFile]) throws(StoreError) {
         let script = try SchemaScript.validate(files)
         refusal = script.refusal
-        let refused = Set(script.refusal?.violations.compactMap(\.table) ?? [])
+        let refused = BytewiseSet(script.refusal?.violations.compactMap(\.table) ?? [])
         tables = script.tables.map { table in
             Table(
                 name: table.shape.name, file: table.file, line: table.line, key: table.shape.keyColumns.map(\.name),

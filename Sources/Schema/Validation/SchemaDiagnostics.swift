@@ -67,7 +67,7 @@ struct SchemaDiagnostics {
 
     /// Records a replacement for a statement, unless it has the same tokens.
     mutating func replace(_ place: Place, by new: String, table: String) {
-        guard SQLScanner.words(of: Array(new.utf8)) != SQLScanner.words(of: text(place)) else { return }
+        guard SQLScanner.words(of: Array(new.utf8)) !== SQLScanner.words(of: text(place)) else { return }
         replacements[place] = new
         rewrites.append((place, SchemaRefusal.Rewrite(file: file(of: place), line: line(of: place), table: table, text: new + ";")))
     }

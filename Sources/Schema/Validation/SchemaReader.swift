@@ -33,9 +33,9 @@ struct SchemaReader {
     private let scratch: ScratchSchema
     private var drafts: [TableDraft?] = []
     /// Indexes into `drafts`, by case-folded name.
-    private var numbers: [String: Int] = [:]
+    private var numbers: BytewiseDictionary<Int> = [:]
     /// Indexes by folded name.
-    private var indexes: [String: (place: Place, table: String)] = [:]
+    private var indexes: BytewiseDictionary<(place: Place, table: String)> = [:]
 
     /// The declared tables, in order.
     var tables: [TableDraft] { drafts.compactMap(\.self) }
@@ -130,7 +130,7 @@ struct SchemaReader {
         let name = diagnostics.statement(place).name
         if isReserved(place) { return }
         if let number = numbers[folded(name)], let first = drafts[number]?.place {
-            if words(first) != words(place) { refuseSecond("table", place, first: first) }
+            if words(first) !== words(place) { refuseSecond("table", place, first: first) }
             return
         }
         var draft = TableDraft(name: name, place: place, text: diagnostics.text(place))
@@ -146,7 +146,7 @@ struct SchemaReader {
         let name = diagnostics.statement(place).name
         if isReserved(place) { return }
         if let first = indexes[folded(name)]?.place {
-            if words(first) != words(place) { refuseSecond("index", place, first: first) }
+            if words(first) !== words(place) { refuseSecond("index", place, first: first) }
             return
         }
         let table = table(ofIndex: place)
@@ -193,7 +193,7 @@ struct SchemaReader {
         let isTable = statement.kind == .dropTable
         let created = isTable ? numbers[folded(statement.name)].flatMap { drafts[$0]?.place } : indexes[folded(statement.name)]?.place
         guard let created else {
-            let isKnown = droppedTables.contains { folded($0.name) == folded(statement.name) }
+            let isKnown = droppedTables.contains { folded($0.name) === folded(statement.name) }
             // A dump also names the control tables that were ever used.
             if isTable, !isKnown, !ControlTable.includes(folded(statement.name)) { droppedTables.append((statement.name, place)) }
             return
@@ -239,7 +239,7 @@ struct SchemaReader {
         {
             (draft.name, draft.text, draft.isRewritten) = (name, Array(shape.sql.utf8), true)
             for index in draft.indexes.indices {
-                let sql = shape.createdIndexes.first { folded($0.name) == folded(draft.indexes[index].name) }?.sql
+                let sql = shape.createdIndexes.first { folded($0.name) === folded(draft.indexes[index].name) }?.sql
                 draft.indexes[index].text = sql.map { Array($0.utf8) } ?? draft.indexes[index].text
             }
             numbers[folded(statement.name)] = nil

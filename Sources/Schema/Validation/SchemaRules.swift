@@ -28,7 +28,7 @@ struct SchemaRules {
     /// The columns and column list of each constraint that becomes an ordinary index.
     private(set) var newIndexes: [(columns: [String], text: String)] = []
     /// The names of the indexes that have to lose UNIQUE.
-    private(set) var relaxedIndexes: Set<String> = []
+    private(set) var relaxedIndexes: BytewiseSet = []
 
     /// - Parameter connection: a scratch database that has the table and its indexes.
     init(_ shape: TableShape, text: [UInt8], _ connection: Connection) throws(StoreError) {
@@ -63,7 +63,7 @@ struct SchemaRules {
     private mutating func chooseKey() throws(StoreError) {
         find("table '\(name)' has no primary key: replication needs one to identify rows")
         for index in shape.indexes where index.isUnique && !index.isPartial {
-            let columns = try indexedColumns(index).compactMap { indexed in shape.columns.first { $0.name == indexed.name } }
+            let columns = try indexedColumns(index).compactMap { indexed in shape.columns.first { $0.name === indexed.name } }
             guard columns.count == index.collations.count, columns.allSatisfy({ $0.isNotNull && $0.kind == .ordinary }) else { continue }
             guard let clause = uniqueClauses(columns.map(\.name)).first else {
                 return editor.add(constraint: "PRIMARY KEY (\(columns.map { quotedIfNeeded($0.name) }.joined(separator: ", ")))")
@@ -111,7 +111,7 @@ struct SchemaRules {
                 """, column: column.name)
             for (place, definition) in editor.syntax.definitions.enumerated() {
                 for (number, clause) in definition.clauses.enumerated() {
-                    if clause.kind == .collation, definition.column == column.name { editor.remove(clause: number, ofDefinition: place) }
+                    if clause.kind == .collation, definition.column === column.name { editor.remove(clause: number, ofDefinition: place) }
                     guard clause.kind == .primaryKey, definition.column == nil else { continue }
                     for item in clause.items where item.column.map({ isSame($0, column.name) }) ?? false {
                         editor.replace(item.range, by: quotedIfNeeded(column.name))
@@ -138,7 +138,7 @@ struct SchemaRules {
             // A collation of the key itself is reported separately.
             let isImplied = shape.keyColumns.allSatisfy { key in
                 let own = collation(of: key.name)
-                return indexed.contains { $0.name == key.name && ["BINARY", own].contains($0.collation) }
+                return indexed.contains { $0.name === key.name && ["BINARY", own].containsBytewise($0.collation) }
             }
             if isImplied { continue }
             if index.origin == .created {
@@ -217,7 +217,7 @@ struct SchemaRules {
         // is held. Any other error affects every row.
         if repair.isEmpty, case .sqlite(SQLITE_ERROR, _, _) = reason { find("no row can be written to table '\(name)': \(reason)") }
         for (name, text) in repair {
-            guard let column = shape.columns.first(where: { $0.name == name }) else { continue }
+            guard let column = shape.columns.first(where: { $0.name === name }) else { continue }
             find(
                 "column '\(name)' of table '\(self.name)' needs a default value that the table accepts (\(reason)): \(Self.mayBeLate)",
                 column: name)

@@ -12,9 +12,9 @@ package struct SchemaScript {
         package var file: String
         package var line: Int
         /// The line of each column, by name, where it is known.
-        var columnLines: [String: Int]
+        var columnLines: BytewiseDictionary<Int>
         /// The text of each column's definition, by name.
-        var columnTexts: [String: String]
+        var columnTexts: BytewiseDictionary<String>
 
         package func error(_ message: String, column: String? = nil) -> StoreError {
             .schema(file: file, line: column.flatMap { columnLines[$0] } ?? line, message: message)
@@ -26,7 +26,7 @@ package struct SchemaScript {
     /// Tables that `DROP TABLE IF EXISTS` names and that no file declares.
     package private(set) var droppedTables: [(name: String, file: String, line: Int)] = []
     /// Where each index was declared, by name.
-    package private(set) var indexPlaces: [String: (file: String, line: Int)] = [:]
+    package private(set) var indexPlaces: BytewiseDictionary<(file: String, line: Int)> = [:]
     /// Nil when everything is accepted.
     package private(set) var refusal: SchemaRefusal?
     /// The files with each refused statement corrected or removed, where that is possible.
@@ -106,7 +106,7 @@ package struct SchemaScript {
             draft.text, name: draft.name, indexes: indexes.map { TableRepair.Index(name: $0.name, text: $0.text) }, scratch,
             isTaken: reader.isTaken)
         for finding in repaired.findings {
-            let place = finding.index.flatMap { name in indexes.first { folded($0.name) == folded(name) } }?.place ?? draft.place
+            let place = finding.index.flatMap { name in indexes.first { folded($0.name) === folded(name) } }?.place ?? draft.place
             let offset = finding.index == nil && !draft.isRewritten ? finding.offset : 0
             diagnostics.refuse(place, offset: offset, table: draft.name, finding.message)
         }

@@ -41,7 +41,7 @@ struct TableRepair {
                 self.text = text
                 return
             }
-            for var finding in rules.findings where !findings.contains(where: { $0.message == finding.message }) {
+            for var finding in rules.findings where !findings.contains(where: { $0.message === finding.message }) {
                 if round > 0 { finding.offset = finding.column.flatMap { first.definition(of: $0)?.range.lowerBound } ?? 0 }
                 findings.append(finding)
             }
@@ -58,7 +58,7 @@ struct TableRepair {
         let base = ([table] + columns).joined(separator: "_")
         var name = base
         var number = 2
-        while isTaken(name) || indexes.contains(where: { folded($0.name) == folded(name) }) {
+        while isTaken(name) || indexes.contains(where: { folded($0.name) === folded(name) }) {
             name = "\(base)_\(number)"
             number += 1
         }

@@ -80,7 +80,7 @@ struct AuditEvidence {
             try statement.bind(3, mark.version)
             while try statement.step() {
                 let column = folded(statement.text(0))
-                if column.isEmpty || own.isThere && table.columns.contains(where: { folded($0.wireID) == column }) { return true }
+                if column.isEmpty || own.isThere && table.columns.contains(where: { folded($0.wireID) === column }) { return true }
             }
         }
         return false

@@ -26,13 +26,12 @@ struct RowAuditor {
     private func survey(after place: AuditPlace) throws(StoreError) -> AuditSurvey? {
         // Tables are ordered by name, because their ids differ between nodes.
         let paused = try pausedNames()
-        let tables = clocks.catalog.tables.filter { !paused.contains(folded($0.wireID)) }.sorted { folded($0.wireID) < folded($1.wireID) }
-        guard let table = tables.first(where: { place.key == nil ? folded($0.wireID) > place.table : folded($0.wireID) >= place.table })
-        else {
-            return nil
-        }
+        func name(_ table: Table) -> Bytewise<String> { Bytewise(folded(table.wireID)) }
+        let tables = clocks.catalog.tables.filter { !paused.containsBytewise(folded($0.wireID)) }.sorted { name($0) < name($1) }
+        let last = Bytewise(place.table)
+        guard let table = tables.first(where: { place.key == nil ? name($0) > last : name($0) >= last }) else { return nil }
         let audited = AuditedTable(table)
-        var start = folded(table.wireID) == place.table ? place.key : nil
+        var start = folded(table.wireID) === place.table ? place.key : nil
         var (ranges, rows): ([AuditRange], Int) = ([], 0)
         var digest = RangeDigest()
         try forEachRow(of: audited, after: start, through: nil, limit: Self.sliceRows) { row in
@@ -50,7 +49,7 @@ struct RowAuditor {
 
     private func examine(_ question: AuditQuestion, byteLimit: Int) throws(StoreError) -> AuditAnswer {
         var answer = AuditAnswer()
-        guard let table = clocks.catalog.table(onWire: question.table), try !pausedNames().contains(folded(table.wireID)) else {
+        guard let table = clocks.catalog.table(onWire: question.table), try !pausedNames().containsBytewise(folded(table.wireID)) else {
             return answer
         }
         let audited = AuditedTable(table)
@@ -193,7 +192,7 @@ struct AuditedTable {
 
     init(_ table: Table) {
         self.table = table
-        columns = table.columns.indices.map { (folded(table.columns[$0].wireID), $0) }.sorted { $0.name < $1.name }
+        columns = table.columns.indices.map { (folded(table.columns[$0].wireID), $0) }.sorted { Bytewise($0.name) < Bytewise($1.name) }
         var hasher = Fingerprint.Hasher(seed: 0x7368_6170)
         for key in table.keyColumns { hasher.combine(folded(key.wireID)) }
         hasher.combine(UInt64(columns.count))

@@ -58,7 +58,7 @@ enum SchemaBookkeeping {
     /// Assigns numbers to new columns. For dropped columns it clears the name and deletes the held values.
     static func registerColumns(_ connection: Connection, table: Int64, _ present: [String]) throws(StoreError) {
         let known = try readColumns(connection, table: table).map { $0.map(folded) }
-        let wanted = Set(present.map(folded))
+        let wanted = BytewiseSet(present.map(folded))
         for (number, name) in known.enumerated() {
             guard let name, !wanted.contains(name) else { continue }
             for sql in [
@@ -72,7 +72,7 @@ enum SchemaBookkeeping {
             }
         }
         var next = known.count
-        let registered = Set(known)
+        let registered = BytewiseSet(known.compactMap(\.self))
         for name in present where !registered.contains(folded(name)) {
             let insert = try connection.statement("INSERT INTO __patina_columns VALUES (?1, ?2, ?3)")
             try insert.bind(1, table)
@@ -232,7 +232,7 @@ struct DroppedName: Hashable, Comparable {
     /// Empty for the whole table.
     var column = ""
 
-    private var key: (String, String) { (folded(table), folded(column)) }
+    private var key: (Bytewise<String>, Bytewise<String>) { (Bytewise(folded(table)), Bytewise(folded(column))) }
 
     static func == (left: DroppedName, right: DroppedName) -> Bool { left.key == right.key }
     static func < (left: DroppedName, right: DroppedName) -> Bool { left.key < right.key }

@@ -11,7 +11,7 @@ extension ChangeRecorder {
         var subscribed: [SubscribedTable] = []
         self.keepsHistory = keepsHistory
         // The history covers every table, including future ones.
-        let names = Set(feed.tables).union(keepsHistory ? catalog.tables.map(\.name) : [])
+        let names = BytewiseSet(feed.tables + (keepsHistory ? catalog.tables.map(\.name) : []))
         for name in names.sorted() where !Table.isInternal(name) {
             guard let shape = try connection.shape(of: name) else { continue }
             subscribed.append(try subscribedTable(shape, catalog))

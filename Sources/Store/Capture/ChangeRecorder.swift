@@ -91,8 +91,8 @@ final class ChangeRecorder {
         guard isReshaped || hasForeignChanges else { return silent.isEmpty ? changes : changes.without(silent) }
         // The rows were recorded with the tables' old columns, or not at all.
         var kept = CommittedChanges()
-        let touched = Set(changes.entries.map { changes.tables[$0.table].name } + changes.incomplete)
-        kept.incomplete = (hasForeignChanges ? Set(subscribed.map(\.table.name)) : touched).sorted()
+        let touched = BytewiseSet(changes.entries.map { changes.tables[$0.table].name } + changes.incomplete)
+        kept.incomplete = (hasForeignChanges ? BytewiseSet(subscribed.map(\.table.name)) : touched).sorted()
         return kept
     }
 
@@ -115,7 +115,7 @@ final class ChangeRecorder {
         // A client that subscribed to a table during the transaction has missed rows of it.
         if feed.revision != revision {
             let known = subscribed.map(\.table.name)
-            taken.incomplete += feed.tables.filter { !known.contains($0) }
+            taken.incomplete += feed.tables.filter { !known.containsBytewise($0) }
         }
         return taken
     }
@@ -137,7 +137,7 @@ final class ChangeRecorder {
     func stopRecording() { isFull = true }
 
     /// Reports that any row of these tables may have changed.
-    func noteIncomplete(tables names: Set<String>) {
+    func noteIncomplete(tables names: BytewiseSet) {
         for index in subscribed.indices where names.contains(subscribed[index].table.name) { noteIncomplete(index) }
     }
 
@@ -237,7 +237,7 @@ final class ChangeRecorder {
 
     private func noteIncomplete(_ index: Int) {
         let name = subscribed[index].table.name
-        if !changes.incomplete.contains(name) { changes.incomplete.append(name) }
+        if !changes.incomplete.containsBytewise(name) { changes.incomplete.append(name) }
     }
 
     /// The address of a name does not identify a table. SQLite may reload its schema within a transaction, and then reuses the memory.

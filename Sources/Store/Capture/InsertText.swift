@@ -85,7 +85,7 @@ struct InsertText {
 
     private func name(_ token: SQLScanner.Token) -> String {
         let bytes = text[token.range]
-        guard token.kind != .word, let quote = bytes.first else { return String(decoding: bytes, as: UTF8.self).lowercased() }
+        guard token.kind != .word, let quote = bytes.first else { return folded(String(decoding: bytes, as: UTF8.self)) }
         var name: [UInt8] = []
         var isDoubled = false
         for byte in bytes.dropFirst().dropLast() {
@@ -93,7 +93,7 @@ struct InsertText {
             isDoubled = byte == quote && !isDoubled
             if !isDoubled { name.append(byte) }
         }
-        return String(decoding: name, as: UTF8.self).lowercased()
+        return folded(String(decoding: name, as: UTF8.self))
     }
 
     private mutating func readSource() {

@@ -32,7 +32,7 @@ final class KeySource {
     private var shared = Counter()
     /// Counters by table name, for tokens with restricted read access. With a shared counter, the gaps between keys would reveal how many
     /// rows other tables have.
-    private var separate: [String: Counter] = [:]
+    private var separate: BytewiseDictionary<Counter> = [:]
     /// By table id, the SQL that checks whether a key exists.
     private var lookups: [Int64: String] = [:]
     /// The catalog that `lookups` were made for. A later one may have other names.

@@ -19,11 +19,11 @@ final class KeylessInsert {
     /// - Returns: nil when every row certainly has a key.
     init?(_ statement: PreparedStatement, _ insert: InsertText, key: (column: String, table: Int64), columns: [String]) {
         let call = "\(KeySource.function)(\(key.table))"
-        let names = insert.columns ?? columns.map { $0.lowercased() }
-        let own = key.column.lowercased()
+        let names = insert.columns ?? columns.map(folded)
+        let own = folded(key.column)
         // Every alias of the rowid names the key, unless a column has that name.
-        let aliases = ["rowid", "_rowid_", "oid"].filter { alias in !columns.contains { $0.lowercased() == alias } }
-        let place = names.lastIndex { $0 == own || aliases.contains($0) }
+        let aliases = ["rowid", "_rowid_", "oid"].filter { alias in !columns.contains { folded($0) == alias } }
+        let place = names.lastIndex { $0 === own || aliases.contains($0) }
         var text = EditedText(insert.text)
         var numbering = ParameterNumbering(statement, insert.text, insert.tokens)
         var parameters: [ParameterNumbering.Parameter]? = []
@@ -79,7 +79,7 @@ final class KeylessInsert {
                 if parameter.index <= values.count, case .null = values[parameter.index - 1] { true } else { false }
             }
         case .named(let values):
-            return parameters.contains { parameter in values.contains { $0.name == parameter.name && $0.value == .null } }
+            return parameters.contains { parameter in values.contains { $0.name === parameter.name && $0.value == .null } }
         }
     }
 

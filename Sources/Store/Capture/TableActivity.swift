@@ -155,7 +155,7 @@ final class WriteTally {
         catalogs += 1
         let (descriptions, number) = (catalog.tables.map(\.description), catalogs)
         activity.entries.withLock { entries in
-            let known = Dictionary(entries.map { ($0.name, $0) }) { first, _ in first }
+            let known = BytewiseDictionary(entries.map { ($0.name, $0) })
             entries = descriptions.map { description in
                 guard let previous = known[description.name] else {
                     return TableActivity.Entry(description: description, life: number, shape: number)

@@ -1,3 +1,5 @@
+import PatinaCore
+
 /// The columns that a statement can update, including through triggers and conflict clauses. The authorizer reports them during
 /// compilation. Capture then compares only these columns.
 final class UpdatedColumns {
@@ -18,11 +20,11 @@ final class UpdatedColumns {
 
     func scope(of table: Table, index: Int) -> Scope {
         if let known = scopes.first(where: { $0.table == index }) { return known }
-        let named = names.filter { $0.table == table.name }.map(\.column)
+        let named = names.filter { $0.table === table.name }.map(\.column)
         let scope = Scope(
             table: index,
-            columns: table.columns.indices.filter { number in named.contains(table.columns[number].name) },
-            mayChangeKey: table.keyColumns.contains { key in named.contains(key.name) })
+            columns: table.columns.indices.filter { number in named.containsBytewise(table.columns[number].name) },
+            mayChangeKey: table.keyColumns.contains { key in named.containsBytewise(key.name) })
         scopes.append(scope)
         return scope
     }

@@ -86,7 +86,8 @@ final class Catalog {
         let name = folded(name)
         return tables.filter { table in
             guard table !== current, let declared = table.declaration else { return table === current }
-            return folded(declared.name) == name || current == nil && declared.id.prefix { $0 != "@" && $0 != "#" } == name
+            let firstName = declared.id.utf8.prefix { $0 != UInt8(ascii: "@") && $0 != UInt8(ascii: "#") }
+            return folded(declared.name) === name || current == nil && firstName.elementsEqual(name.utf8)
         }
     }
 
@@ -160,7 +161,7 @@ final class Catalog {
             // A column that another program added is not replicated until a schema file declares it.
             let declared = declared(column)
             let wireID = declared?.id ?? column.name
-            guard declared != nil || declaration == nil, let number = registered.firstIndex(of: folded(wireID)) else { continue }
+            guard declared != nil || declaration == nil, let number = registered.bytewiseIndex(of: folded(wireID)) else { continue }
             recordNumbers.append(number)
             var standard = try defaults.value(of: column, in: shape)
             if let fill = declared.flatMap({ declaration?.shownFill(of: $0) }) {

@@ -26,7 +26,7 @@ struct HeldRows {
             guard change.sentinel == nil, !change.cells.isEmpty else { return false }
             return change.cells.allSatisfy { cell in
                 other.change.cells.contains {
-                    other.table.columns[$0.column] == table.columns[cell.column] && $0.columnVersion > cell.columnVersion
+                    other.table.columns[$0.column] === table.columns[cell.column] && $0.columnVersion > cell.columnVersion
                 }
             }
         }

@@ -44,9 +44,9 @@ struct ThinVersions {
         let listed = try KeyList.tables(version.keys, in: catalog)
         var result: [Changeset.Table] = []
         for (name, table) in names where table <= 0 || listed.contains(table) {
-            if result.last.map({ folded($0.name) }) != folded(name.table) {
+            if result.last.map({ folded($0.name) }) !== folded(name.table) {
                 result.append(Changeset.Table(name: name.table, columns: name.column.isEmpty ? [] : [name.column]))
-            } else if let last = result.last, !last.columns.isEmpty, last.columns.last != name.column {
+            } else if let last = result.last, !last.columns.isEmpty, last.columns.last !== name.column {
                 result[result.count - 1].columns.append(name.column)
             }
         }

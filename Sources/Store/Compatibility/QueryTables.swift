@@ -22,7 +22,7 @@ final class QueryTables {
 
     /// Registers the table whose absence made a statement fail to compile. Returns false if it is not one of these tables.
     func addMissing(_ error: StoreError) throws(StoreError) -> Bool {
-        guard let name = Self.missingTable(error), !keyTables.contains(name),
+        guard let name = Self.missingTable(error), !keyTables.containsBytewise(name),
             let suffix = [Table.keyTableSuffix, CellClockTable.suffix].first(where: name.hasSuffix),
             let table = try clocks.current().catalog.table(named: String(name.dropLast(suffix.count)))
         else { return false }

@@ -31,9 +31,9 @@ struct ConflictPlan {
         (self.sql, sqlForRights) = (sql, sql)
         replaces = text.algorithm == "REPLACE"
         let hasAlgorithm = replaces || text.algorithm == "IGNORE"
-        let key = Set(table.keyColumns.map { [folded($0.name)] })
+        let key = Set(table.keyColumns.map { Bytewise([folded($0.name)]) })
         let targeted = text.upserts.map { upsert in
-            upsert.target.isEmpty ? numbers : Set(upsert.target) == key ? [] : numbers.filter { upsert.names(rules.uniques[$0].rule) }
+            upsert.target.isEmpty ? numbers : upsert.distinctTerms == key ? [] : numbers.filter { upsert.names(rules.uniques[$0].rule) }
         }
         guard hasAlgorithm || targeted.contains(where: { !$0.isEmpty }) else { return nil }
         let rule = rules.uniques[targeted.joined().first ?? first].rule
@@ -70,7 +70,7 @@ struct ConflictPlan {
 
     private static func trigger(_ place: Int, _ unique: ConstraintRules.Unique, replaces: Bool) -> Trigger {
         let (rule, table, number) = (unique.rule, quoted(unique.table.name), Int64(2 * place + (replaces ? 1 : 0)))
-        let used = rule.table.columns.filter { rule.index.columns.contains($0.id) }
+        let used = rule.table.columns.filter { rule.index.columns.containsBytewise($0.id) }
         let row = (["0"] + used.map { "NEW.\(quoted($0.name))\(UniqueRule.collating($0.collation)) AS \(quoted($0.name))" }).joined(
             separator: ", ")
         let condition = rule.matches(rule.terms.map { "(SELECT \($0) FROM (SELECT \(row)) WHERE \(rule.predicate))" })
@@ -93,12 +93,12 @@ struct ConflictPlan {
         guard let insert = InsertText(sql), let source = insert.sourceRange, source.upperBound <= upsert.range.lowerBound,
             target.count == rule.index.terms.count, rule.index.predicate == nil
         else { return refuse("DO UPDATE on a partial index, on an expression or with DEFAULT VALUES", rule, fix: fix) }
-        let listed = insert.columns ?? declaration.columns.filter { $0.generated == nil }.map { $0.name.lowercased() }
-        let places = target.compactMap { listed.firstIndex(of: $0.name.lowercased()) }
+        let listed = insert.columns ?? declaration.columns.filter { $0.generated == nil }.map { folded($0.name) }
+        let places = target.compactMap { listed.bytewiseIndex(of: folded($0.name)) }
         guard places.count == target.count else {
             return refuse("DO UPDATE without values for its target", rule, fix: "list those columns")
         }
-        let replaced = keys.map(folded).filter { key in !target.contains { folded($0.name) == key } }
+        let replaced = keys.map(folded).filter { key in !target.contains { folded($0.name) === key } }
         guard upsert.excludedColumns.isDisjoint(with: replaced) else {
             return refuse("DO UPDATE that reads the excluded key", rule, fix: fix)
         }
@@ -106,7 +106,7 @@ struct ConflictPlan {
         let existing = "FROM \(quoted(table.name)) WHERE \(rule.matches(places.map { "+" + values[$0] }))"
         var added: [String] = []
         for key in keys {
-            let place = listed.firstIndex(of: key.lowercased())
+            let place = listed.bytewiseIndex(of: folded(key))
             let given =
                 place.map { values[$0] } ?? (table.keying == .rowidAlias ? nil : declaration.column(named: key)?.defaultSQL) ?? "NULL"
             let value = "coalesce((SELECT \(quoted(key)) \(existing) ORDER BY \(keys.map(quoted).joined(separator: ", "))), \(given))"
@@ -149,9 +149,11 @@ extension ConflictText {
 }
 
 extension ConflictText.Upsert {
+    fileprivate var distinctTerms: Set<Bytewise<[String]>> { Set(target.map { Bytewise($0) }) }
+
     /// Whether the target names the terms of the rule, in any order.
     fileprivate func names(_ rule: UniqueRule) -> Bool {
         let terms = rule.index.terms.map { ConflictText.words(of: rule.table.sql(of: $0.expression)) }
-        return Set(target) == Set(terms) && (rule.index.predicate == nil || hasTargetCondition)
+        return distinctTerms == Set(terms.map { Bytewise($0) }) && (rule.index.predicate == nil || hasTargetCondition)
     }
 }

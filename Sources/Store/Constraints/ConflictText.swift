@@ -1,3 +1,5 @@
+import PatinaCore
+
 /// Locates the table and the conflict clauses of an INSERT or UPDATE. The text has not been compiled, and may be invalid.
 struct ConflictText {
     /// `ON CONFLICT (target) WHERE … DO …`
@@ -13,7 +15,7 @@ struct ConflictText {
         /// The offset behind the WHERE of DO UPDATE.
         var condition: Int?
         /// The folded names that follow `excluded.`.
-        var excludedColumns: Set<String> = []
+        var excludedColumns: BytewiseSet = []
     }
 
     let text: [UInt8]

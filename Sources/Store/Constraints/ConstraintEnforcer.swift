@@ -31,7 +31,7 @@ final class ConstraintEnforcer: RowWatcher {
     private var deferredKeys: [DeferredKey] = []
     /// What SET CONSTRAINTS has chosen in this transaction, for all deferrable constraints and by folded name.
     private var defersAll: Bool?
-    private var defersByName: [String: Bool] = [:]
+    private var defersByName: BytewiseDictionary<Bool> = [:]
     /// How the running statement handles conflicts.
     private var conflicts: ConflictPlan?
     private var lastPlan: (sql: String, plan: ConflictPlan?)?
@@ -106,7 +106,7 @@ final class ConstraintEnforcer: RowWatcher {
     func conflictPlan(for sql: String) -> ConflictPlan? {
         let rules = rules
         guard !rules.uniques.isEmpty else { return nil }
-        if let lastPlan, StatementCache.haveSameBytes(lastPlan.sql, sql) { return lastPlan.plan }
+        if let lastPlan, lastPlan.sql === sql { return lastPlan.plan }
         let plan = ConflictPlan(sql, rules)
         if sql.utf8.count <= StatementCache.longestText { lastPlan = (sql, plan) }
         return plan

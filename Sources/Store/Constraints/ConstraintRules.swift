@@ -69,17 +69,17 @@ struct ConstraintRules {
     /// The fields of the columns with these ids, except generated ones.
     private static func fields(_ ids: [String], of table: Table) -> [Field] {
         ids.compactMap { id in
-            if let place = table.declaration?.primaryKey.firstIndex(of: id) { return .key(place) }
+            if let place = table.declaration?.primaryKey.bytewiseIndex(of: id) { return .key(place) }
             guard let name = table.declaration?.column(id: id)?.name else { return nil }
-            return table.columns.firstIndex { folded($0.name) == folded(name) }.map(Field.value)
+            return table.columns.firstIndex { folded($0.name) === folded(name) }.map(Field.value)
         }
     }
 }
 
 extension Catalog {
     /// The tables that have a declaration and are not dropped, by its id.
-    var visibleTablesByID: [String: Table] {
-        var visible: [String: Table] = [:]
+    var visibleTablesByID: BytewiseDictionary<Table> {
+        var visible: BytewiseDictionary<Table> = [:]
         for table in tables {
             if let declaration = table.declaration, !declaration.isHidden { visible[declaration.id] = table }
         }

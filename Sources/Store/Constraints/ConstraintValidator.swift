@@ -17,7 +17,7 @@ struct ConstraintValidator {
             guard let from else { return false }
             return to.dependencies(of: ids).allSatisfy { id in
                 guard let old = from.column(id: id), let new = to.column(id: id) else { return false }
-                return old.collation == new.collation && from.affinity(of: old) == to.affinity(of: new)
+                return old.collation === new.collation && from.affinity(of: old) == to.affinity(of: new)
             }
         }
         let present = from.map(UniqueRule.all(of:)) ?? []
@@ -29,7 +29,7 @@ struct ConstraintValidator {
         let visible = catalog.visibleTablesByID
         for rule in ForeignKeyRule.all(of: to, parents: { visible[$0]?.declaration }) {
             if from?.constraints.contains(where: { $0.kind == rule.constraint.kind }) == true, comparesAlike(rule.key.columns) { continue }
-            let parents = rule.parent.id == to.id ? source : quoted(rule.parent.name)
+            let parents = rule.parent.id === to.id ? source : quoted(rule.parent.name)
             guard try exists("SELECT 1 FROM \(source) WHERE \(rule.isOrphan(parents: parents))") else { continue }
             throw rule.violation(advice: "an existing row references a row that does not exist; change or delete it first")
         }

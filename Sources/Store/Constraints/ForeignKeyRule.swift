@@ -12,7 +12,7 @@ struct ForeignKeyRule {
     /// - Parameter parents: the visible table in force with an id.
     static func all(of child: DeclaredTable, parents: (String) -> DeclaredTable?) -> [ForeignKeyRule] {
         child.constraints.compactMap { constraint in
-            guard case .foreignKey(let key) = constraint.kind, let parent = key.parentTable == child.id ? child : parents(key.parentTable)
+            guard case .foreignKey(let key) = constraint.kind, let parent = key.parentTable === child.id ? child : parents(key.parentTable)
             else { return nil }
             let (own, other) = (key.columns.compactMap(child.column(id:)), key.parentColumns.compactMap(parent.column(id:)))
             guard !own.isEmpty, own.count == key.columns.count, other.count == own.count else { return nil }
@@ -21,7 +21,7 @@ struct ForeignKeyRule {
     }
 
     /// False if the referenced columns are only locally unique, so that merges may have created duplicates.
-    var referencesRealKey: Bool { Set(key.parentColumns) == Set(parent.primaryKey) }
+    var referencesRealKey: Bool { BytewiseSet(key.parentColumns) == BytewiseSet(parent.primaryKey) }
 
     /// Values are compared by the collations of the parent's columns, as in SQLite's own foreign keys.
     private var comparedChildColumns: [String] {

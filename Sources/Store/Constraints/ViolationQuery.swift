@@ -1,3 +1,5 @@
+import PatinaCore
+
 /// A query for the rows that violate a local constraint, which merges do not enforce. It scans the table, so it belongs on a reader.
 package struct ViolationQuery: Hashable, Sendable {
     package let table: String
@@ -10,7 +12,7 @@ package struct ViolationQuery: Hashable, Sendable {
     /// One query for each UNIQUE constraint, unique index, later primary key and foreign key of the visible tables.
     package static func all(in schema: DeclaredSchema) -> [ViolationQuery] {
         let tables = schema.visibleTables
-        let byID = Dictionary(tables.map { ($0.id, $0) }) { first, _ in first }
+        let byID = BytewiseDictionary(tables.map { ($0.id, $0) })
         return tables.flatMap { table in
             let name = quoted(table.name)
             let key = table.hasHiddenKey ? table.rowidName : table.keyColumns.map { quoted($0.name) }.joined(separator: ", ")

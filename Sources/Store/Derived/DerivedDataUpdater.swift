@@ -80,10 +80,10 @@ final class DerivedDataUpdater {
         try retryDerivedData(owner)
         var script = script
         for index in state.suspended {
-            guard let place = script.tables.firstIndex(where: { folded($0.shape.name) == folded(index.table) }) else { continue }
+            guard let place = script.tables.firstIndex(where: { folded($0.shape.name) === folded(index.table) }) else { continue }
             let shape = script.tables[place].shape
             let old = IndexShape(name: index.name, isUnique: false, origin: .created, collations: [], sql: index.definition)
-            if let same = shape.indexes.firstIndex(where: { $0.meaning(in: shape) == old.meaning(in: shape) }) {
+            if let same = shape.indexes.firstIndex(where: { $0.meaning(in: shape) === old.meaning(in: shape) }) {
                 script.tables[place].shape.indexes.remove(at: same)
             } else if index.name.hasPrefix(StoredIndex.constraintPrefix), shape.indexes.contains(where: { $0.origin == .unique }) {
                 // The declaration would bring the constraint back, so the table stays as it is.
@@ -140,7 +140,7 @@ final class DerivedDataUpdater {
                 var converted: [StoredIndex] = []
                 try changeDerivedData(owner) { () throws(StoreError) in converted = try connection.convertUniqueConstraints(of: index.table)
                 }
-                rest = ArraySlice(converted + rest.filter { $0.table != index.table || $0.origin == .created })
+                rest = ArraySlice(converted + rest.filter { $0.table !== index.table || $0.origin == .created })
             }
         }
     }
@@ -150,7 +150,7 @@ final class DerivedDataUpdater {
         if !state.staleTables.isEmpty {
             for table in state.staleTables {
                 guard let cause = try recomputeStoredColumns(of: table, owner) else {
-                    state.staleTables.removeAll { $0 == table }
+                    state.staleTables.removeAll { $0 === table }
                     continue
                 }
                 state.record("the stored generated columns of table \(table) cannot all be recomputed: \(cause)")
@@ -197,7 +197,7 @@ final class DerivedDataUpdater {
             guard error.isOutOfResources || error.isCorruptIndex else { throw error }
             return error.description
         }
-        try rebuild(try DerivedData(connection).indexes.filter { $0.table == shape.name }, suspendsOnExhaustion: true, owner)
+        try rebuild(try DerivedData(connection).indexes.filter { $0.table === shape.name }, suspendsOnExhaustion: true, owner)
         return cause
     }
 
@@ -214,7 +214,7 @@ final class DerivedDataUpdater {
                     else { continue }
                 }
                 // The indexes may hold values from an earlier definition or another SQLite version.
-                try rebuild(try StoredIndex.all(connection).filter { $0.table == table }, suspendsOnExhaustion: false, owner)
+                try rebuild(try StoredIndex.all(connection).filter { $0.table === table }, suspendsOnExhaustion: false, owner)
                 guard let condition = misread.condition else { continue }
                 var count = 0
                 try changeDerivedData(owner) { () throws(StoreError) in

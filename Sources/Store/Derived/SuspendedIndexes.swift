@@ -47,7 +47,7 @@ extension Connection {
             }
         }
         let text = String(decoding: editor.result(), as: UTF8.self)
-        let indexes = try StoredIndex.all(self).filter { $0.table == table && $0.origin != .created }
+        let indexes = try StoredIndex.all(self).filter { $0.table === table && $0.origin != .created }
         let converted = indexes.filter { $0.origin == .unique }
         try editSchema { () throws(StoreError) in
             func update(_ assignments: String, type: String, name: String) throws(StoreError) {

@@ -92,7 +92,7 @@ struct BufferedImport {
     /// Returns false for an unknown table or column, which changes in cr-sqlite's second wire format appear to have.
     private func add(_ change: PreparedStatement, to changeset: inout Changeset) -> Bool {
         guard let table = replica.catalog.table(named: change.text(1)) else { return false }
-        let index = changeset.tables.firstIndex { $0.name == table.name } ?? changeset.tables.count
+        let index = changeset.tables.firstIndex { $0.name === table.name } ?? changeset.tables.count
         if index == changeset.tables.count {
             changeset.tables.append(Changeset.Table(name: table.name, columns: table.columns.map(\.name)))
         }

@@ -121,7 +121,7 @@ struct CorrosionLayout {
         var shapes: [TableShape] = []
         while try parts.step() {
             guard (Self.firstParts + Self.secondParts).contains(parts.text(1)) else { throw unknown("it has the table \(parts.text(2))") }
-            if let shape = try listing.shape(of: parts.text(0)), shape.name != shapes.last?.name { shapes.append(shape) }
+            if let shape = try listing.shape(of: parts.text(0)), shape.name !== shapes.last?.name { shapes.append(shape) }
         }
         return shapes
     }

@@ -63,11 +63,11 @@ package struct CorrosionSurvey: Sendable {
         let wanted = try SchemaScript(settings.schema).tables
         // Without schema files, every table is assumed to be needed.
         for unfit in found.unfit {
-            if wanted.isEmpty || wanted.contains(where: { folded($0.shape.name) == folded(unfit.name) }) { throw unfit.refusal }
+            if wanted.isEmpty || wanted.contains(where: { folded($0.shape.name) === folded(unfit.name) }) { throw unfit.refusal }
         }
         // Otherwise the agent would import the database and then fail to start.
         for declared in wanted {
-            guard let present = found.tables.first(where: { folded($0.shape.name) == folded(declared.shape.name) }) else { continue }
+            guard let present = found.tables.first(where: { folded($0.shape.name) === folded(declared.shape.name) }) else { continue }
             _ = try TableChange(declared, present.shape, DefaultValues(), allowDestructive: settings.allowsDestruction)
         }
         failingIndexes = try DerivedData.failures(of: try DerivedData(connection).indexes, connection)

@@ -119,7 +119,7 @@ final class StatementRunner {
     }
 
     private func compile(_ sql: String, after last: inout LastStatement?) throws(StoreError) -> PreparedStatement {
-        if let (text, compiled) = last, StatementCache.haveSameBytes(text, sql) {
+        if let (text, compiled) = last, text === sql {
             connection.interrupter.boundPatterns(for: sql)
             return compiled
         }

@@ -29,11 +29,11 @@ extension Changeset {
         for row in other.rows {
             let table = other.tables[row.table]
             var row = row
-            row.table = result.tables.firstIndex { $0.name == table.name } ?? result.tables.endIndex
+            row.table = result.tables.firstIndex { $0.name === table.name } ?? result.tables.endIndex
             if row.table == result.tables.endIndex { result.tables.append(Table(name: table.name, columns: [], keys: table.keys)) }
             for offset in row.cells.indices {
                 let name = table.columns[row.cells[offset].column]
-                let column = result.tables[row.table].columns.firstIndex(of: name) ?? result.tables[row.table].columns.endIndex
+                let column = result.tables[row.table].columns.bytewiseIndex(of: name) ?? result.tables[row.table].columns.endIndex
                 if column == result.tables[row.table].columns.endIndex { result.tables[row.table].columns.append(name) }
                 row.cells[offset].column = column
             }
@@ -41,9 +41,9 @@ extension Changeset {
         }
         // Only what both lack is omitted. An empty column list means the whole table.
         result.omitted = omitted.compactMap { table in
-            guard let there = other.omitted.first(where: { $0.name == table.name }) else { return nil }
+            guard let there = other.omitted.first(where: { $0.name === table.name }) else { return nil }
             if table.columns.isEmpty || there.columns.isEmpty { return table.columns.isEmpty ? there : table }
-            let columns = table.columns.filter(there.columns.contains)
+            let columns = table.columns.filter(there.columns.containsBytewise)
             return columns.isEmpty ? nil : Table(name: table.name, columns: columns, keys: table.keys)
         }
         return result

@@ -10,8 +10,8 @@ struct KeyOrder {
         // The key has one column, or the peer does not send the names.
         if described.keys.isEmpty { return nil }
         let (theirs, ours) = (described.keys.map(folded), table.keyColumns.map { folded($0.wireID) })
-        if theirs == ours { return nil }
-        let places = ours.compactMap { theirs.firstIndex(of: $0) }
+        if theirs === ours { return nil }
+        let places = ours.compactMap { theirs.bytewiseIndex(of: $0) }
         guard places.count == ours.count, theirs.count == ours.count else {
             throw .unknown(
                 .schemaMismatch(

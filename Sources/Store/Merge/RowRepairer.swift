@@ -15,7 +15,7 @@ struct RowRepairer {
         -> AuditResult
     {
         guard let table = catalog.table(onWire: tableName) else { return .repaired("there is no table \(tableName)") }
-        if table.isPaused || replica.pauses.resumed.contains(folded(table.wireID)) { return .outdated }
+        if table.isPaused || replica.pauses.resumed.containsBytewise(folded(table.wireID)) { return .outdated }
         guard let key = try? KeyFit.values(wanted.key, in: table), !key.isEmpty else { return .repaired("the key does not fit the table") }
         let audited = AuditedTable(table)
         var isOutdated = false
@@ -118,7 +118,7 @@ private struct RowRepair {
             func isOurs(_ mark: AuditedRow.Mark) -> Bool { mark.actor == actor && mark.version == version }
             var cells: [CellChange] = []
             for cell in wanted.cells where isOurs(cell.mark) {
-                guard let column = audited.columns.first(where: { $0.name == cell.column }) else {
+                guard let column = audited.columns.first(where: { $0.name === cell.column }) else {
                     return "there is no column \(cell.column)"
                 }
                 cells.append(

@@ -1,3 +1,4 @@
+import PatinaCore
 import Synchronization
 
 /// Passes the changes of a store's commits to subscribers on another thread.
@@ -45,8 +46,8 @@ public final class CommitFeed: Sendable {
     /// `CommittedChanges.incomplete`.
     public func follow(_ tables: [String]) {
         state.withLock { state in
-            let sorted = Set(tables).sorted()
-            guard sorted != state.tables else { return }
+            let sorted = BytewiseSet(tables).sorted()
+            guard sorted !== state.tables else { return }
             state.tables = sorted
             count.add(1, ordering: .sequentiallyConsistent)
         }
@@ -70,7 +71,7 @@ public final class CommitFeed: Sendable {
     /// Reports that any row of a table that is not in the database may have changed.
     package func invalidate(_ table: String) {
         let isNew = state.withLock { state in
-            guard state.tables.contains(table), state.pending.last?.incomplete.contains(table) != true else { return false }
+            guard state.tables.containsBytewise(table), state.pending.last?.incomplete.containsBytewise(table) != true else { return false }
             var changes = CommittedChanges()
             changes.incomplete = [table]
             state.append(changes, limit: limit)
@@ -135,7 +136,7 @@ extension CommitFeed.State {
             rest.incomplete += old.incomplete + old.entries.map { old.tables[$0.table].name }
             if old.changesSchema { rest.changesSchema = true }
         }
-        rest.incomplete = Set(rest.incomplete).sorted()
+        rest.incomplete = BytewiseSet(rest.incomplete).sorted()
         (pending, pendingBytes) = ([rest], 0)
     }
 }

@@ -17,6 +17,10 @@ public struct CommittedChanges: Sendable {
             self.columns = columns
             self.key = key
         }
+
+        public static func == (left: Table, right: Table) -> Bool {
+            left.name === right.name && left.columns === right.columns && left.key == right.key
+        }
     }
 
     /// A row that was inserted, changed or deleted.

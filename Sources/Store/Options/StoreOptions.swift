@@ -108,7 +108,7 @@ public struct StoreOptions: Sendable {
     }
 
     func keepsNumbering(of table: String) -> Bool {
-        !localKeys.isEmpty && localKeys.contains { $0.lowercased() == table.lowercased() }
+        !localKeys.isEmpty && localKeys.contains { folded($0) === folded(table) }
     }
 }
 

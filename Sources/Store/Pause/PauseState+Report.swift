@@ -6,7 +6,7 @@ extension PauseState {
     mutating func tableReplication(_ catalog: Catalog, _ connection: Connection) throws(StoreError) -> (
         tables: [TableReplication], waitingVersions: Int
     ) {
-        var spreads = SortedDictionary<String, TableReplication>()
+        var spreads = BytewiseDictionary<TableReplication>()
         for table in catalog.tables where !Table.isInternal(table.name) {
             spreads[folded(table.wireID)] = TableReplication(name: table.name)
         }
@@ -24,7 +24,8 @@ extension PauseState {
             }
             if !held.isEmpty { total += 1 }
         }
-        return (catalog.isShared ? spreads.values.sorted { folded($0.name) < folded($1.name) } : spreads.values, total)
+        let tables = spreads.sortedKeys.compactMap { spreads[$0] }
+        return (catalog.isShared ? tables.sorted { folded($0.name) < folded($1.name) } : tables, total)
     }
 
     private mutating func tablesOfDeferredVersions(_ connection: Connection) throws(StoreError) -> [(bytes: Int, tables: [String])] {
@@ -42,7 +43,7 @@ extension PauseState {
             try chunks.bind(1, statement.integer(0))
             try chunks.bind(2, statement.integer(1))
             defer { chunks.reset() }
-            var tables = Set<String>()
+            var tables = BytewiseSet()
             while try chunks.step() { tables.formUnion(PauseMark.tableNames(in: chunks.blob(0))) }
             found.append((id, (bytes, tables.sorted())))
         }

@@ -29,7 +29,7 @@ struct PauseState {
     /// A pass over the deferred versions is running after a schema change, and must skip those of the `resumed` tables.
     var skipsResumed = false
     /// By table, the versions that were refused for lack of space. After a restart, sync offers them again and they are refused again.
-    var refused: [String: SortedDictionary<ActorID, IntervalSet>] = [:]
+    var refused: BytewiseDictionary<SortedDictionary<ActorID, IntervalSet>> = [:]
     /// Changes that an operation committed before it failed. They are reported with the next operation.
     var unreported: [LedgerChange] = []
     /// Caches the tables of each deferred version by `Bookkeeping.versionID`. An entry is valid while the version's size is unchanged.
@@ -37,14 +37,14 @@ struct PauseState {
 
     /// Whether remote changes to a table are deferred.
     func holds(_ table: String) -> Bool {
-        if active.contains(where: { $0.table == table }) { return true }
-        if case .settling = phase { return resumed.contains(table) }
-        return skipsResumed && resumed.contains(table)
+        if active.contains(where: { $0.table === table }) { return true }
+        if case .settling = phase { return resumed.containsBytewise(table) }
+        return skipsResumed && resumed.containsBytewise(table)
     }
 
     /// Updates the state with the pauses that the database has now.
     mutating func take(_ pauses: [TablePause], now: Int64) {
-        let names = Set(pauses.map(\.table))
+        let names = BytewiseSet(pauses.map(\.table))
         let ended = active.map(\.table).filter { !names.contains($0) }
         active = pauses
         resumed = resumed.filter { !names.contains($0) } + ended

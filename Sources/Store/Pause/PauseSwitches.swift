@@ -46,7 +46,7 @@ enum PauseMark {
         guard !pauses.isEmpty else { return }
         for index in chunks.indices {
             let names = tableNames(in: chunks[index].body)
-            if pauses.contains(where: { names.contains($0.table) }) { chunks[index].body += field }
+            if pauses.contains(where: { names.containsBytewise($0.table) }) { chunks[index].body += field }
         }
     }
 

@@ -1,12 +1,13 @@
 import Glibc
+import PatinaCore
 
 /// An active pause of a table: when and where it was requested.
 package struct TablePause: Hashable, Sendable {
     /// The table's name in lower case.
-    package var table: String
+    @Bytewise package var table: String
     /// Milliseconds since 1970, by the clock of `host`.
     package var since: Int64
-    package var host: String
+    @Bytewise package var host: String
 
     package var sinceText: String { utcText(unixMilliseconds: since) }
 }

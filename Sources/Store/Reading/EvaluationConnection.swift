@@ -98,10 +98,10 @@ package final class EvaluationConnection {
         subscribed.append(Self.services)
         let others = try connection.prepareUncached(
             "SELECT lower(name) FROM sqlite_schema WHERE type = 'table' UNION SELECT lower(name) FROM pragma_module_list")
-        var uncapturedTables: Set<String> = []
+        var uncapturedTables: BytewiseSet = []
         while try others.step() { uncapturedTables.insert(others.text(0)) }
-        authorizer.uncapturedTables = uncapturedTables.subtracting(subscribed.map { folded($0.name) }).subtracting(
-            QueryAuthorizer.tableFunctions)
+        for name in subscribed.map({ folded($0.name) }) + QueryAuthorizer.tableFunctions.sorted() { uncapturedTables.remove(name) }
+        authorizer.uncapturedTables = uncapturedTables
         return subscribed
     }
 
@@ -119,7 +119,7 @@ package final class EvaluationConnection {
         let columns = shape.columns.map { column -> QueryTable.Column in
             let isGenerated = column.kind != .ordinary
             var definition = "\(quoted(column.name)) \(column.type) COLLATE \(collation(of: column.name, shape.name))"
-            if isGenerated, let written = definitions.first(where: { folded($0.name) == folded(column.name) }),
+            if isGenerated, let written = definitions.first(where: { folded($0.name) === folded(column.name) }),
                 let expression = Self.expression(of: text, in: written.range)
             {
                 // Constraints are omitted, because deleted rows and placeholder rows need not satisfy them.

@@ -9,7 +9,7 @@ struct IntegrityCheck {
     private let connection: Connection
     private let pragma: String
     /// The verdicts on type complaints, by their text, which names the column but not the row.
-    private var verified: [String: Bool] = [:]
+    private var verified: BytewiseDictionary<Bool> = [:]
 
     /// The error that an index or a generated column raised for some row. It ends the check of the rows; the pages were checked before.
     private(set) var expressionError: StoreError?

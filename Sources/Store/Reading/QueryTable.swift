@@ -1,10 +1,12 @@
+import PatinaCore
+
 /// The declaration of a table that subscribed queries may read.
 package struct QueryTable: Hashable, Sendable {
     package struct Column: Hashable, Sendable {
-        package var name: String
+        @Bytewise package var name: String
         /// The column definition for a temporary table that must compare values in the same way: name, type, and collation or generating
         /// expression.
-        package var definition: String
+        @Bytewise package var definition: String
         package var isGenerated: Bool
         package var comparison: Comparison
     }
@@ -12,7 +14,7 @@ package struct QueryTable: Hashable, Sendable {
     /// How a comparison with the column converts a value of another type.
     package enum Comparison: Hashable, Sendable { case asNumber, asText, asItIs }
 
-    package var name: String
+    @Bytewise package var name: String
     package var columns: [Column]
     /// The positions of the primary key's columns, in key order.
     package var key: [Int]
@@ -21,6 +23,6 @@ package struct QueryTable: Hashable, Sendable {
 
     package func column(named name: String) -> Int? {
         let name = folded(name)
-        return columns.firstIndex { folded($0.name) == name }
+        return columns.firstIndex { folded($0.name) === name }
     }
 }

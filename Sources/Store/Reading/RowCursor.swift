@@ -85,7 +85,7 @@ public final class RowCursor {
     private func begin(_ statement: PreparedStatement) throws(StoreError) {
         guard let before = compilations else { return }
         compilations = nil
-        guard statement.compilations != before, statement.columnNames != columns else { return }
+        guard statement.compilations != before, statement.columnNames !== columns else { return }
         throw .sqlite(code: SQLITE_SCHEMA, message: "the schema changed while the query was starting: try again", sql: query.sql)
     }
 

@@ -74,13 +74,13 @@ package final class TableSurveyor {
         let isPacked = table.description.keying == .packedKey
         var trees: [Tree] = []
         for name in [table.name, Table.clockTable(of: table.name), Table.tombstoneTable(of: table.name)] {
-            let isLive = name != Table.tombstoneTable(of: table.name)
+            let isLive = name !== Table.tombstoneTable(of: table.name)
             trees.append(Tree(name: name, followsRows: isLive, isIndex: isPacked))
             let indexes = try connection.statement("SELECT name, partial, origin FROM pragma_index_list(?1)")
             try indexes.bind(1, text: name)
             while try indexes.step() {
                 // The primary key of a WITHOUT ROWID table is listed as an index, but is the table itself.
-                if indexes.text(2) == "pk", isPacked || name != table.name { continue }
+                if indexes.text(2) == "pk", isPacked || name !== table.name { continue }
                 trees.append(Tree(name: indexes.text(0), followsRows: isLive && indexes.integer(1) == 0, isIndex: true))
             }
         }

@@ -40,7 +40,7 @@ struct ColumnArchive {
 
     /// Nil if this node never had the column, or if its archive has expired.
     func find(table: Int64, column: String) throws(StoreError) -> Entry? {
-        try entries().last { $0.table == table && $0.column == column }
+        try entries().last { $0.table == table && $0.column === column }
     }
 
     /// Reads the next values, each with the primary key of its row. `next` is nil after the last one.

@@ -132,7 +132,7 @@ struct RebuildJournal {
     /// - Parameter dropsTables: true for small tables. Otherwise `SchemaCleanup` empties them in short steps.
     func remove(_ record: RebuildRecord, dropsTables: Bool) throws(StoreError) {
         try dropTriggers(record)
-        let kept = Set(try ColumnArchive(connection).entries().map(\.storage))
+        let kept = BytewiseSet(try ColumnArchive(connection).entries().map(\.storage))
         let isOwn = "instr(name || '_', \(quotedText(record.shadow + "_"))) = 1"
         let listed = try connection.prepareUncached(
             "SELECT name FROM sqlite_schema WHERE type = 'table' AND \(isOwn) ORDER BY name"

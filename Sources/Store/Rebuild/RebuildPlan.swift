@@ -25,28 +25,28 @@ struct RebuildPlan {
     private(set) var newIndexes: [Index] = []
 
     /// - Parameter existingIndexes: the folded names of the table's indexes in the database.
-    init(table: Table, from: DeclaredTable, to: DeclaredTable, existingIndexes: Set<String>, indexName: (DeclaredIndex) -> String) {
+    init(table: Table, from: DeclaredTable, to: DeclaredTable, existingIndexes: BytewiseSet, indexName: (DeclaredIndex) -> String) {
         (self.table, self.from, self.to) = (table, from, to)
         dropped = from.replicatedColumns.filter { to.column(id: $0.id) == nil }
         // The ids of the columns whose index entries may change.
-        var changed: Set<String> = []
+        var changed: BytewiseSet = []
         for new in to.columns {
             guard let old = from.column(id: new.id), old.generated == new.generated else {
                 changed.insert(new.id)
                 continue
             }
-            if old.collation.map(folded) != new.collation.map(folded) { changed.insert(new.id) }
-            let hasOtherType = to.isStrict ? folded(old.type) != folded(new.type) : from.affinity(of: old) != to.affinity(of: new)
+            if old.collation.map(folded) !== new.collation.map(folded) { changed.insert(new.id) }
+            let hasOtherType = to.isStrict ? folded(old.type) !== folded(new.type) : from.affinity(of: old) != to.affinity(of: new)
             let hasOtherFill = !from.shownFill(of: old).isIdentical(to: to.shownFill(of: new))
-            guard hasOtherType || hasOtherFill || new.isNotNull && !old.isNotNull, !to.primaryKey.contains(new.id) else { continue }
+            guard hasOtherType || hasOtherFill || new.isNotNull && !old.isNotNull, !to.primaryKey.containsBytewise(new.id) else { continue }
             changed.insert(new.id)
             if new.generated == nil { converted.append(ConvertedColumn(old: old, new: new)) }
         }
-        changed = Set(to.columns.map(\.id).filter { !changed.isDisjoint(with: to.dependencies(of: [$0])) })
+        changed = BytewiseSet(to.columns.map(\.id).filter { !changed.isDisjoint(with: to.dependencies(of: [$0])) })
         let present = from.physicalIndexes
         for index in to.physicalIndexes {
             let target = Index(declaration: index, name: indexName(index))
-            if let old = present.first(where: { $0.id == index.id }), old.terms == index.terms, old.predicate == index.predicate,
+            if let old = present.first(where: { $0.id === index.id }), old.terms == index.terms, old.predicate == index.predicate,
                 changed.isDisjoint(with: index.columns), existingIndexes.contains(folded(indexName(old)))
             {
                 keptIndexes.append((indexName(old), target))

@@ -52,7 +52,7 @@ struct ShadowCopier {
             let fill = plan.to.shownFill(of: column).literal
             guard let old = plan.from.column(id: column.id) else { return fill }
             // The old fill may not suit the new column. `convert` restores the values that were really written.
-            let isConverted = plan.converted.contains { $0.new.id == column.id }
+            let isConverted = plan.converted.contains { $0.new.id === column.id }
             return isConverted ? "CASE WHEN \(showsFill(old, in: source)) THEN \(fill) ELSE \(quoted(old.name)) END" : quoted(old.name)
         }
         let columns = (plan.oldIdentity + plan.separateKey + values).joined(separator: ", ")

@@ -48,7 +48,7 @@ struct ShadowSwap {
     private var isIndexOfTable: String { "type = 'index' AND tbl_name = \(quotedText(name)) COLLATE NOCASE" }
 
     private func dropOutdatedObjects() throws(StoreError) {
-        let kept = Set(plan.keptIndexes.map { folded($0.presentName) })
+        let kept = BytewiseSet(plan.keptIndexes.map { folded($0.presentName) })
         for index in try names(where: "\(isIndexOfTable) AND sql IS NOT NULL") where !kept.contains(folded(index)) {
             try connection.execute("DROP INDEX \(quoted(index))")
         }

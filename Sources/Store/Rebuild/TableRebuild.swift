@@ -31,11 +31,11 @@ struct TableRebuild {
         // Rows and clocks are found by their identity, and the index of the key is kept.
         let keying: Keying = to.isWithoutRowid ? .packedKey : to.isRowidAlias || to.hasHiddenKey ? .rowidAlias : .rowid
         let keyCollations = [from, to].map { $0.keyColumns.map { folded($0.collation ?? "binary") } }
-        guard keying == table.keying, from.primaryKey == to.primaryKey, from.descendingKeys == to.descendingKeys,
-            keyCollations[0] == keyCollations[1]
+        guard keying == table.keying, from.primaryKey === to.primaryKey, from.descendingKeys === to.descendingKeys,
+            keyCollations[0] === keyCollations[1]
         else { throw .statementRefused(message: "a rebuild cannot change how table \(table.name) stores its primary key", sql: "") }
         let listed = try replica.connection.prepareUncached("SELECT name FROM pragma_index_list(\(quotedText(table.name)), 'main')")
-        var existing: Set<String> = []
+        var existing: BytewiseSet = []
         while try listed.step() { existing.insert(folded(listed.text(0))) }
         plan = RebuildPlan(table: table, from: from, to: to, existingIndexes: existing, indexName: indexName)
     }
@@ -62,7 +62,7 @@ struct TableRebuild {
     func step(register: () throws(StoreError) -> Void) throws(StoreError) -> Bool {
         replica.context.stopCapturing()
         defer { replica.context.setCapturing(true) }
-        guard var record = try journal.record(ofTable: plan.table.id), record.signature == plan.signature else {
+        guard var record = try journal.record(ofTable: plan.table.id), record.signature === plan.signature else {
             if try journal.cancel(table: plan.table.id) { replica.schemaWork.mayHaveCleanup = true }
             try journal.save(try begin(isOnline: true))
             try replica.reloadCatalog(changed: [])

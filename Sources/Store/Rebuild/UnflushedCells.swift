@@ -5,7 +5,7 @@ struct UnflushedCells {
     /// The packed keys of the rows that were inserted, or that got another key.
     private var rows: Set<[UInt8]> = []
     /// By packed key, the ids of the updated columns.
-    private var cells: [[UInt8]: Set<String>] = [:]
+    private var cells: [[UInt8]: BytewiseSet] = [:]
 
     init() {}
 

@@ -1,5 +1,6 @@
 import CSQLite
 import Glibc
+import PatinaCore
 
 /// The SQLite authorizer for subscription queries. It rejects queries whose results can change without a captured write, and records why.
 final class QueryAuthorizer {
@@ -14,7 +15,7 @@ final class QueryAuthorizer {
     static let tableFunctions: Set<String> = ["json_each", "json_tree", "generate_series", "unnest", "corro_unnest"]
 
     /// The tables whose changes are not captured. Any other name is a replicated table or a subquery, which SQLite also reports here.
-    var uncapturedTables: Set<String> = []
+    var uncapturedTables: BytewiseSet = []
 
     func install(_ connection: OpaquePointer) {
         sqlite3_set_authorizer(

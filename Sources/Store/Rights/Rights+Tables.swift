@@ -1,3 +1,5 @@
+import PatinaCore
+
 extension Rights {
     /// The rights of the unrestricted token. No named token can have this name.
     package static let everything: Rights = {
@@ -57,12 +59,12 @@ extension Rights.Tables {
     fileprivate func lists(_ table: String) -> Bool {
         guard case .named(let names) = self else { return true }
         let table = folded(table)
-        return names.contains { $0.utf8.elementsEqual(table.utf8) }
+        return names.containsBytewise(table)
     }
 
     func hasSameNames(as other: Self) -> Bool {
         guard case .named(let ours) = self, case .named(let theirs) = other else { return self == other }
-        return ours.elementsEqual(theirs) { $0.utf8.elementsEqual($1.utf8) }
+        return ours === theirs
     }
 }
 

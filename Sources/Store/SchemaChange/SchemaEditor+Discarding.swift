@@ -10,9 +10,9 @@ struct StoredObject {
     var sql: String?
 
     /// All objects in the order of their creation, by the folded name of their table.
-    static func byTable(_ connection: Connection) throws(StoreError) -> [String: [StoredObject]] {
+    static func byTable(_ connection: Connection) throws(StoreError) -> BytewiseDictionary<[StoredObject]> {
         let rows = try connection.prepareUncached("SELECT rowid, type, name, tbl_name, sql FROM sqlite_schema ORDER BY rowid")
-        var objects: [String: [StoredObject]] = [:]
+        var objects: BytewiseDictionary<[StoredObject]> = [:]
         while try rows.step() {
             let object = StoredObject(
                 rowid: rows.integer(0), type: rows.text(1), name: rows.text(2), table: rows.text(3),

@@ -38,7 +38,7 @@ extension SchemaEditor {
         guard replica.options.guardsTables else { return }
         let listed = try connection.prepareUncached(
             "SELECT type, name, tbl_name FROM sqlite_schema WHERE type = 'table' OR instr(name, '\(Table.guardInfix)') > 0 ORDER BY name")
-        var (tables, guards): ([String], [String: Int]) = ([], [:])
+        var (tables, guards): ([String], BytewiseDictionary<Int>) = ([], [:])
         while try listed.step() {
             if listed.text(0) == "table" {
                 tables.append(listed.text(1))

@@ -12,10 +12,10 @@ extension SchemaEditor {
     /// Restores the names of renamed tables that the files declare, and discards the metadata of dropped ones so that they can be created
     /// again. Returns messages for the operator.
     func recoverLostTables(_ script: SchemaScript, _ owner: some TransactionOwner) throws(StoreError) -> [String] {
-        func isDeclared(_ name: String) -> Bool { script.tables.contains { folded($0.shape.name) == folded(name) } }
+        func isDeclared(_ name: String) -> Bool { script.tables.contains { folded($0.shape.name) === folded(name) } }
         let lost = try lostTables().filter { isDeclared($0.name) }
         if lost.isEmpty { return [] }
-        for table in script.tables where lost.contains(where: { folded($0.name) == folded(table.shape.name) }) {
+        for table in script.tables where lost.contains(where: { folded($0.name) === folded(table.shape.name) }) {
             let view =
                 "SELECT count(*) FROM sqlite_schema WHERE type = 'view' AND name = "
                 + "\(Value.text(Array(table.shape.name.utf8)).literal) COLLATE NOCASE"
@@ -65,7 +65,7 @@ extension SchemaEditor {
 
     /// Discards the metadata of one of Patina's own replicated tables if it was dropped. It runs inside a transaction.
     func forgetIfLost(_ name: String) throws(StoreError) {
-        for table in try lostTables() where table.name == name { try forget(table) }
+        for table in try lostTables() where table.name === name { try forget(table) }
     }
 
     private func lostTables() throws(StoreError) -> [LostTable] {

@@ -35,7 +35,7 @@ struct SchemaMigration {
     /// The name of the built-in table, if it exists exactly as agents create it.
     private func builtInTable(named name: String) throws(StoreError) -> String? {
         guard !replica.options.builtInTables.isEmpty else { return nil }
-        for made in try SchemaScript(replica.options.builtInTables).tables where folded(made.shape.name) == folded(name) {
+        for made in try SchemaScript(replica.options.builtInTables).tables where folded(made.shape.name) === folded(name) {
             guard let present = try connection.shape(of: made.shape.name),
                 let change = try? TableChange(made, present, DefaultValues(), allowDestructive: false), change.isEmpty
             else { continue }

@@ -17,7 +17,7 @@ struct CaptureTranslator {
         buffer = replica.context.buffer
         records = CaptureBuffer(valueLimit: replica.options.limits.valueBytes)
         data = records
-        let changed = Set(transaction.tables)
+        let changed = BytewiseSet(transaction.tables)
         var position = 0
         while position < buffer.events.count {
             let event = buffer.events[position]

@@ -81,7 +81,7 @@ struct DDLRunner {
             }
             try restorer.add(table: restored.table, source: restored.from, target: restored.to)
         }
-        for job in try restorer.jobs() where edit.restoredColumns.contains(where: { $0.table == job.table && $0.to == job.target }) {
+        for job in try restorer.jobs() where edit.restoredColumns.contains(where: { $0.table === job.table && $0.to === job.target }) {
             guard let table = catalog.table(onWire: job.table) else { continue }
             if try replica.size(of: table) != .large, restorer.isReady(job, declarations) {
                 try restorer.step(job, rows: options.smallTableRows + 1)
@@ -144,7 +144,7 @@ struct DDLRunner {
         let unfinished = try applier.apply(edit.tables)
         let rows = ExistingRowCheck(replica: replica)
         for id in edit.tables { try rows.checkNulls(from: before.table(id: id), to: after.table(id: id)) }
-        for id in unfinished where edit.tables.contains(id) {
+        for id in unfinished where edit.tables.containsBytewise(id) {
             guard let table = catalog.table(onWire: id) else { continue }
             if try replica.size(of: table) == .large {
                 edit.notices.append("table \(table.declaration?.name ?? id) is rebuilt in the background after the commit")
@@ -202,7 +202,7 @@ struct DDLRunner {
     }
 
     private func checkChange(from old: DeclaredTable?, to new: DeclaredTable?, in declarations: SchemaDeclarations) throws(StoreError) {
-        if let old, let new, folded(old.physicalName) != folded(new.physicalName),
+        if let old, let new, folded(old.physicalName) !== folded(new.physicalName),
             let name = [old.name, new.name].first(where: { replica.options.builtIn.entry(named: $0) != nil })
         {
             throw StoreError(
@@ -293,7 +293,7 @@ struct DDLRunner {
         let translated = try CaptureTranslator(replica, transaction)
         let applier = DeclarationApplier(replica: replica, goal: SchemaGoal(try replica.declarations()))
         var pending: [String] = []
-        for id in Set(transaction.tables).sorted() {
+        for id in BytewiseSet(transaction.tables).sorted() {
             guard let table = catalog.table(onWire: id), let current = table.declaration, let target = applier.target(of: table),
                 current != target
             else { continue }
@@ -310,7 +310,7 @@ struct DDLRunner {
         func essentials(_ table: DeclaredTable) -> DeclaredTable {
             var table = table
             table.indexes.removeAll { !$0.isUnique }
-            table.columns.sort { $0.id < $1.id }
+            table.columns.sort { Bytewise($0.id) < Bytewise($1.id) }
             for place in table.columns.indices where !inserts { table.columns[place].defaultSQL = nil }
             return table
         }

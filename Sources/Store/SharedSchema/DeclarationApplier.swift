@@ -18,7 +18,7 @@ struct DeclarationApplier {
     func apply(_ ids: [String], discarding discarded: [String] = []) throws(StoreError) -> [String] {
         try prepare()
         let planner = try TablePlanner(replica, goal)
-        var plans = try planner.plans(for: ids, try SchemaTextEditor(connection)).filter { !discarded.contains($0.id) }
+        var plans = try planner.plans(for: ids, try SchemaTextEditor(connection)).filter { !discarded.containsBytewise($0.id) }
         plans += discarded.map { TablePlanner.Plan(id: $0, table: catalog.table(onWire: $0)) }
         let changes = plans.filter(\.isChange)
         let removed = plans.flatMap { goal.removedNames(of: $0.id) }.filter { !catalog.removed.contains($0) }
@@ -53,7 +53,7 @@ struct DeclarationApplier {
                 continue
             }
             // Another table of this batch may take the name before this one has recorded its new name.
-            if table.name != to.physicalName { try connection.execute("UPDATE __patina_tables SET name = NULL WHERE id = \(table.id)") }
+            if table.name !== to.physicalName { try connection.execute("UPDATE __patina_tables SET name = NULL WHERE id = \(table.id)") }
             // A schema file may have declared a UNIQUE that repeats the key. No physical text has one.
             if !from.hasSameText(as: to) || shape.indexes.contains(where: { $0.origin == .unique }) {
                 edits.append(SchemaTextEditor.Edit(shape: shape, from: from, to: to))
@@ -93,7 +93,7 @@ struct DeclarationApplier {
             if catalog.dropped.contains(dropped), !catalog.has(dropped) { try SchemaBookkeeping.revive(connection, dropped) }
         }
         if hasNewRecords { try Bookkeeping.writeMeta(connection, Table.storedColumnsKey(id), Int64(declaration.columns.count)) }
-        guard let old, old.columns.contains(where: { !columns.contains(folded($0.wireID)) }),
+        guard let old, old.columns.contains(where: { !columns.containsBytewise(folded($0.wireID)) }),
             try connection.integer("SELECT EXISTS (SELECT 1 FROM \(quoted(Table.clockTable(of: name))))") != 0
         else { return }
         try SchemaBookkeeping.addCleanup(connection, kind: .sweepClocks, name: name)
@@ -147,7 +147,7 @@ struct DeclarationApplier {
 
 extension DeclaredTable {
     fileprivate func hasSameText(as other: DeclaredTable) -> Bool {
-        physicalText.utf8.elementsEqual(other.physicalText.utf8) && physicalIndexes.map(\.id) == other.physicalIndexes.map(\.id)
-            && physicalIndexes.map(physicalText(of:)) == other.physicalIndexes.map(other.physicalText(of:))
+        physicalText.utf8.elementsEqual(other.physicalText.utf8) && physicalIndexes.map(\.id) === other.physicalIndexes.map(\.id)
+            && physicalIndexes.map(physicalText(of:)) === other.physicalIndexes.map(other.physicalText(of:))
     }
 }

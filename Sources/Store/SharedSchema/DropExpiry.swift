@@ -25,8 +25,8 @@ struct DropExpiry {
     func archives(besides jobs: [ColumnRestorer.Job]) throws(StoreError) -> [ColumnArchive.Entry] {
         try ColumnArchive(replica.connection).entries().filter { entry in
             guard let id = replica.catalog.table(withID: entry.table)?.wireID else { return !replica.catalog.lost.contains(entry.table) }
-            guard !jobs.contains(where: { $0.table == id && $0.source == entry.column }) else { return false }
-            return declarations.removedColumns(ofTable: id).first { $0.column.id == entry.column }?.removedAt ?? entry.archivedAt < limit
+            guard !jobs.contains(where: { $0.table === id && $0.source === entry.column }) else { return false }
+            return declarations.removedColumns(ofTable: id).first { $0.column.id === entry.column }?.removedAt ?? entry.archivedAt < limit
         }
     }
 

@@ -20,7 +20,7 @@ struct SchemaDescriber {
             if !isInternal, catalog.table(named: rows.text(1))?.declaration == nil { texts.append(rows.text(2)) }
         }
         var tables = catalog.tables.compactMap(\.declaration).filter { !$0.isHidden }
-        let ids = Set(catalog.tables.compactMap(\.declaration?.id))
+        let ids = BytewiseSet(catalog.tables.compactMap(\.declaration?.id))
         for var table in DeclaredSchema(describing: texts).tables {
             // Another program may have reused the first name of a renamed table.
             if ids.contains(table.id) { table.id += "#local" }
@@ -99,7 +99,7 @@ struct SchemaDescriber {
         applicationTables.flatMap { table -> [String] in
             let id = folded(table.wireID)
             guard let declared = declarations.table(id: id) else { return declarations.isRemoved(table: id) ? [] : [table.name] }
-            let known = Set(declared.columns.map(\.id) + SchemaGoal(declarations).removedColumns(id))
+            let known = BytewiseSet(declared.columns.map(\.id) + SchemaGoal(declarations).removedColumns(id))
             return table.columns.filter { !known.contains(folded($0.wireID)) }.map { "\(table.name).\($0.name)" }
         }
     }

@@ -16,7 +16,7 @@ struct SchemaGoal {
     }
 
     init(tables: [DeclaredTable]) {
-        let byID = Dictionary(tables.map { ($0.id, $0) }) { first, _ in first }
+        let byID = BytewiseDictionary(tables.map { ($0.id, $0) })
         (table, isRemoved, removedColumns) = ({ byID[$0] }, { _ in false }, { _ in [] })
     }
 
@@ -27,8 +27,8 @@ struct SchemaGoal {
 
     /// A declaration, followed by the columns of the local table that the goal does not mention.
     func keepingUndeclaredColumns(of current: DeclaredTable, in declared: DeclaredTable) -> DeclaredTable {
-        let known = Set(declared.columns.map(\.id) + removedColumns(declared.id))
-        var (target, taken) = (declared, Set(declared.columns.map { folded($0.name) }))
+        let known = BytewiseSet(declared.columns.map(\.id) + removedColumns(declared.id))
+        var (target, taken) = (declared, BytewiseSet(declared.columns.map { folded($0.name) }))
         // A generated column has no values of its own to lose.
         for var column in current.columns where !known.contains(column.id) && column.generated == nil {
             column.name = TableTransition.freeName(column.name, suffix: "_undeclared", &taken)

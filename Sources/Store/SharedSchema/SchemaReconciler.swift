@@ -23,7 +23,7 @@ struct SchemaReconciler<Owner: TransactionOwner> {
             state.isDue = false
             return
         }
-        let rebuilding = Set(state.rebuilding)
+        let rebuilding = BytewiseSet(state.rebuilding)
         let due = replica.pendingTables(declarations).filter { state.failures[$0] == nil && !rebuilding.contains($0) }
         guard !due.isEmpty || !replica.catalog.isShared else {
             state.isDue = false
@@ -64,7 +64,7 @@ struct SchemaReconciler<Owner: TransactionOwner> {
             state.failures[id] = error
             if let table = catalog.table(onWire: id) { try? cancelRebuild(of: table.id) }
         }
-        state.rebuilding.removeAll { $0 == id }
+        state.rebuilding.removeAll { $0 === id }
     }
 
     /// Frees the copy's space, and stops the log of changed rows from growing.

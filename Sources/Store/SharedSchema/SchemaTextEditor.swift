@@ -25,8 +25,8 @@ struct SchemaTextEditor {
 
     private let connection: Connection
     /// By lower-case name. Triggers have a namespace of their own, and are left out.
-    private var byName: [String: Object] = [:]
-    private var byTable: [String: [Object]] = [:]
+    private var byName: BytewiseDictionary<Object> = [:]
+    private var byTable: BytewiseDictionary<[Object]> = [:]
 
     init(_ connection: Connection) throws(StoreError) {
         self.connection = connection
@@ -82,14 +82,14 @@ struct SchemaTextEditor {
 
     private func object(of index: DeclaredIndex, _ edit: Edit) -> Object? {
         byName[folded(edit.from.physicalName(of: index))].flatMap {
-            $0.type == "index" && folded($0.table) == folded(edit.shape.name) ? $0 : nil
+            $0.type == "index" && folded($0.table) === folded(edit.shape.name) ? $0 : nil
         }
     }
 
     /// The text of another program's index or trigger would keep the old names.
     private func checkForeignObjects(_ edit: Edit) throws(StoreError) {
-        guard edit.isRenamed || edit.from.columns.contains(where: { edit.to.column(id: $0.id)?.name != $0.name }) else { return }
-        let own = Set(edit.from.occupiedNames)
+        guard edit.isRenamed || edit.from.columns.contains(where: { edit.to.column(id: $0.id)?.name !== $0.name }) else { return }
+        let own = BytewiseSet(edit.from.occupiedNames)
         for object in byTable[folded(edit.shape.name)] ?? [] where object.type != "table" && !object.isAutomatic {
             guard !object.name.containsBytes(of: Table.guardInfix), object.type == "trigger" || !own.contains(folded(object.name)) else {
                 continue
@@ -149,7 +149,7 @@ struct SchemaTextEditor {
     /// Renames tables in a list that has a column `name`. The rows are found first, because names may be swapped.
     private func rename(_ edits: [Edit], in list: String) throws(StoreError) {
         guard !edits.isEmpty else { return }
-        let names = Dictionary(edits.map { (folded($0.shape.name), $0.to.physicalName) }) { first, _ in first }
+        let names = BytewiseDictionary(edits.map { (folded($0.shape.name), $0.to.physicalName) })
         var found: [(rowid: Int64, name: String)] = []
         let rows = try connection.prepareUncached("SELECT rowid, name FROM \(list)")
         while try rows.step() { if let name = names[folded(rows.text(1))] { found.append((rows.integer(0), name)) } }

@@ -35,8 +35,8 @@ final class TablePlanner {
 
     /// Plans these tables, and those that hold a name which one of them needs.
     func plans(for ids: [String], _ objects: SchemaTextEditor) throws(StoreError) -> [Plan] {
-        var (queue, seen, plans) = (ids[...], Set(ids), [Plan]())
-        var wanted = Set<String>()
+        var (queue, seen, plans) = (ids[...], BytewiseSet(ids), [Plan]())
+        var wanted = BytewiseSet()
         while let id = queue.popFirst() {
             let plan = try plan(id)
             plans.append(plan)
@@ -57,7 +57,7 @@ final class TablePlanner {
     }
 
     /// Frees the wanted names that an undeclared table holds. The table is renamed, or removed if it was never written.
-    private func giveWay(_ plan: inout Plan, to wanted: inout Set<String>, _ objects: SchemaTextEditor) throws(StoreError) {
+    private func giveWay(_ plan: inout Plan, to wanted: inout BytewiseSet, _ objects: SchemaTextEditor) throws(StoreError) {
         guard var next = plan.next, let table = plan.table else { return }
         next.indexes.removeAll { wanted.contains(folded($0.name)) }
         if wanted.contains(folded(next.physicalName)) {
@@ -106,7 +106,7 @@ final class TablePlanner {
         }
         // A table without ordinary columns has a placeholder.
         func names(_ columns: [ColumnShape]) -> [String] { columns.map { folded($0.name) }.filter { $0 != Table.reservedInfix + "_empty" } }
-        guard names(shape.columns) == current.columns.map({ folded($0.name) }), names(shape.replicatedColumns).count == table.columns.count
+        guard names(shape.columns) === current.columns.map({ folded($0.name) }), names(shape.replicatedColumns).count == table.columns.count
         else {
             throw StoreError(
                 StoreErrorDetail(.dependentObjects, table: current.name),
@@ -124,8 +124,10 @@ final class TablePlanner {
     private func checkIndexes(of shape: TableShape, describedAs table: DeclaredTable) throws(StoreError) {
         for index in shape.indexes {
             let isKey = index.origin == .primaryKey
-            let terms = table.indexes.first { folded($0.name) == folded(index.name) }?.terms
-            guard let declared = isKey ? table.primaryKey.map(table.descendingKeys.contains) : terms?.map(\.isDescending) else { continue }
+            let terms = table.indexes.first { folded($0.name) === folded(index.name) }?.terms
+            guard let declared = isKey ? table.primaryKey.map(table.descendingKeys.containsBytewise) : terms?.map(\.isDescending) else {
+                continue
+            }
             let rows = try connection.prepareUncached(
                 "SELECT desc FROM pragma_index_xinfo(\(quotedText(index.name)), 'main') WHERE key ORDER BY seqno")
             var stored: [Bool] = []
@@ -147,7 +149,7 @@ final class TablePlanner {
             target.column(id: old.id).map { ($0.generated == nil) == (old.generated == nil) } ?? true
         }
         guard
-            current.primaryKey != target.primaryKey || current.descendingKeys != target.descendingKeys || affinities[0] != affinities[1]
+            current.primaryKey !== target.primaryKey || current.descendingKeys !== target.descendingKeys || affinities[0] != affinities[1]
                 || shape.keying != targetShape.keying || current.isStrict != target.isStrict || !generated
         else { return }
         throw StoreError(

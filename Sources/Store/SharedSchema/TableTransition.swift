@@ -19,7 +19,7 @@ extension DeclaredTable {
 
     /// The index of this table whose b-tree can serve as `other`.
     func physicalIndex(like other: DeclaredIndex) -> DeclaredIndex? {
-        physicalIndexes.first { $0.id == other.id && $0.terms == other.terms && $0.predicate == other.predicate }
+        physicalIndexes.first { $0.id === other.id && $0.terms == other.terms && $0.predicate == other.predicate }
     }
 }
 
@@ -44,7 +44,7 @@ struct TableTransition {
     func immediate(_ defaults: DefaultValues) throws(StoreError) -> DeclaredTable {
         if size == .empty { return target }
         var next = target
-        var taken = Set(target.columns.map { folded($0.name) })
+        var taken = BytewiseSet(target.columns.map { folded($0.name) })
         next.columns = current.columns.enumerated().map { place, column in
             guard let wanted = target.column(id: column.id) else {
                 var dropped = column
@@ -56,15 +56,15 @@ struct TableTransition {
         for column in target.columns where current.column(id: column.id) == nil {
             if let appended = try appended(column, defaults) { next.columns.append(appended) }
         }
-        let present = Set(next.columns.map(\.id))
-        let unbuilt = Set(target.physicalIndexes.filter { !$0.columns.allSatisfy(present.contains) || !isAvailable($0) }.map(\.id))
+        let present = BytewiseSet(next.columns.map(\.id))
+        let unbuilt = BytewiseSet(target.physicalIndexes.filter { !$0.columns.allSatisfy(present.contains) || !isAvailable($0) }.map(\.id))
         next.indexes.removeAll { unbuilt.contains($0.id) }
         next.constraints.removeAll { unbuilt.contains($0.id) || !$0.columns.allSatisfy(present.contains) }
         return next
     }
 
     /// Returns the name, with a suffix if it is taken, and marks the result as taken.
-    static func freeName(_ name: String, suffix: String, _ taken: inout Set<String>) -> String {
+    static func freeName(_ name: String, suffix: String, _ taken: inout BytewiseSet) -> String {
         var (candidate, number) = (name, 1)
         while !taken.insert(folded(candidate)).inserted {
             candidate = name + suffix + (number > 1 ? "\(number)" : "")
@@ -75,9 +75,9 @@ struct TableTransition {
 
     private func immediate(_ column: DeclaredColumn, _ wanted: DeclaredColumn, isInEveryRecord: Bool) -> DeclaredColumn {
         let storesAlike =
-            current.affinity(of: column) == target.affinity(of: wanted) && (!target.isStrict || folded(column.type) == folded(wanted.type))
-            && folded(column.collation ?? "binary") == folded(wanted.collation ?? "binary") && column.generated == wanted.generated
-        let isKey = target.primaryKey.contains(column.id)
+            current.affinity(of: column) == target.affinity(of: wanted) && (!target.isStrict || folded(column.type) === folded(wanted.type))
+            && folded(column.collation ?? "binary") === folded(wanted.collation ?? "binary") && column.generated == wanted.generated
+        let isKey = target.primaryKey.containsBytewise(column.id)
         let showsAlike = current.shownFill(of: column).isIdentical(to: target.shownFill(of: wanted))
         // Rows from other nodes may have NULLs, which a rebuild replaces and holds.
         var next = storesAlike && (isKey || showsAlike && (column.isNotNull || !wanted.isNotNull)) ? wanted : column

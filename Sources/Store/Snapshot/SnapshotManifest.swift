@@ -146,7 +146,7 @@ extension Catalog {
 
     /// Throws unless the snapshot has the same tables as this database. It may lack built-in tables.
     func checkTables(of head: SnapshotManifest, _ builtIn: BuiltInTables) throws(StoreError) {
-        let names = Set(head.tables.map { folded($0.name) })
+        let names = BytewiseSet(head.tables.map { folded($0.name) })
         guard head.shape == snapshotShape(of: { names.contains($0) || builtIn.entry(named: $0) == nil }) else {
             throw .snapshotRefused("the snapshot has different tables or columns")
         }

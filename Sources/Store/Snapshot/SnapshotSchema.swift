@@ -13,10 +13,10 @@ struct SnapshotSchema {
     func conform(to head: SnapshotManifest, _ owner: some TransactionOwner) throws(StoreError) {
         guard let declared = head.declarations else { return }
         guard !declared.contains(where: { ReservedNames.reservedPart(of: $0.name) != nil || $0.id != folded($0.id) }),
-            Set(declared.map(\.id)).count == declared.count, !declared.contains(where: { ControlTable.includes($0.id) })
+            BytewiseSet(declared.map(\.id)).count == declared.count, !declared.contains(where: { ControlTable.includes($0.id) })
         else { throw .damagedSnapshot("it declares a reserved table, or one table twice") }
         let (applier, given) = (
-            DeclarationApplier(replica: replica, goal: SchemaGoal(tables: declared)), Set(head.tables.map { folded($0.name) })
+            DeclarationApplier(replica: replica, goal: SchemaGoal(tables: declared)), BytewiseSet(head.tables.map { folded($0.name) })
         )
         replica.shared.isActive = true
         replica.shared.reconsider()
@@ -32,7 +32,7 @@ struct SnapshotSchema {
             for table in replica.catalog.tables where !ControlTable.includes(table.name) {
                 let id = folded(table.wireID)
                 if try replica.hasContent(table) {
-                    ids.removeAll { $0 == id }
+                    ids.removeAll { $0 === id }
                 } else if !given.contains(id), replica.options.builtIn.entry(named: table.name) == nil {
                     extra.append(id)
                 }

@@ -40,7 +40,7 @@ struct StagedTable {
         guard let creation = try? connection.prepareUncached(String(decoding: editor.result(), as: UTF8.self)) else { throw impossible }
         try creation.run()
         guard try connection.shape(of: name)?.storesRows(as: shape) == true,
-            try keyOrder(of: name, connection) == keyOrder(of: model, connection)
+            try keyOrder(of: name, connection) === keyOrder(of: model, connection)
         else { throw impossible }
         // VACUUM would renumber the rows of a table without any index.
         if shape.keying == .rowid {
@@ -69,7 +69,7 @@ struct StagedTable {
     func checkFit(_ catalog: Catalog, _ connection: Connection) throws(StoreError) {
         let definition = "SELECT sql FROM sqlite_schema WHERE type = 'table' AND name = ?1"
         guard catalog.table(withID: description.id)?.columnsByRecordNumber == description.columnsByRecordNumber,
-            try Self.texts(definition, original.name, connection) == [original.sql]
+            try Self.texts(definition, original.name, connection) === [original.sql]
         else { throw .snapshotRefused("table \(original.name) was altered during the snapshot transfer") }
         guard try Self.texts("SELECT cursor FROM __patina_cleanup WHERE name = ?1", description.name, connection) == ["\(steps)"] else {
             throw .snapshotRefused("the database was rolled back during the snapshot transfer")
@@ -129,7 +129,8 @@ extension TableShape {
     fileprivate func storesRows(as other: TableShape) -> Bool {
         isWithoutRowid == other.isWithoutRowid && isStrict == other.isStrict
             && columns.elementsEqual(other.columns) {
-                ($0.name, $0.type, $0.kind, $0.keyPosition) == ($1.name, $1.type, $1.kind, other.keying == .rowid ? 0 : $1.keyPosition)
+                $0.name === $1.name && $0.type === $1.type && $0.kind == $1.kind
+                    && $0.keyPosition == (other.keying == .rowid ? 0 : $1.keyPosition)
             }
     }
 }

@@ -19,9 +19,9 @@ final class SharedSchemaState {
     /// The ids of the tables that have everything that needs no rebuild, in the order in which they are rebuilt.
     @exclusivity(unchecked) var rebuilding: [String] = []
     /// Why a table's last step failed, by id. Such a table is skipped until the next retry.
-    var failures: [String: StoreError] = [:]
+    var failures: BytewiseDictionary<StoreError> = [:]
     /// The steps that each table has had since the last retry, by id.
-    var attempts: [String: Int] = [:]
+    var attempts: BytewiseDictionary<Int> = [:]
     /// After a batch of tables has failed, this many are changed one by one.
     var isolatedSteps = 0
     /// There may be values to restore, or dropped objects whose retention has expired.

@@ -9,7 +9,7 @@ extension Catalog {
         for table in tables {
             // Columns are sorted by lower-case id, because their order and case may differ between nodes.
             let all = table.keyColumns.map { (folded($0.wireID), $0.name) } + table.columns.map { (folded($0.wireID), $0.name) }
-            let columns = all.sorted { $0.0 < $1.0 }
+            let columns = all.sorted { Bytewise($0.0) < Bytewise($1.0) }
             let names = columns.map(\.1)
             // The statement is not cached: it is rarely needed, and a simulation has thousands of stores.
             let statement = try connection.prepareUncached("SELECT \(names.map(quoted).joined(separator: ", ")) FROM \(quoted(table.name))")

@@ -1,4 +1,5 @@
 import CSQLite
+import PatinaCore
 
 /// Rewrites the calls of date functions in SQL text so that the installed SQLite supports their modifiers and formats.
 ///
@@ -275,7 +276,7 @@ package struct DateRewriter {
         edits.removeAll(keepingCapacity: true)
         let old = String(decoding: source[range], as: UTF8.self)
         // A multi-row INSERT repeats the same call in each row.
-        let isKnown = changes.last?.old == old
+        let isKnown = changes.last?.old === old
         // A marker comment distinguishes the rewrite from an identical call that the client wrote.
         if !isSchema, let behind = text[start...].firstIndex(of: UInt8(ascii: "(")) {
             text.insert(contentsOf: Array("/*\(isKnown ? changes.count - 1 : changes.count)*/".utf8), at: behind + 1)

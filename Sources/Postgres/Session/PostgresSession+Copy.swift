@@ -31,7 +31,7 @@ extension PostgresSession {
     private func copiedColumns(_ names: [String], of table: Relation) throws -> [RelationColumn] {
         guard !names.isEmpty else { return table.columns.filter { $0.number > 0 && !$0.isGenerated } }
         return try names.map { name in
-            guard let column = table.columns.first(where: { $0.name == name && $0.number > 0 }) else {
+            guard let column = table.columns.first(where: { $0.name === name && $0.number > 0 }) else {
                 throw PostgresError("42703", "column \"\(name)\" of relation \"\(table.name)\" does not exist")
             }
             guard !column.isGenerated else { throw PostgresError("42P10", "column \"\(name)\" is a generated column") }

@@ -118,7 +118,7 @@ extension PostgresSession {
         if let error = plan.planningError { throw error }
         guard plan !== query.plan else { return plan }
         let columns = try columns(of: query.statement, plan)
-        guard columns?.map(\.type) == query.columns?.map(\.type), columns?.map(\.name) == query.columns?.map(\.name),
+        guard columns?.map(\.type) == query.columns?.map(\.type), columns?.map(\.name) === query.columns?.map(\.name),
             plan.parameterTypes == query.parameterTypes
         else {
             var error = PostgresError("0A000", "cached plan must not change result type")

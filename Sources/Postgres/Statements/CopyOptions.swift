@@ -1,3 +1,4 @@
+import PatinaCore
 import PatinaPostgresSQL
 import PatinaPostgresTypes
 import PatinaPostgresWire
@@ -57,7 +58,7 @@ enum CopyOptions {
     private static func positions(_ option: ParseNode, in columns: [String]) throws -> Set<Int> {
         if option.node("arg")?.kind == "A_Star" { return Set(columns.indices) }
         let positions = try option.strings("arg").map { name in
-            guard let index = columns.firstIndex(of: name) else {
+            guard let index = columns.bytewiseIndex(of: name) else {
                 throw PostgresError("42P10", "column \"\(name)\" is not referenced by COPY")
             }
             return index

@@ -57,7 +57,7 @@ struct SQLiteStatement {
         let scanner = SQLScanner(bytes)
         var (sql, words, texts, depths, numbers) = ([UInt8](), [String](), [String](), [Int](), [Int]())
         var (depth, highest, end) = (0, 0, tokens.first?.range.lowerBound ?? 0)
-        var named: [String: Int] = [:]
+        var named: BytewiseDictionary<Int> = [:]
         var arrayCasts: [Int: String] = [:]
         var rest = tokens[...]
         func written(_ token: SQLScanner.Token) -> String { String(decoding: bytes[token.range], as: UTF8.self) }

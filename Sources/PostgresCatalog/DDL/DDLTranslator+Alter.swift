@@ -1,3 +1,4 @@
+import PatinaCore
 import PatinaPostgresSQL
 import PatinaPostgresTypes
 import PatinaSQLite
@@ -51,19 +52,19 @@ extension DDLTranslator {
             let views = views(using: column, of: table)
             try dropDependents(views + dependentViews(of: views), of: "column \(name) of table \(table.name)", cascades: cascades)
             alter(draft, ["DROP COLUMN \(quoted(column.name))\(cascades ? " CASCADE" : "")"])
-            draft.columns.removeAll { $0.id == column.declared.id }
-            draft.constraints.removeAll { $0.columns.contains(column.declared.id) }
+            draft.columns.removeAll { $0.id === column.declared.id }
+            draft.constraints.removeAll { $0.columns.containsBytewise(column.declared.id) }
         case "AT_AddConstraint":
             let definition = try definition(of: ConstraintDraft(action.child("def")), in: &draft)
             alter(draft, ["ADD " + definition])
         case "AT_DropConstraint":
-            guard let constraint = table.constraints.first(where: { $0.name == name }) else {
+            guard let constraint = table.constraints.first(where: { $0.name === name }) else {
                 let message = "constraint \"\(name)\" of relation \"\(table.name)\" does not exist"
                 return try plan.fail("42704", message, unless: action.flag("missing_ok"))
             }
             if constraint.indexOID != 0 { try dropForeignKeys(using: name, of: table, cascades: cascades) }
             alter(draft, ["DROP CONSTRAINT " + quoted(name)])
-            draft.constraints.removeAll { $0.name == name }
+            draft.constraints.removeAll { $0.name === name }
             droppedNames.insert(folded(name))
         case "AT_SetRelOptions", "AT_ResetRelOptions":
             let changed = options(action.nodes("def"))
@@ -264,7 +265,7 @@ extension DDLTranslator {
 
     /// The table, and for a serial or an identity the column, that has the annotations of a sequence.
     func storage(of sequence: CatalogSequence) throws -> (table: DeclaredTable, column: String?) {
-        guard let table = catalog.tables.first(where: { $0.declared.name == sequence.storedTable }) else {
+        guard let table = catalog.tables.first(where: { $0.declared.name === sequence.storedTable }) else {
             throw PostgresError("42P01", "relation \"\(sequence.name)\" does not exist")
         }
         return (table.declared, table.kind == .sequence ? nil : sequence.owner?.column)

@@ -1,3 +1,4 @@
+import PatinaCore
 import PatinaHost
 import PatinaPostgresSQL
 import PatinaPostgresTypes
@@ -42,7 +43,7 @@ extension DDLTranslator {
 
     private func draftTable(_ name: String, _ columns: [ColumnDraft]) throws -> DeclaredTable {
         guard !columns.isEmpty else { throw PostgresError.unsupported("a relation without columns") }
-        var seen: Set<String> = []
+        var seen: BytewiseSet = []
         for column in columns.map(\.declared.name) where !seen.insert(folded(column)).inserted {
             throw PostgresError("42701", "column \"\(column)\" specified more than once")
         }
@@ -169,7 +170,7 @@ extension DDLTranslator {
         var (source, text, copied, reads): ([UInt8], [UInt8], Int, [String]) = (Array(query.utf8), [], 0, [])
         for relation in relations.sorted(by: { $0.location ?? 0 < $1.location ?? 0 }) {
             guard case .table(let table)? = try? object(parts(relation)) else { continue }
-            if !reads.contains(table.name) { reads.append(table.name) }
+            if !reads.containsBytewise(table.name) { reads.append(table.name) }
             guard let start = relation.location, !relation.has("schemaname"), !commonTables.contains(parts(relation)[0]) else { continue }
             text += source[copied..<start] + "public.".utf8
             copied = start
@@ -197,7 +198,7 @@ extension DDLTranslator {
             guard columns.map({ [$0.declared.name, $0.declared.annotations[.type] ?? ""] }).starts(with: kept) else {
                 throw PostgresError("42P16", "cannot drop, rename or change the type of a column of view \"\(name)\"")
             }
-            guard !([old] + dependentViews(of: [old])).contains(where: { reads.contains($0.name) }) else {
+            guard !([old] + dependentViews(of: [old])).contains(where: { reads.containsBytewise($0.name) }) else {
                 throw PostgresError("42P17", "view \"\(name)\" would read itself")
             }
             plan.run("DROP TABLE \(quoted(old.declared.name))")

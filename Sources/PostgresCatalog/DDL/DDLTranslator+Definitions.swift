@@ -131,7 +131,7 @@ extension DDLTranslator {
     func columns(usedBy texts: [String], of table: CatalogTable) -> [String] {
         var names: [String] = []
         for token in texts.flatMap(SQLToken.all) {
-            guard case .quotedName(let name) = token.kind, table.column(named: name) != nil, !names.contains(name) else { continue }
+            guard case .quotedName(let name) = token.kind, table.column(named: name) != nil, !names.containsBytewise(name) else { continue }
             names.append(name)
         }
         return names
@@ -165,7 +165,7 @@ extension DDLTranslator {
         case "CONSTR_PRIMARY", "CONSTR_UNIQUE":
             try node.allow("contype", "conname", "keys", "options", "indexspace", "deferrable", "initdeferred")
             guard !constraint.isDeferrable, !constraint.isDeferred else { throw node.unsupported("a deferrable key") }
-            guard Set(ids).count == ids.count else {
+            guard BytewiseSet(ids).count == ids.count else {
                 throw PostgresError("42701", "a column appears twice in a key", position: node.position)
             }
             if kind == "CONSTR_UNIQUE" {
@@ -179,7 +179,7 @@ extension DDLTranslator {
         default: throw node.unsupported(kind == "CONSTR_EXCLUSION" ? "an exclusion constraint" : "this constraint")
         }
         let hasIndex = label == "key" || label == "pkey"
-        func exists(_ name: String) -> Bool { table.constraints.contains { folded($0.name) == folded(name) } }
+        func exists(_ name: String) -> Bool { table.constraints.contains { folded($0.name) === folded(name) } }
         let name =
             node.string("conname") ?? PostgresName.choose(table: table.name, columns: names, label: label) { exists($0) || isTaken($0) }
         if hasIndex { _ = try reserve(name) }
@@ -203,7 +203,7 @@ extension DDLTranslator {
         guard !node.has("fk_del_set_cols"), node.string("fk_matchtype") != "f" || columns.count == 1 else {
             throw node.unsupported("MATCH FULL or a column list after SET NULL")
         }
-        let parent = target == [table.name] || target == ["public", table.name] ? table : try self.table(target)
+        let parent = target === [table.name] || target == ["public", table.name] ? table : try self.table(target)
         var names = node.strings("pk_attrs")
         if names.isEmpty { names = parent.names(of: parent.primaryKey?.columns ?? []) }
         let referenced = try names.map { try keyColumn($0, of: parent, at: node.position) }

@@ -1,3 +1,4 @@
+import PatinaCore
 import PatinaPostgresSQL
 import PatinaPostgresTypes
 import PatinaSQLite
@@ -49,7 +50,7 @@ extension DDLTranslator {
             let free = remaining.firstIndex { !children($0, among: remaining) }
             let table = remaining.remove(at: free ?? 0)
             plan.run("DROP TABLE \(quoted(table.declared.name))\(cascades || free == nil ? " CASCADE" : "")")
-            for sequence in catalog.sequences where sequence.owner?.tableOID == table.oid && sequence.storedTable != table.name {
+            for sequence in catalog.sequences where sequence.owner?.tableOID == table.oid && sequence.storedTable !== table.name {
                 plan.run("DROP TABLE " + quoted(sequence.storedTable))
             }
         }
@@ -98,7 +99,7 @@ extension DDLTranslator {
     func views(using column: CatalogColumn, of table: CatalogTable) -> [CatalogTable] {
         catalog.views(reading: table.name).filter { view in
             let query = (try? ParseTree(view.declared.annotations[.query] ?? ""))?.statements.first?.node
-            return query?.contains { $0.kind == "A_Star" || $0.flag("isNatural") || $0.stringValue == column.name } ?? true
+            return query?.contains { $0.kind == "A_Star" || $0.flag("isNatural") || $0.stringValue === column.name } ?? true
         }
     }
 
@@ -120,7 +121,7 @@ extension DDLTranslator {
     /// Drops the foreign keys that refer to a unique index.
     mutating func dropForeignKeys(using index: String, of table: CatalogTable, cascades: Bool) throws {
         for child in catalog.children(of: table) {
-            for constraint in child.constraints where constraint.foreignKey.flatMap(catalog.parent)?.index?.name == index {
+            for constraint in child.constraints where constraint.foreignKey.flatMap(catalog.parent)?.index?.name === index {
                 let dependent = "constraint \(constraint.name) on table \(child.name)"
                 guard cascades else { throw dependency(of: index, dependent) }
                 plan.notice("drop cascades to " + dependent)
@@ -149,7 +150,7 @@ extension DDLTranslator {
         case ("TABCONSTRAINT", .table(let table)): try renameConstraint(old, of: table, to: new)
         case ("TABLE", .table(let table)), ("VIEW", .table(let table)):
             try refuse(catalog.views(reading: table.name))
-            if folded(new) != folded(table.name) { _ = try reserve(new) }
+            if folded(new) !== folded(table.name) { _ = try reserve(new) }
             alter(table.declared, ["RENAME TO " + quoted(table.kind.prefix + new)])
         case ("INDEX", .index(let index, let table)), ("TABLE", .index(let index, let table)):
             if index.isConstraint { return try renameConstraint(index.name, of: table, to: new) }
@@ -166,7 +167,7 @@ extension DDLTranslator {
     }
 
     private func constraint(_ name: String, of table: CatalogTable) throws -> CatalogConstraint {
-        guard let constraint = table.constraints.first(where: { $0.name == name }) else {
+        guard let constraint = table.constraints.first(where: { $0.name === name }) else {
             throw PostgresError("42704", "constraint \"\(name)\" for table \"\(table.name)\" does not exist")
         }
         return constraint

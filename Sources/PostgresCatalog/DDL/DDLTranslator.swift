@@ -1,3 +1,4 @@
+import PatinaCore
 import PatinaPostgresSQL
 import PatinaPostgresTypes
 import PatinaSQLite
@@ -11,8 +12,8 @@ package struct DDLTranslator {
     let source: String
     var plan = DDLPlan()
     /// The folded names of the relations that the statement has created and dropped so far.
-    var newNames: Set<String> = []
-    var droppedNames: Set<String> = []
+    var newNames: BytewiseSet = []
+    var droppedNames: BytewiseSet = []
 
     var catalog: SchemaCatalog { scope.catalog }
     var translator: Translator { Translator(scope: scope, context: context) }
@@ -74,7 +75,7 @@ package struct DDLTranslator {
 
     private mutating func setConstraints(_ node: ParseNode) throws {
         let names = node.nodes("constraints").compactMap { $0.string("relname") }
-        for name in names where !catalog.tables.contains(where: { $0.constraints.contains { $0.name == name } }) {
+        for name in names where !catalog.tables.contains(where: { $0.constraints.contains { $0.name === name } }) {
             throw PostgresError("42704", "constraint \"\(name)\" does not exist")
         }
         plan.tag = "SET CONSTRAINTS"

@@ -1,3 +1,4 @@
+import PatinaCore
 import PatinaHost
 import PatinaPostgresTypes
 import PatinaSQLite
@@ -7,13 +8,13 @@ import PatinaSchema
 struct CatalogExpression: Sendable {
     var text: String
     /// The ids of the columns by the names that `text` uses, if those may have been renamed.
-    var columnIDs: [String: String] = [:]
+    var columnIDs: BytewiseDictionary<String> = [:]
 
     /// Prefers the annotation to the SQLite text. `columns` are the ids of all columns that the object uses, in the order of its text.
     init(_ annotated: String?, or expression: DeclaredExpression, of table: DeclaredTable, _ annotations: [Annotation], columns: [String]) {
         text = annotated ?? table.sql(of: expression)
         guard annotated != nil else { return }
-        var seen: Set<String> = []
+        var seen: BytewiseSet = []
         for (name, id) in zip(annotations.names(.columns), columns.filter { seen.insert($0).inserted }) { columnIDs[name] = id }
     }
 
@@ -35,11 +36,11 @@ struct CatalogColumn: Sendable {
 
     /// The default as the port recorded it, unless it has since been replaced in SQLite's dialect.
     var recordedDefault: String? {
-        declared.annotations[.declaredDefault] ?? "" == declared.defaultSQL ?? "" ? declared.annotations[.defaultValue] : nil
+        declared.annotations[.declaredDefault] ?? "" === declared.defaultSQL ?? "" ? declared.annotations[.defaultValue] : nil
     }
 
     var collationOID: UInt32 {
-        CatalogOID.collations.first { $0.name == declared.annotations[.collation] }?.oid ?? type.facts?.collationOID ?? 0
+        CatalogOID.collations.first { $0.name === declared.annotations[.collation] }?.oid ?? type.facts?.collationOID ?? 0
     }
 
     init(_ declared: DeclaredColumn, number: Int, isKey: Bool) {
@@ -132,10 +133,10 @@ final class CatalogTable: Sendable {
 
     /// Prefers the exact name. SQLite ignores case, so no table has two columns that differ only in case.
     func column(named name: String) -> CatalogColumn? {
-        columns.first { $0.name == name } ?? columns.first { $0.declared.annotations[.type] == nil && folded($0.name) == folded(name) }
+        columns.first { $0.name === name } ?? columns.first { $0.declared.annotations[.type] == nil && folded($0.name) === folded(name) }
     }
 
-    func column(id: String) -> CatalogColumn? { columns.first { $0.declared.id == id } }
+    func column(id: String) -> CatalogColumn? { columns.first { $0.declared.id === id } }
     func column(number: Int) -> CatalogColumn? { number >= 1 && number <= columns.count ? columns[number - 1] : nil }
     func names(of numbers: [Int]) -> [String] { numbers.compactMap { column(number: $0)?.name } }
 
@@ -163,7 +164,7 @@ final class CatalogTable: Sendable {
         var keys = table.primaryKey
         for constraint in table.constraints { if case .primaryKey(let columns) = constraint.kind { keys += columns } }
         return table.columns.enumerated().map { position, declared in
-            var column = CatalogColumn(declared, number: position + 1, isKey: keys.contains(declared.id))
+            var column = CatalogColumn(declared, number: position + 1, isKey: keys.containsBytewise(declared.id))
             if let identity = declared.annotations[.identity], let width = IdentityWidth(column.type) {
                 let name = declared.annotations[.sequence] ?? "\(table.name)_\(declared.name)_seq"
                 column.sequence = sequence(
@@ -182,7 +183,7 @@ final class CatalogTable: Sendable {
 
     private static func indexesAndConstraints(of table: DeclaredTable, _ oids: inout CatalogOID) -> ([CatalogIndex], [CatalogConstraint]) {
         var (indexes, constraints): ([CatalogIndex], [CatalogConstraint]) = ([], [])
-        func numbers(_ ids: [String]) -> [Int] { ids.compactMap { id in table.columns.firstIndex { $0.id == id }.map { $0 + 1 } } }
+        func numbers(_ ids: [String]) -> [Int] { ids.compactMap { id in table.columns.firstIndex { $0.id === id }.map { $0 + 1 } } }
         func add(_ id: String, _ name: String, _ kind: CatalogConstraint.Kind, _ columns: [Int], comment: String?) {
             var constraint = CatalogConstraint(oid: oids.make(table.id, id, "constraint"), name: name, kind: kind, columns: columns)
             (constraint.isTableKey, constraint.comment) = (id.isEmpty, comment)

@@ -1,3 +1,4 @@
+import PatinaCore
 import PatinaHost
 import PatinaPostgresTypes
 import PatinaSQLite
@@ -21,22 +22,22 @@ package final class SchemaCatalog: Sendable {
     let sequences: [CatalogSequence]
     let objects: [UInt32: Object]
     /// The OIDs of the rows of `pg_class`, by folded name.
-    private let relations: [String: [(name: String, oid: UInt32)]]
-    private let tablesByID: [String: CatalogTable]
-    private let children: [String: [CatalogTable]]
+    private let relations: BytewiseDictionary<[(name: String, oid: UInt32)]>
+    private let tablesByID: BytewiseDictionary<CatalogTable>
+    private let children: BytewiseDictionary<[CatalogTable]>
     /// The allocator's generation at which no sequence needed a probe.
     private let probedGeneration = Atomic(-1)
 
     package init(_ schema: DeclaredSchema) {
         var oids = CatalogOID()
         // OIDs are assigned in the order of the ids, so that every node resolves a collision in the same way.
-        let ordered = schema.visibleTables.sorted { $0.id < $1.id }.map { CatalogTable($0, oids: &oids) }
-        let tablesByID = Dictionary(ordered.map { ($0.declared.id, $0) }) { first, _ in first }
+        let ordered = schema.visibleTables.sorted { Bytewise($0.id) < Bytewise($1.id) }.map { CatalogTable($0, oids: &oids) }
+        let tablesByID = BytewiseDictionary(ordered.map { ($0.declared.id, $0) })
         let tables = schema.visibleTables.compactMap { tablesByID[$0.id] }
         var sequences: [CatalogSequence] = []
         var objects: [UInt32: Object] = [:]
-        var relations: [String: [(name: String, oid: UInt32)]] = [:]
-        var children: [String: [CatalogTable]] = [:]
+        var relations: BytewiseDictionary<[(name: String, oid: UInt32)]> = [:]
+        var children: BytewiseDictionary<[CatalogTable]> = [:]
         func add(_ object: Object, _ name: String, _ oid: UInt32) {
             objects[oid] = object
             relations[folded(name), default: []].append((name, oid))
@@ -65,7 +66,7 @@ package final class SchemaCatalog: Sendable {
         (self.tablesByID, self.children) = (tablesByID, children)
     }
 
-    private static func sequence(storedAs table: CatalogTable, _ tables: [String: CatalogTable]) -> CatalogSequence {
+    private static func sequence(storedAs table: CatalogTable, _ tables: BytewiseDictionary<CatalogTable>) -> CatalogSequence {
         let annotations = table.declared.annotations
         let width = annotations[.type].flatMap { PostgresType(sqlName: $0) }.flatMap { IdentityWidth($0) } ?? .big
         var sequence = CatalogTable.sequence(
@@ -81,7 +82,7 @@ package final class SchemaCatalog: Sendable {
     /// The OID of a table, a view, an index or a sequence. A table that was declared in SQLite's dialect is found in any case.
     func relationOID(named name: String) -> UInt32? {
         let candidates = relations[folded(name)] ?? []
-        if let exact = candidates.first(where: { $0.name == name }) { return exact.oid }
+        if let exact = candidates.first(where: { $0.name === name }) { return exact.oid }
         return candidates.first { table(oid: $0.oid)?.columns.contains { $0.declared.annotations[.type] == nil } ?? false }?.oid
     }
 
@@ -91,14 +92,14 @@ package final class SchemaCatalog: Sendable {
     func table(oid: UInt32) -> CatalogTable? { if case .table(let table) = objects[oid] { table } else { nil } }
     func table(id: String) -> CatalogTable? { tablesByID[id] }
     func table(named name: String) -> CatalogTable? { relationOID(named: name).flatMap(table(oid:)) }
-    func type(named name: String) -> CatalogTable? { tables.first { $0.kind != .sequence && $0.name == name } }
+    func type(named name: String) -> CatalogTable? { tables.first { $0.kind != .sequence && $0.name === name } }
 
     /// The tables with a foreign key to this one.
     func children(of table: CatalogTable) -> [CatalogTable] { children[table.declared.id] ?? [] }
 
     /// The views that read this table or view.
     func views(reading name: String) -> [CatalogTable] {
-        tables.filter { $0.kind == .view && $0.declared.annotations.names(.list).contains(name) }
+        tables.filter { $0.kind == .view && $0.declared.annotations.names(.list).containsBytewise(name) }
     }
 
     /// The table and the key that a foreign key refers to, or nil if the client may not see that table.
@@ -135,6 +136,6 @@ extension IdentityAllocator {
 
     /// Carries out the RESTART IDENTITY of a TRUNCATE on this node.
     package func restartIdentities(of tables: [String], in catalog: SchemaCatalog) {
-        for sequence in catalog.sequences where sequence.owner.map({ tables.contains($0.table) }) ?? false { restart(sequence) }
+        for sequence in catalog.sequences where sequence.owner.map({ tables.containsBytewise($0.table) }) ?? false { restart(sequence) }
     }
 }

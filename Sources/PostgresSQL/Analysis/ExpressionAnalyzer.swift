@@ -94,7 +94,7 @@ struct ExpressionAnalyzer {
             found = try level.column(named: name, at: node.position)
             if found == nil, let entry = level.entry(named: name) { return try wholeRow(entry, node) }
         } else {
-            let matches = try level.entry(qualifiedBy: names.dropLast(), at: node.position).columns.filter { $0.name == name }
+            let matches = try level.entry(qualifiedBy: names.dropLast(), at: node.position).columns.filter { $0.name === name }
             guard matches.count <= 1 else { throw failure("42702", "column reference \"\(name)\" is ambiguous", at: node.position) }
             found = matches.first
         }

@@ -36,7 +36,7 @@ struct FromAnalyzer {
     }
 
     private func checkNames(_ left: [RangeEntry], _ right: [RangeEntry]) throws {
-        for case let name? in right.map(\.name) where left.contains(where: { $0.name == name }) {
+        for case let name? in right.map(\.name) where left.contains(where: { $0.name === name }) {
             throw failure("42712", "table name \"\(name)\" specified more than once")
         }
     }
@@ -248,7 +248,7 @@ struct FromAnalyzer {
 
         var (leftColumns, rightColumns, merged) = (left.columns, right.columns, [RangeEntry.Column]())
         let rightNames = rightColumns.map(\.name)
-        for name in node.flag("isNatural") ? leftColumns.map(\.name).filter(rightNames.contains) : node.strings("usingClause") {
+        for name in node.flag("isNatural") ? leftColumns.map(\.name).filter(rightNames.containsBytewise) : node.strings("usingClause") {
             let pair = [try take(name, from: &leftColumns, side: "left"), try take(name, from: &rightColumns, side: "right")]
             let values = try translation.unify(pair.map(\.term), construct: "JOIN/USING")
             conditions.append(try expressions.apply("=", pair[0].term, pair[1].term, at: nil))
@@ -270,11 +270,11 @@ struct FromAnalyzer {
     }
 
     private func take(_ name: String, from columns: inout [RangeEntry.Column], side: String) throws -> RangeEntry.Column {
-        guard let index = columns.firstIndex(where: { $0.name == name }) else {
+        guard let index = columns.firstIndex(where: { $0.name === name }) else {
             throw failure("42703", "column \"\(name)\" specified in USING clause does not exist in \(side) table")
         }
         let column = columns.remove(at: index)
-        guard !columns.contains(where: { $0.name == name }) else {
+        guard !columns.contains(where: { $0.name === name }) else {
             throw failure("42702", "common column name \"\(name)\" appears more than once in \(side) table")
         }
         return column

@@ -101,8 +101,8 @@ struct QueryAnalyzer {
             }
             return number - 1
         }
-        guard let name = key.simpleName, let index = outputs.firstIndex(where: { $0.name == name }) else { return nil }
-        guard outputs.allSatisfy({ $0.name != name || $0.term.matches(outputs[index].term) }) else {
+        guard let name = key.simpleName, let index = outputs.firstIndex(where: { $0.name === name }) else { return nil }
+        guard outputs.allSatisfy({ $0.name !== name || $0.term.matches(outputs[index].term) }) else {
             throw failure("42702", "\(clause) \"\(name)\" is ambiguous", at: key.position)
         }
         return index

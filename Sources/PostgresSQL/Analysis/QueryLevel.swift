@@ -1,3 +1,4 @@
+import PatinaCore
 import PatinaPostgresTypes
 
 /// An item of a FROM clause, as names see it.
@@ -79,7 +80,7 @@ final class QueryLevel {
     private var chain: some Sequence<QueryLevel> { sequence(first: self) { $0.parent } }
 
     func commonTable(named name: String) -> CommonTable? {
-        chain.lazy.compactMap { $0.commonTables.last { $0.name == name } }.first
+        chain.lazy.compactMap { $0.commonTables.last { $0.name === name } }.first
     }
 
     /// Runs `body` with only these entries visible at this level.
@@ -101,7 +102,7 @@ final class QueryLevel {
     /// Finds a column by its name alone, in the innermost query that has one.
     func column(named name: String, searchesOuter: Bool = true, at position: Int?) throws -> RangeEntry.Column? {
         for level in chain.prefix(searchesOuter ? .max : 1) {
-            let found = level.entries.filter { !$0.needsQualifier }.flatMap { $0.columns.filter { $0.name == name } }
+            let found = level.entries.filter { !$0.needsQualifier }.flatMap { $0.columns.filter { $0.name === name } }
             guard found.count <= 1 else { throw failure("42702", "column reference \"\(name)\" is ambiguous", at: position) }
             if let column = found.first { return column }
         }
@@ -109,7 +110,7 @@ final class QueryLevel {
     }
 
     func entry(named name: String, schema: String? = nil) -> RangeEntry? {
-        chain.lazy.compactMap { $0.entries.first { $0.name == name && (schema == nil || $0.schema == schema) } }.first
+        chain.lazy.compactMap { $0.entries.first { $0.name === name && (schema == nil || $0.schema === schema) } }.first
     }
 
     /// Finds the item that the leading parts of a column reference name.
@@ -118,7 +119,7 @@ final class QueryLevel {
             throw PostgresError.unsupported("a column reference with a database name", position: position)
         }
         if let entry = entry(named: name, schema: names.dropLast().first) { return entry }
-        if let alias = chain.lazy.compactMap({ $0.entries.first { $0.hiddenName == name }?.name }).first {
+        if let alias = chain.lazy.compactMap({ $0.entries.first { $0.hiddenName === name }?.name }).first {
             throw failure(
                 "42P01", "invalid reference to FROM-clause entry for table \"\(name)\"",
                 hint: "Perhaps you meant to reference the table alias \"\(alias)\".", at: position)

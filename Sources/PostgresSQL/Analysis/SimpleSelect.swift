@@ -98,7 +98,7 @@ struct SimpleSelect {
         switch term.kind {
         case .aggregate: return
         case .column(let column):
-            if !column.primaryKey.isEmpty, column.primaryKey.allSatisfy({ key in groups.contains { $0.column?.sql == key } }) { return }
+            if !column.primaryKey.isEmpty, column.primaryKey.allSatisfy({ key in groups.contains { $0.column?.sql === key } }) { return }
             let names = level.entries.lazy.compactMap { entry in
                 entry.columns.first { $0.term.matches(term) }.map { "\(entry.name ?? "").\($0.name)" }
             }
@@ -117,7 +117,7 @@ struct SimpleSelect {
             guard isPlain else {
                 throw failure("0A000", "FOR UPDATE is not allowed with DISTINCT, GROUP BY, aggregates, window or set-returning functions")
             }
-            for table in clause.nodes("lockedRels") where !level.entries.contains(where: { $0.name == table.string("relname") }) {
+            for table in clause.nodes("lockedRels") where !level.entries.contains(where: { $0.name === table.string("relname") }) {
                 throw failure(
                     "42P01", "relation \"\(table.string("relname") ?? "")\" in FOR UPDATE clause not found in FROM clause",
                     at: table.position)

@@ -148,7 +148,7 @@ final class Term {
             switch (kind, other.kind) {
             case (.constant(let a), .constant(let b)): a == b && type.oid == other.type.oid
             case (.parameter(let a), .parameter(let b)): a == b
-            case (.column(let a), .column(let b)): a.sql == b.sql
+            case (.column(let a), .column(let b)): a.sql === b.sql
             case (.call(let a), .call(let b)), (.set(let a), .set(let b)):
                 a.function.name == b.function.name && a.argumentTypes == b.argumentTypes && a.resultType == b.resultType
             case (.syntax(let a), .syntax(let b)), (.aggregate(let a), .aggregate(let b)), (.window(let a), .window(let b)): a == b

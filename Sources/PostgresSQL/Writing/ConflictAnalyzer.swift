@@ -40,7 +40,7 @@ struct ConflictAnalyzer {
     private func key(_ inference: ParseNode) throws -> Relation.Key? {
         let relation = target.relation
         if let name = inference.string("conname") {
-            guard let key = relation.keys.first(where: { $0.name == name }) else {
+            guard let key = relation.keys.first(where: { $0.name === name }) else {
                 throw failure("42704", "constraint \"\(name)\" for table \"\(relation.name)\" does not exist")
             }
             return key
@@ -48,12 +48,12 @@ struct ConflictAnalyzer {
         let elements = inference.nodes("indexElems")
         for element in elements { try element.allow("name", "expr", "ordering", "nulls_ordering") }
         let columns = elements.compactMap { $0.string("name") }
-        if let unknown = columns.first(where: { name in !relation.columns.contains { $0.name == name } }) {
+        if let unknown = columns.first(where: { name in !relation.columns.contains { $0.name === name } }) {
             throw failure("42703", "column \"\(unknown)\" does not exist", at: inference.position)
         }
         // A key without a predicate satisfies any predicate, which therefore only has to be valid.
         _ = try inference.node("whereClause").map(indexExpression)
-        return columns.count == elements.count ? relation.keys.first { Set($0.columns) == Set(columns) } : nil
+        return columns.count == elements.count ? relation.keys.first { BytewiseSet($0.columns) == BytewiseSet(columns) } : nil
     }
 
     /// The expression as CREATE INDEX translates it, so that the texts match.

@@ -60,7 +60,7 @@ struct InsertAnalyzer {
         try plans.project(&plan) { outputs in
             let values = try zip(outputs, given).map { try stored($0, in: $1) }
             return try columns.map { column in
-                try given.firstIndex { $0.name == column.name }.map { values[$0] } ?? target.defaultValue(of: column)
+                try given.firstIndex { $0.name === column.name }.map { values[$0] } ?? target.defaultValue(of: column)
             }
         }
         return ProposedRows(columns: columns.map(\.name), sql: plans.sql(plan), isValues: false, hasAtMostOneRow: plan.hasAtMostOneRow)
@@ -69,7 +69,7 @@ struct InsertAnalyzer {
     /// - Parameter values: One value for each given column, or nil for its default.
     private func rows(_ values: [[Term?]], of given: [RelationColumn], requiring required: [String]) throws -> ProposedRows {
         let columns = insertedColumns(given: given, requiring: required)
-        let places = columns.map { column in given.firstIndex { $0.name == column.name } }
+        let places = columns.map { column in given.firstIndex { $0.name === column.name } }
         var defaults: [String?] = columns.map { _ in nil }
         let tuples = try values.map { row in
             let cells = try columns.indices.map { index in
@@ -90,7 +90,7 @@ struct InsertAnalyzer {
         var columns: [RelationColumn] = []
         for item in node.nodes("cols") {
             let column = try target.column(item)
-            guard !columns.contains(where: { $0.name == column.name }) else {
+            guard !columns.contains(where: { $0.name === column.name }) else {
                 throw failure("42701", "column \"\(column.name)\" specified more than once", at: item.position)
             }
             columns.append(column)
@@ -112,7 +112,7 @@ struct InsertAnalyzer {
         let writable = target.relation.columns.filter { !$0.isGenerated && $0.number > 0 }
         let columns = writable.filter { column in
             if case .postgres? = column.defaultValue { return true }
-            return required.contains(column.name) || given.contains { $0.name == column.name }
+            return required.containsBytewise(column.name) || given.contains { $0.name === column.name }
         }
         // SQLite's DEFAULT VALUES cannot be combined with ON CONFLICT, so one column is always named.
         return columns.isEmpty ? Array(writable.prefix(1)) : columns

@@ -8,8 +8,8 @@ enum UpsertMarker {
     private static let name = "xmax"
 
     static func isUsed(by statement: ParseNode, on relation: Relation) -> Bool {
-        statement.kind == "InsertStmt" && !relation.columns.contains { $0.name == name }
-            && statement.nodes("returningList").contains { $0.contains { $0.kind == "ColumnRef" && $0.strings("fields").last == name } }
+        statement.kind == "InsertStmt" && !relation.columns.contains { $0.name === name }
+            && statement.nodes("returningList").contains { $0.contains { $0.kind == "ColumnRef" && $0.strings("fields").last === name } }
     }
 
     /// 0 for an inserted row, and 1 for an updated one.

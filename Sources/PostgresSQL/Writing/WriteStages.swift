@@ -67,7 +67,9 @@ final class WriteStages: CommonWrites {
         var (names, index) = (relation.referencingTables, 0)
         while index < names.count {
             names +=
-                try translation.scope.relation(schema: "public", name: names[index])?.referencingTables.filter { !names.contains($0) } ?? []
+                try translation.scope.relation(schema: "public", name: names[index])?.referencingTables.filter {
+                    !names.containsBytewise($0)
+                } ?? []
             index += 1
         }
         return names
@@ -76,7 +78,7 @@ final class WriteStages: CommonWrites {
     /// Checks the tables that were mentioned since the last check.
     func checkMentions(in statement: ParseNode) throws {
         defer { checkedMentions = translation.tables.count }
-        guard let name = translation.tables[checkedMentions...].first(where: changed.contains) else { return }
+        guard let name = translation.tables[checkedMentions...].first(where: changed.containsBytewise) else { return }
         throw PostgresError.unsupported(
             "using the table \"\(name)\" after a query in WITH has changed it", hint: "Use separate statements in one transaction.",
             position: statement.start)

@@ -1,3 +1,4 @@
+import PatinaCore
 import PatinaPostgresTypes
 
 /// UPDATE, DELETE and TRUNCATE.
@@ -40,7 +41,7 @@ extension WriteTarget {
         var relations = try node.nodes("relations").map { try table($0, translation) }
         var index = 0
         while index < relations.count {
-            for name in relations[index].referencingTables where !relations.contains(where: { $0.name == name }) {
+            for name in relations[index].referencingTables where !relations.contains(where: { $0.name === name }) {
                 guard node.string("behavior") == "DROP_CASCADE", let other = try translation.scope.relation(schema: "public", name: name)
                 else {
                     throw PostgresError(
@@ -55,9 +56,11 @@ extension WriteTarget {
         var ordered: [String] = []
         while !relations.isEmpty {
             // In a cycle of foreign keys no table qualifies, and any order has to do.
-            let next = relations.firstIndex { table in table.referencingTables.allSatisfy { $0 == table.name || ordered.contains($0) } }
+            let next = relations.firstIndex { table in
+                table.referencingTables.allSatisfy { $0 === table.name || ordered.containsBytewise($0) }
+            }
             let name = relations[next ?? 0].name
-            relations.removeAll { $0.name == name }
+            relations.removeAll { $0.name === name }
             ordered.append(name)
         }
         return ordered

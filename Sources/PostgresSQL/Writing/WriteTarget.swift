@@ -42,14 +42,14 @@ struct WriteTarget {
     var physicalKey: [String] { relation.keys.first { $0.isPrimary && $0.isPhysical }?.columns ?? ["_rowid_"] }
 
     /// How often the statement has mentioned the table so far.
-    var mentions: Int { translation.tables[earlierMentions...].count { $0 == relation.name } }
+    var mentions: Int { translation.tables[earlierMentions...].count { $0 === relation.name } }
 
     func expressions(_ clause: String) -> ExpressionAnalyzer { ExpressionAnalyzer(translation: translation, level: level, clause: clause) }
 
     /// The column that a `ResTarget` assigns to.
     func column(_ target: ParseNode) throws -> RelationColumn {
         let name = target.string("name") ?? ""
-        guard let column = relation.columns.first(where: { $0.name == name && $0.number > 0 }) else {
+        guard let column = relation.columns.first(where: { $0.name === name && $0.number > 0 }) else {
             throw failure("42703", "column \"\(name)\" of relation \"\(relation.name)\" does not exist", at: target.position)
         }
         guard !target.has("indirection") else { throw target.unsupported("assigning to an element or a field of a column") }
@@ -87,7 +87,7 @@ struct WriteTarget {
         var result: [(column: String, value: Term)] = []
         for target in targets {
             let column = try column(target)
-            guard !result.contains(where: { $0.column == column.name }) else {
+            guard !result.contains(where: { $0.column === column.name }) else {
                 throw failure("42601", "multiple assignments to same column \"\(column.name)\"")
             }
             let value = try assigned(target.child("val"), expressions)

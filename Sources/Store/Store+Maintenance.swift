@@ -2,10 +2,6 @@ import PatinaCore
 
 /// Runs the background `MaintenanceTask`s.
 extension Store {
-    /// The free pages that are kept for reuse, and the pages that one step releases.
-    static var keptFreePages: Int64 { 256 }
-    static var vacuumPages: Int64 { 64 }
-
     /// Performs one bounded step of a task: a few hundred rows or pages, and at most one commit. It is deterministic, and takes the time
     /// from `StoreOptions.wallClock`.
     ///
@@ -22,8 +18,8 @@ extension Store {
                 return false
             case .vacuum:
                 replica.shared.retryLater()
-                try saveClockDoubtIfDue()
-                return try pruneWriteLog() ? true : vacuum()
+                try replica.saveClockDoubtIfDue(self)
+                return try pruneWriteLog() ? true : Vacuum.step(connection)
             case .ledger:
                 try writePostponedRanges()
                 return false
@@ -32,15 +28,6 @@ extension Store {
             note(error)
             throw error
         }
-    }
-
-    private func vacuum() throws(StoreError) -> Bool {
-        let free = try connection.integer("PRAGMA freelist_count")
-        guard free > Self.keptFreePages else { return false }
-        try connection.execute("PRAGMA incremental_vacuum(\(min(free - Self.keptFreePages, Self.vacuumPages)))")
-        // A database that Patina did not create may lack incremental vacuum.
-        let left = try connection.integer("PRAGMA freelist_count")
-        return left < free && left > Self.keptFreePages
     }
 
     /// Makes the store doubt its wall clock after a jump, so that nothing expires early. An engine calls this before the first write.
@@ -53,15 +40,6 @@ extension Store {
 
     /// The time in nanoseconds since 1970, for deciding what has outlived `lifetime`; nil while the clock is in doubt.
     package func trustedTime(for lifetime: Duration) -> Int64? { replica.trustedTime(for: lifetime) }
-
-    private func saveClockDoubtIfDue() throws(StoreError) {
-        guard replica.observeClock()?.needsSaving == true else { return }
-        try write { () throws(StoreError) in
-            context.setCapturing(false)
-            try replica.saveClockDoubt()
-            context.setCapturing(true)
-        }
-    }
 
     /// Records the node's progress in catching up. An engine that sets `StoreOptions.awaitsCatchUp` calls this at the start and every few
     /// seconds, in order with the node's store operations.

@@ -29,9 +29,7 @@ extension Store {
         let outcome = try capture(statements, willRun)
         context.setCapturing(false)
         defer { context.setCapturing(true) }
-        try log.record(key, digest, outcome, now: options.wallClock())
-        try log.expire(now: replica.trustedTime(for: RequestLog.lifetime))
-        if replica.clockWatch?.doubt.needsSaving == true { try replica.saveClockDoubt() }
+        try log.record(key, digest, outcome, replica)
         return outcome
     }
 

@@ -444,11 +444,11 @@ struct MaintenanceTests {
             try store.connection.integer("PRAGMA freelist_count"),
             try store.connection.integer("PRAGMA page_count")
         )
-        #expect(free > Store.keptFreePages + 2 * Store.vacuumPages)
+        #expect(free > Vacuum.keptPages + 2 * Vacuum.stepPages)
         #expect(try store.maintain(.vacuum))
-        #expect(try store.connection.integer("PRAGMA freelist_count") == free - Store.vacuumPages)
+        #expect(try store.connection.integer("PRAGMA freelist_count") == free - Vacuum.stepPages)
         #expect(try pass(store, .vacuum) > 1)
-        #expect(try store.connection.integer("PRAGMA freelist_count") == Store.keptFreePages)
+        #expect(try store.connection.integer("PRAGMA freelist_count") == Vacuum.keptPages)
         #expect(try store.connection.integer("PRAGMA page_count") < pages)
         try store.expectSound()
     }

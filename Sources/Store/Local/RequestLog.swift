@@ -32,21 +32,23 @@ struct RequestLog {
         return answer.outcome
     }
 
-    /// - Parameter now: nanoseconds since 1970.
-    func record(_ key: RequestKey, _ digest: RequestDigest, _ outcome: TransactionOutcome, now: Int64) throws(StoreError) {
+    func record(_ key: RequestKey, _ digest: RequestDigest, _ outcome: TransactionOutcome, _ replica: ReplicaState) throws(StoreError) {
         let insert = try prepareInsertion()
         try key.bind(1, of: insert)
         try insert.bind(2, blob: digest.bytes)
-        try insert.bind(3, now / 1_000_000)
+        try insert.bind(3, replica.options.wallClock() / 1_000_000)
         try insert.bind(4, blob: StoredAnswer(outcome).bytes)
         try insert.run()
         insert.clear()
+        try expire(now: replica.trustedTime(for: Self.lifetime))
+        // A key that a slow clock has dated is safe only if the next run sees the correction as a jump.
+        if replica.clockWatch?.doubt.needsSaving == true { try replica.saveClockDoubt() }
     }
 
     /// Called for each new entry. It removes up to two old ones, so that a backlog shrinks.
     ///
     /// - Parameter now: nanoseconds since 1970; nil while the clock is in doubt, so that only `entryLimit` applies.
-    func expire(now: Int64?) throws(StoreError) {
+    private func expire(now: Int64?) throws(StoreError) {
         let expiry = try connection.statement(
             "DELETE FROM \(Self.table) WHERE id IN (SELECT id FROM \(Self.table) ORDER BY id LIMIT 2) "
                 + "AND (at < ?1 OR id <= (SELECT max(id) FROM \(Self.table)) - ?2)")

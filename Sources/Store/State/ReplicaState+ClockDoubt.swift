@@ -25,6 +25,15 @@ extension ReplicaState {
         return clockWatch?.doubt
     }
 
+    func saveClockDoubtIfDue(_ owner: some TransactionOwner) throws(StoreError) {
+        guard observeClock()?.needsSaving == true else { return }
+        try owner.write(changesMemory: false) { () throws(StoreError) in
+            context.setCapturing(false)
+            try saveClockDoubt()
+            context.setCapturing(true)
+        }
+    }
+
     /// Writes the last observation within the open transaction, which must not be capturing.
     func saveClockDoubt() throws(StoreError) {
         guard let bytes = clockWatch?.doubt.save() else { return }

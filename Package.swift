@@ -98,7 +98,7 @@ let package = Package(
             swiftSettings: strict),
         .target(
             name: "PatinaTemplates",
-            dependencies: ["PatinaCore", "PatinaRhai", "PatinaTOML", "PatinaJSON", "PatinaIO", "PatinaClient"],
+            dependencies: ["PatinaCore", "PatinaRhai", "PatinaTOML", "PatinaJSON", "PatinaSQLite", "PatinaIO", "PatinaClient"],
             path: "Sources/Templates", swiftSettings: strict),
         .target(
             name: "PatinaServices",
@@ -217,9 +217,9 @@ let package = Package(
         .testTarget(
             name: "DNSTests", dependencies: ["PatinaDNS", "PatinaServices", "PatinaProtocol"], path: "Tests/DNS", swiftSettings: strict),
         .testTarget(
-            name: "TemplatesTests", dependencies: ["PatinaTemplates", "PatinaRhai", "PatinaProtocol", "PatinaIO"], path: "Tests/Templates",
-            exclude: ["Vectors"],
-            swiftSettings: strict),
+            name: "TemplatesTests",
+            dependencies: ["PatinaTemplates", "PatinaRhai", "PatinaProtocol", "PatinaIO", "PatinaStore", "PatinaFeeds", "RandomQueries"],
+            path: "Tests/Templates", exclude: ["Vectors"], swiftSettings: strict),
         .testTarget(
             name: "PostgresWireTests", dependencies: ["PatinaCore", "PatinaJSON", "PatinaPostgresTypes", "PatinaPostgresWire"],
             path: "Tests/PostgresWire", swiftSettings: strict),

@@ -2,6 +2,7 @@ import PatinaClient
 import PatinaCore
 import PatinaIO
 import PatinaRhai
+import PatinaSQLite
 
 /// Subscribes to the queries of a template and reruns them for each rendering, so that the output is never older than the change that
 /// triggered it.
@@ -15,6 +16,8 @@ final class WatchingDatabase: TemplateDatabase {
     private let wakeup: TemplateSignal
     private var watches: [Statement: QueryWatch] = [:]
     private var used: Set<Statement> = []
+    /// Read at most once per rendering, when it first subscribes to a query.
+    private var knownViews: BytewiseSet?
     /// The statements stay in memory with their watches, so they count against the budget of the rendering that runs them.
     private var statementCharges: [MemoryCharge] = []
     /// Why some queries of the last rendering could not be subscribed to.
@@ -35,6 +38,7 @@ final class WatchingDatabase: TemplateDatabase {
 
     func beginRendering() {
         used = []
+        knownViews = nil
         subscriptionWarnings = []
     }
 
@@ -50,25 +54,59 @@ final class WatchingDatabase: TemplateDatabase {
     func rows(of statement: Statement, within budget: ScriptBudget) throws(TemplateError) -> QueryRows {
         if used.insert(statement).inserted { statementCharges.append(MemoryCharge(budget, bytes: statement.allocatedBytes)) }
         if watches[statement]?.hasEnded ?? true {
-            guard watches.count < Self.limit else {
+            guard watches[statement] != nil || watches.count < Self.limit else {
                 throw TemplateError(
                     "the template runs more than \(Self.limit) different queries; join them, or fetch all rows with one query")
             }
-            let watch = QueryWatch(client, statement, wakeup)
-            watches[statement] = watch
-            do throws(TemplateError) {
-                // From here on no change is missed.
-                try watch.begin(within: budget.remainingTime)
-            } catch {
-                guard !error.isTemporary else { throw error }
+            // From here on no change is missed.
+            if let warning = try watch(statement, within: budget) {
                 // Some valid queries cannot be subscribed to. For an invalid one, running it gives the better error message.
                 let rows = try plain.rows(of: statement, within: budget)
-                subscriptionWarnings.append(
-                    "cannot subscribe to this query, so its changes do not trigger a rendering: \(error.description) (\(statement.sql))")
+                subscriptionWarnings.append("\(warning) (\(statement.sql))")
                 return rows
             }
         }
         return try plain.rows(of: statement, within: budget)
+    }
+
+    /// Subscribes to the rows of a query and to their order. Returns a warning if the agent refuses either.
+    private func watch(_ statement: Statement, within budget: ScriptBudget) throws(TemplateError) -> String? {
+        var orderRefusal: TemplateError?
+        for derived in QueryOrder(statement).statements(views: try views(within: budget)) {
+            orderRefusal = try subscribe(to: derived, for: statement, within: budget)
+            if orderRefusal == nil { return nil }
+        }
+        if let refusal = try subscribe(to: statement, for: statement, within: budget) {
+            return "cannot subscribe to this query, so its changes do not trigger a rendering: \(refusal.description)"
+        }
+        return orderRefusal.map { "cannot subscribe to this query's order, so a new order does not trigger a rendering: \($0.description)" }
+    }
+
+    /// Returns the agent's refusal. A temporary failure is thrown.
+    private func subscribe(
+        to watched: Statement, for statement: Statement, within budget: ScriptBudget
+    ) throws(TemplateError) -> TemplateError? {
+        let watch = QueryWatch(client, watched, wakeup)
+        watches[statement] = watch
+        do throws(TemplateError) {
+            try watch.begin(within: budget.remainingTime)
+            return nil
+        } catch {
+            guard !error.isTemporary, budget.allows(wait: .zero) else { throw error }
+            return error
+        }
+    }
+
+    /// The case-folded names of the database's views. Nil if the agent refuses to list them.
+    private func views(within budget: ScriptBudget) throws(TemplateError) -> BytewiseSet? {
+        if let knownViews { return knownViews }
+        do throws(TemplateError) {
+            let listed = try plain.rows(of: Statement("SELECT name FROM sqlite_schema WHERE type = 'view'"), within: budget)
+            knownViews = BytewiseSet(listed.rows.joined().map { folded(SQLiteValue($0).text) })
+        } catch {
+            guard !error.isTemporary, budget.allows(wait: .zero) else { throw error }
+        }
+        return knownViews
     }
 }
 
@@ -129,6 +167,8 @@ private final class QueryWatch: Sendable {
     private enum State: Sendable {
         case starting
         case following
+        /// A missing table now exists. It may be a view, which needs another subscription, so the next rendering subscribes again.
+        case outdated
         case ended(TemplateError)
     }
 
@@ -147,7 +187,14 @@ private final class QueryWatch: Sendable {
         self.wakeup = wakeup
     }
 
-    var hasEnded: Bool { state.withLock { if case .ended = $0 { true } else { false } } }
+    var hasEnded: Bool {
+        state.withLock { state in
+            switch state {
+            case .starting, .following: false
+            case .outdated, .ended: true
+            }
+        }
+    }
 
     /// Blocks until the subscription is established. If the time runs out first, the watch ends.
     func begin(within time: Duration?) throws(TemplateError) {
@@ -157,7 +204,7 @@ private final class QueryWatch: Sendable {
         let result = state.waitWithDeadline { state -> Monitor<State>.Outcome<Result<Void, TemplateError>> in
             switch state {
             case .starting: .waiting(until: deadline)
-            case .following: .done(.success(()))
+            case .following, .outdated: .done(.success(()))
             case .ended(let fault): .done(.failure(fault))
             }
         }
@@ -173,7 +220,7 @@ private final class QueryWatch: Sendable {
 
     private func follow() async {
         var wasMissing = false
-        while await follow(ringsWhenReady: wasMissing) {
+        while await follow(wasMissing: wasMissing) {
             // The table may still be created, and its first rows are then a change like any other.
             wasMissing = true
             state.withLockSignalling { if case .starting = $0 { $0 = .following } }
@@ -182,17 +229,20 @@ private final class QueryWatch: Sendable {
     }
 
     /// Returns true if the subscription failed because a table does not exist.
-    private func follow(ringsWhenReady: Bool) async -> Bool {
+    private func follow(wasMissing: Bool) async -> Bool {
         var isReady = false
         do {
             for try await event in client.subscribe(statement.sql, statement.parameters, restart: true).withErrorCodes {
                 switch event {
                 case .begin(_, let reason): if reason != nil { wakeup.ring() }
                 case .row: continue
+                case .ready where wasMissing:
+                    state.withLockSignalling { $0 = .outdated }
+                    wakeup.ring()
+                    return false
                 case .ready:
                     isReady = true
                     state.withLockSignalling { if case .starting = $0 { $0 = .following } }
-                    if ringsWhenReady { wakeup.ring() }
                 case .insert, .update, .delete: wakeup.ring()
                 }
             }
@@ -200,7 +250,7 @@ private final class QueryWatch: Sendable {
             if error.code == .noSuchTable, !isReady { return true }
             state.withLockSignalling { $0 = .ended(TemplateError(error.underlying)) }
             // A subscription that never began is reported by `begin`, and retried with a backoff.
-            if error.underlying != .cancelled, isReady || ringsWhenReady { wakeup.ring() }
+            if error.underlying != .cancelled, isReady || wasMissing { wakeup.ring() }
         }
         return false
     }

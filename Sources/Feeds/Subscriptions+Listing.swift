@@ -40,9 +40,9 @@ extension QueryPlan {
     /// The tables of the FROM clause come first, in order.
     fileprivate var runs: [SubscriptionSummary.Run] {
         var runs: [SubscriptionSummary.Run] = []
-        for table in steps.map(\.table) + tables where !runs.contains(where: { $0.table == table }) {
+        for table in steps.map(\.table) + tables where !runs.contains(where: { $0.table === table }) {
             let isPartial =
-                partitionTable != nil && !opaqueTables.contains(table) && steps.allSatisfy { $0.table != table || $0.sql != nil }
+                partitionTable != nil && !opaqueTables.containsBytewise(table) && steps.allSatisfy { $0.table !== table || $0.sql != nil }
             runs.append(SubscriptionSummary.Run(table: table, sql: isPartial ? partialSQL : wholeSQL))
         }
         return runs

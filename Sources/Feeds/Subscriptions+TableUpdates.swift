@@ -90,7 +90,7 @@ extension Subscriptions {
         if let sink = client.rowSink {
             // A commit that changes the schema does not record its rows.
             if changed.changesSchema { return end(client, "the schema has changed: read the table again") }
-            for table in changed.tables where table.table.name == client.table { sink.take(table.rows, columns: table.table.columns) }
+            for table in changed.tables where table.table.name === client.table { sink.take(table.rows, columns: table.table.columns) }
             return
         }
         let keys = changed.keys(of: client.table)
@@ -129,7 +129,7 @@ extension ChangedRows {
         /// The first and last values of each row. Nil means that the row did not exist.
         var rows: [(before: [Value]?, after: [Value]?)] = []
         var places: [[Value]: Int] = [:]
-        for table in tables where table.table.name == name {
+        for table in tables where table.table.name === name {
             func note(_ row: [Value], isDeleted: Bool, before: [Value]?) {
                 let key = table.table.key.map { row[$0] }
                 let after = isDeleted ? nil : row

@@ -52,7 +52,7 @@ extension Subscriptions {
                 if subscription.isMaintained { store(subscription) } else { remove(subscription) }
             }
         }
-        var recorded = Set(tables.map(\.table))
+        var recorded = BytewiseSet(tables.map(\.table))
         recorded.formUnion(
             planIndex.tables { plan in
                 plan.subscriptions.contains { $0.isMaintained || $0.isRunningLong } || starting.contains { $0.subscription.plan === plan }

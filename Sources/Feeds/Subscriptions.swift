@@ -58,7 +58,7 @@ public final class Subscriptions {
     var tables: [TableClient] = []
     /// The sinks that were refused because their table does not exist. They belong to the agent, which bounds their number.
     var awaitedTables: [(table: String, sink: any AwaitingTableSink)] = []
-    var tableIDs: [String: SubscriptionID] = [:]
+    var tableIDs: BytewiseDictionary<SubscriptionID> = [:]
     var changeClients: [ChangeClient] = []
     /// The clients with restricted tokens, and the schema version at which all of them were last checked.
     var restricted: [(number: ClientNumber, rights: Rights)] = []

@@ -15,10 +15,10 @@ struct ChangedRows {
 
     private(set) var tables: [Table] = []
     /// The tables whose rows may be incomplete here.
-    private(set) var incomplete: Set<String> = []
+    private(set) var incomplete: BytewiseSet = []
     private(set) var changesSchema = false
     /// The incomplete tables for which the store did not record the rows.
-    private var unnoted: Set<String> = []
+    private var unnoted: BytewiseSet = []
 
     /// Above this many changed rows in a table, a full run of its queries is cheaper than finding the affected partitions.
     static let rowLimit = 2_000
@@ -47,14 +47,14 @@ struct ChangedRows {
 
     func missesRows(of table: String) -> Bool { unnoted.contains(table) }
 
-    func changes(_ table: String) -> Bool { incomplete.contains(table) || tables.contains { $0.table.name == table } }
+    func changes(_ table: String) -> Bool { incomplete.contains(table) || tables.contains { $0.table.name === table } }
 
     /// The rows of a table in which any of `columns` changed. Nil means all columns.
     func rows(of table: String, changing columns: [Int]?, _ schema: QueryTable) -> [Row] {
-        guard let changed = tables.first(where: { $0.table.name == table }) else { return [] }
+        guard let changed = tables.first(where: { $0.table.name === table }) else { return [] }
         guard let columns else { return changed.rows }
         // `columns` counts declared columns, but changed rows omit generated ones.
-        let places = columns.compactMap { column in changed.table.columns.firstIndex { $0 == schema.columns[column].name } }
+        let places = columns.compactMap { column in changed.table.columns.firstIndex { $0 === schema.columns[column].name } }
         return changed.rows.filter { row in
             guard let before = row.before, let after = row.after else { return true }
             return places.contains { before[$0] != after[$0] }
@@ -63,7 +63,7 @@ struct ChangedRows {
 
     /// Loads a table's changed rows into `QueryPlan.changedTable`. Returns false if they are incomplete or cannot be loaded.
     mutating func load(_ name: String, _ connection: Connection, withPreviousRows: Bool = true) -> Bool {
-        guard let index = tables.firstIndex(where: { $0.table.name == name }), !tables[index].isLoaded else {
+        guard let index = tables.firstIndex(where: { $0.table.name === name }), !tables[index].isLoaded else {
             return !incomplete.contains(name)
         }
         tables[index].isLoaded = true

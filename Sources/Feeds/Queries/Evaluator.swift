@@ -9,9 +9,9 @@ final class Evaluator {
     let connection: EvaluationConnection
     private(set) var schema = SubscriptionSchema(tables: [], views: [:], aggregates: [])
     /// The tables whose temporary tables exist.
-    private var prepared: Set<String> = []
+    private var prepared: BytewiseSet = []
     /// The tables whose affected keys may be left over from a failed statement.
-    private var needsEmptying: Set<String> = []
+    private var needsEmptying: BytewiseSet = []
     /// The number of prepared statements that plans hold, and the size of their SQL.
     private var compiled = 0
     private var compiledBytes = 0

@@ -1,6 +1,8 @@
+import PatinaCore
+
 /// What a step of a `QueryPlan` needs to know about a table's changed rows to find the affected subscriptions.
 struct RouteQuestion: Hashable {
-    var table: String
+    @Bytewise var table: String
     /// Only rows in which one of these columns changed matter. Nil means all.
     var columns: [Int]?
     /// The column whose values are needed, if any.
@@ -43,7 +45,7 @@ struct PlanIndex {
     private mutating func change(_ plan: QueryPlan, _ change: (inout [QueryPlan]) -> Void) {
         change(&all)
         for table in plan.tables {
-            let place = byTable.firstIndex { $0.table == table } ?? byTable.count
+            let place = byTable.firstIndex { $0.table === table } ?? byTable.count
             if place == byTable.count { byTable.append((table, [])) }
             change(&byTable[place].plans)
         }

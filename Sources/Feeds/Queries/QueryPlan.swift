@@ -64,14 +64,14 @@ final class QueryPlan {
         tables = text.mentioned(of: schema.tables, views: schema.views)
         // With `tag IN (…)`, an instance appears once for each tag, so its key does not identify a row.
         let repeatsKeys = tables.contains(ServiceInstanceSchema.name) && text.words.contains(ServiceInstanceSchema.tagName)
-        let named = schema.tables.filter { [tables] in tables.contains($0.name) }
+        let named = schema.tables.filter { [tables] in tables.containsBytewise($0.name) }
         guard !repeatsKeys, let shape = SelectShape(text, resultNames: columns, tables: named, aggregates: schema.aggregates) else {
             opaqueTables = tables
             return
         }
         let inner = text.mentioned(of: schema.tables, views: schema.views) { text.isInSubquery[$0] }
-        let sources = Set(shape.sources.map(\.table.name))
-        opaqueTables = tables.filter { inner.contains($0) || !sources.contains($0) }
+        let sources = BytewiseSet(shape.sources.map(\.table.name))
+        opaqueTables = tables.filter { inner.containsBytewise($0) || !sources.contains($0) }
         steps = shape.sources.indices.map { Self.step($0, shape, text, keepsFilter: mutant == .keepsWholeFilter) }
         if shape.isRowByRow { cut(shape, text) }
     }
@@ -184,7 +184,7 @@ struct SubscriptionSchema {
     var views: [String: String]
     var aggregates: Set<String>
 
-    func table(named name: String) -> QueryTable? { tables.first { $0.name == name } }
+    func table(named name: String) -> QueryTable? { tables.first { $0.name === name } }
 }
 
 /// A plan's prepared statements, compiled on first use.

@@ -1,3 +1,4 @@
+import PatinaCore
 import PatinaStore
 
 /// A tokenized query, with the nesting depth of each token.
@@ -110,8 +111,8 @@ struct QueryText {
     /// because SQLite does not report every table. A name before a dot is only a qualifier.
     func mentioned(of tables: [QueryTable], views: [String: String], where isIncluded: @escaping (Int) -> Bool = { _ in true }) -> [String]
     {
-        var seen: Set<String> = []
-        var found: Set<String> = []
+        var seen: BytewiseSet = []
+        var found: BytewiseSet = []
         var texts = [(self, isIncluded)]
         while let (text, isIncluded) = texts.popLast() {
             for index in text.tokens.indices where text.isName(index) && !text.isSymbol(index + 1, ".") && isIncluded(index) {

@@ -33,7 +33,7 @@ struct RoutingCondition: Hashable {
     private static func column(_ range: Range<Int>, _ source: SelectShape.Source, _ text: QueryText) -> Int? {
         guard let last = range.last, text.isName(last), text.tokens[last].kind != .string else { return nil }
         if range.count == 1 { return source.table.column(named: text.words[last]) }
-        guard range.count == 3, text.isSymbol(last - 1, "."), text.words[last - 2] == source.alias else { return nil }
+        guard range.count == 3, text.isSymbol(last - 1, "."), text.words[last - 2] === source.alias else { return nil }
         return source.table.column(named: text.words[last])
     }
 

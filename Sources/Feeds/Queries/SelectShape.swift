@@ -1,3 +1,4 @@
+import PatinaCore
 import PatinaStore
 
 /// The structure of a simple SELECT: its joined tables and the conditions on them.
@@ -111,7 +112,7 @@ struct SelectShape {
         var conditions: [(Range<Int>, source: Int)] = []
         var isOptional = false
         while true {
-            guard text.isName(index), let table = tables.first(where: { folded($0.name) == text.words[index] }),
+            guard text.isName(index), let table = tables.first(where: { folded($0.name) === text.words[index] }),
                 !table.key.isEmpty, sources.count < Self.sourceLimit
             else { return false }
             var alias = text.words[index]
@@ -125,7 +126,7 @@ struct SelectShape {
             } else if text.isWord(index - 1, "as") {
                 return false
             }
-            guard !sources.contains(where: { $0.alias == alias }) else { return false }
+            guard !sources.contains(where: { $0.alias === alias }) else { return false }
             sources.append(Source(table: table, alias: alias, isOptional: isOptional))
             if index < from.upperBound, text.isWord(index, "on") {
                 let start = index + 1
@@ -204,7 +205,7 @@ struct SelectShape {
         for index in range where text.isName(index) && !text.isSymbol(index + 1, "(") && !text.isSymbol(index - 1, ".") {
             let (name, kind) = (text.words[index], text.tokens[index].kind)
             if text.isSymbol(index + 1, ".") {
-                guard let source = sources.firstIndex(where: { $0.alias == name }), !text.isSymbol(index + 3, "."),
+                guard let source = sources.firstIndex(where: { $0.alias === name }), !text.isSymbol(index + 3, "."),
                     text.isName(index + 2), sources[source].table.column(named: text.words[index + 2]) != nil
                 else { return nil }
                 result |= 1 << UInt64(source)

@@ -33,6 +33,7 @@ struct QueryMaker {
         case 1: "WITH t AS (\(simple(columns: 2))) SELECT * FROM t"
         case 2: "SELECT * FROM (\(simple(columns: 2))) AS t"
         case 3: usingJoin()
+        case 4: leftJoin()
         default: select()
         }
     }
@@ -40,6 +41,14 @@ struct QueryMaker {
     private mutating func usingJoin() -> String {
         let join = ["JOIN", "LEFT JOIN", "NATURAL JOIN"][random.below(3)]
         return "SELECT count(*), sum(apps.x) FROM apps \(join) hosts" + (join == "NATURAL JOIN" ? "" : " USING (x)")
+    }
+
+    /// A LEFT JOIN whose rows often match, with a filter that a missing row may satisfy. Other joins with a filter are often empty.
+    private mutating func leftJoin() -> String {
+        let (first, second) = (Self.tables[random.below(3)], Self.tables[random.below(3)])
+        let sources = [Source(alias: "a", columns: first.columns), Source(alias: "b", columns: second.columns)]
+        let filter = random.below(3) == 0 ? condition([sources[1]]) : "b.\(second.columns[0]) IS NULL"
+        return "SELECT \(list(sources)) FROM \(first.name) a LEFT JOIN \(second.name) b ON b.x = a.x WHERE \(filter)"
     }
 
     private mutating func simple(columns: Int) -> String {

@@ -180,14 +180,6 @@ enum Bookkeeping {
         return HybridTimestamp(ntp64: statement.unsigned(0))
     }
 
-    static func readTimestamp(_ connection: Connection, id: Int64) throws(StoreError) -> HybridTimestamp? {
-        let statement = try connection.statement("SELECT timestamp FROM __patina_versions WHERE id = ?1")
-        try statement.bind(1, id)
-        guard try statement.step() else { return nil }
-        defer { statement.reset() }
-        return HybridTimestamp(ntp64: statement.unsigned(0))
-    }
-
     // MARK: Buffered chunks
 
     /// - Parameter claimed: the sequence numbers that the chunk accounts for, when they are not all of its range.

@@ -70,12 +70,12 @@ import Testing
         #expect(try store.text("SELECT v FROM t ORDER BY v") == ["-1", "-2"])
     }
 
-    @Test("request key: a digest that an earlier release took of unsorted parameters matches a retry")
+    @Test("request key: the stored digest of unsorted parameters is the one that earlier releases take")
     func earlierDigest() throws {
         let statements = difference((":b", 4), (":a", 3))
         let stored: [UInt8] = [0x45, 0x57, 0x2A, 0x30, 0x85, 0xBA, 0xBA, 0x1E, 0xB8, 0xE5, 0xD7, 0xDA, 0xF5, 0xC5, 0x47, 0x8B]
-        #expect(RequestDigest(statements).matches(stored) && RequestDigest(statements).bytes != stored)
-        #expect(!RequestDigest(difference((":b", 3), (":a", 4))).matches(stored))
+        #expect(RequestDigest(statements).matches(stored, sorted: nil) && RequestDigest(statements).bytes == stored)
+        #expect(!RequestDigest(difference((":b", 3), (":a", 4))).matches(stored, sorted: nil))
     }
 
     @Test("request key: transactions that share a commit know each other's")

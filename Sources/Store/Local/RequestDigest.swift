@@ -2,17 +2,18 @@ import PatinaCore
 
 /// A digest of a transaction's statements and parameters, by which the `RequestLog` recognises a retry.
 struct RequestDigest {
-    private let statements: [Statement]
-    /// It does not depend on the order of named parameters, which many JSON encoders do not fix.
+    /// With named parameters in the order of their arrival. Earlier releases compare only this, also after a rollback.
     let bytes: [UInt8]
+    /// With named parameters sorted, because many JSON encoders do not fix their order.
+    let sorted: [UInt8]
 
     init(_ statements: [Statement]) {
-        self.statements = statements
-        bytes = Self.digest(statements, sortsNames: true)
+        bytes = Self.digest(statements, sortsNames: false)
+        let hasNames = statements.contains { if case .named = $0.parameters { true } else { false } }
+        sorted = hasNames ? Self.digest(statements, sortsNames: true) : bytes
     }
 
-    /// Earlier releases stored a digest of the named parameters in the order in which they had arrived.
-    func matches(_ stored: [UInt8]) -> Bool { stored == bytes || stored == Self.digest(statements, sortsNames: false) }
+    func matches(_ stored: [UInt8], sorted storedSorted: [UInt8]?) -> Bool { stored == bytes || (storedSorted ?? stored) == sorted }
 
     private static func digest(_ statements: [Statement], sortsNames: Bool) -> [UInt8] {
         var hasher = Fingerprint.Hasher()

@@ -19,11 +19,11 @@ struct RequestLog {
         try key.bind(1, of: query)
         defer { query.clear() }
         guard try query.step() else { return nil }
-        guard digest.matches(query.blob(0)) else { throw .keyOfAnotherTransaction }
         var answer: StoredAnswer
         do throws(MalformedInput) { answer = try StoredAnswer(bytes: query.blob(1)) } catch {
             throw .corrupt(message: "the answer under the idempotency key \"\(key.text)\" cannot be read: \(error.reason)")
         }
+        guard digest.matches(query.blob(0), sorted: answer.sortedDigest) else { throw .keyOfAnotherTransaction }
         if let writer = answer.writer, let version = answer.outcome.version {
             guard replica.ledger[writer]?.complete.contains(version) == true else { throw .keyOfMissingTransaction }
             // Callers take a version for one of the current actor's.
@@ -37,7 +37,7 @@ struct RequestLog {
         try key.bind(1, of: insert)
         try insert.bind(2, blob: digest.bytes)
         try insert.bind(3, replica.options.wallClock() / 1_000_000)
-        try insert.bind(4, blob: StoredAnswer(outcome).bytes)
+        try insert.bind(4, blob: StoredAnswer(outcome, sortedDigest: digest.sorted == digest.bytes ? nil : digest.sorted).bytes)
         try insert.run()
         insert.clear()
         try expire(now: replica.trustedTime(for: Self.lifetime))

@@ -2,8 +2,9 @@ import PatinaCore
 
 /// What the `RequestLog` stores of a transaction's outcome.
 ///
-/// The encoding: the version plus one (or zero), the timestamp, each result, and the writer if there is one. A result is the number of
-/// affected rows, then 0 for no rows, 1 followed by the rows, or 2 for rows that were too large to store.
+/// The encoding: the version plus one (or zero), the timestamp, and each result. A result is the number of affected rows, then 0 for no
+/// rows, 1 followed by the rows, or 2 for rows that were too large to store. Optional fields follow, which earlier releases ignore: a byte
+/// of flags, the writer (1), and the sorted digest with its length (2).
 struct StoredAnswer {
     /// The maximum size of an encoding. Returned rows are stored only if they fit.
     static let byteLimit = 64 << 10
@@ -11,8 +12,10 @@ struct StoredAnswer {
     var outcome: TransactionOutcome
     /// The actor of the version. It is set only once a restore has replaced the database that committed it.
     var writer: ActorID?
+    /// `RequestDigest.sorted`, if it differs from the digest of the entry.
+    var sortedDigest: [UInt8]?
 
-    init(_ outcome: TransactionOutcome) { self.outcome = outcome }
+    init(_ outcome: TransactionOutcome, sortedDigest: [UInt8]?) { (self.outcome, self.sortedDigest) = (outcome, sortedDigest) }
 
     init(bytes: [UInt8]) throws(MalformedInput) {
         var reader = ByteReader(bytes)
@@ -28,7 +31,9 @@ struct StoredAnswer {
         }
         outcome = TransactionOutcome(results: results, version: version == 0 ? nil : version - 1, timestamp: timestamp, chunks: [])
         outcome.isRepeated = true
-        if !reader.isAtEnd { writer = try reader.readActor() }
+        let flags = reader.isAtEnd ? 0 : try reader.readByte()
+        if flags & 1 != 0 { writer = try reader.readActor() }
+        if flags & 2 != 0 { sortedDigest = Array(try reader.readBytes()) }
     }
 
     private static func readRows(_ reader: inout ByteReader) throws(MalformedInput) -> ReturnedRows {
@@ -49,7 +54,10 @@ struct StoredAnswer {
             output = ByteWriter()
             write(to: &output, withRows: false)
         }
+        let flags: UInt8 = (writer == nil ? 0 : 1) | (sortedDigest == nil ? 0 : 2)
+        if flags != 0 { output.write(flags) }
         if let writer { output.write(writer) }
+        if let sortedDigest { output.writeBytes(sortedDigest) }
         return output.bytes
     }
 

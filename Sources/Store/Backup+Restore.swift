@@ -123,6 +123,8 @@ extension Backup {
             let copy = try Connection(backup, readOnly: false, userStatementLimit: 0)
             defer { copy.close() }
             try BackupIdentity(connection: copy).give(identity.actor, generation: identity.generation, isRestored: true)
+            // On a new disk, nothing else shows that the backup's mark is outdated.
+            try SyncMark.restored.write(copy)
         }
     }
 

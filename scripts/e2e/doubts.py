@@ -66,6 +66,25 @@ def test_restored_host(workspace: Workspace) -> None:
     wait_for_rows(agents, [[1, 21]])
 
 
+def test_restore_on_a_new_disk(workspace: Workspace) -> None:
+    """A host that gets its old actor ID from the command line knows that it was restored."""
+    agents = first, second = workspace.cluster(2, schema=SCHEMA)
+    second.client().execute("INSERT INTO t VALUES (1, 0)")
+    (actor,) = (member["id"] for member in first.members() if f":{second.gossip_port}" in str(member))
+    backup = workspace.directory / "backup.db"
+    second.cli("backup", backup)
+    for number in (1, 2):
+        second.client().execute(f"UPDATE t SET n = {number}")
+    wait_for_rows(agents, [[1, 2]])
+    second.terminate()
+    for file in second.directory.glob(f"{second.database.name}*"):
+        file.unlink()
+    second.cli("restore", "--actor-id", actor, backup)
+    start_while_stalled(second, first)
+    second.client().execute("UPDATE t SET n = -1")
+    wait_for_rows(agents, [[1, -1]])
+
+
 def test_lost_transaction(workspace: Workspace) -> None:
     """A retry does not report a transaction that a restore has undone."""
     (agent,) = workspace.cluster(1, schema=SCHEMA)

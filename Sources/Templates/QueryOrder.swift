@@ -35,11 +35,14 @@ struct QueryOrder {
     /// - Parameter views: the case-folded names of the views, any of which may be ordered. Nil if they are unknown.
     func statements(views: BytewiseSet?) -> [Statement] {
         guard !tokens.isEmpty else { return [] }
-        let orders = tokens.indices.filter { isKeyword($0, "order") }
+        let isCompound = find(["union", "except", "intersect"], from: 0) != nil
+        // A subquery in WHERE decides which rows match, but not their order.
+        let filter = isCompound ? nil : find(["where"], from: 0).map { $0..<(find(["window", "order"], from: $0) ?? tokens.count) }
+        let orders = tokens.indices.filter { isKeyword($0, "order") && filter?.contains($0) != true }
         let readsView = views.map { views in tokens.indices.contains { name(at: $0).map(views.contains) ?? false } } ?? true
         if readsView || orders.contains(where: { depths[$0] != 0 }) { return [numberingRows] }
         // A compound SELECT can be ordered only by its result columns.
-        guard let order = orders.first, find(["union", "except", "intersect"], from: 0) == nil else { return [] }
+        guard let order = orders.first, !isCompound else { return [] }
         guard let list = resultColumns(before: order), let terms = hiddenTerms(after: order, list) else { return [numberingRows] }
         if terms.isEmpty { return [] }
         // Another column would change which rows are distinct.
@@ -121,7 +124,12 @@ struct QueryOrder {
 
     /// AS is optional, so any name that does not follow an operator or a dot may be an alias.
     private func mayEndInAlias(_ column: Range<Int>) -> Bool {
-        guard column.count > 1 else { return false }
+        guard column.count > 1, !isKeyword(column.upperBound - 1, "null") else { return false }
+        if isKeyword(column.upperBound - 1, "end"),
+            column.count(where: { isKeyword($0, "case") }) == column.count(where: { isKeyword($0, "end") })
+        {
+            return false
+        }
         guard case .symbol = tokens[column.upperBound - 2].kind else { return true }
         return isSymbol(column.upperBound - 2, ")")
     }

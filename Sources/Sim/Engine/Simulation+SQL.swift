@@ -12,7 +12,7 @@ extension Simulation {
 
     func clientReads(_ transaction: PlannedTransaction) {
         let host = hosts[transaction.node]
-        guard let sqlRunner, let client = transaction.own, let query = client.query(at: moment(at: host)) else { return }
+        guard let sqlRunner, let client = transaction.own, let query = client.query(at: host.moment(at: clock.now)) else { return }
         switch sqlRunner.ask(query, at: host, within: sqlRunner.workloadBounds[client.index], isFirstEnough: true) {
         case .silence: refuse(at: host)
         case .failure(let reason): clientRefused(client, at: host, reason)
@@ -23,7 +23,7 @@ extension Simulation {
 
     func clientWrites(_ transaction: PlannedTransaction, after answer: QueryAnswer?) {
         var transaction = transaction
-        transaction.statements = transaction.own?.statements(at: moment(at: hosts[transaction.node]), after: answer) ?? []
+        transaction.statements = transaction.own?.statements(at: hosts[transaction.node].moment(at: clock.now), after: answer) ?? []
         submit(transaction)
     }
 
@@ -37,8 +37,8 @@ extension Simulation {
         sqlRunner?.tally.refused(client, by: host.index, at: clock.now, reason)
         if let failure = sqlRunner?.tally.firstFailure { referee.checks.violatedElsewhere(at: failure.at) }
     }
+}
 
-    private func moment(at host: SimulatedHost) -> SQLWorkloadTransaction.Moment {
-        SQLWorkloadTransaction.Moment(wall: host.wall.nanoseconds, now: clock.now)
-    }
+extension SimulatedHost {
+    fileprivate func moment(at now: Instant) -> SQLWorkloadTransaction.Moment { .init(wall: wall.nanoseconds, now: now) }
 }

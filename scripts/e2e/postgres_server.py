@@ -122,7 +122,9 @@ def test_closed_without_authentication(workspace: Workspace) -> None:
     """A listener beyond loopback without a password, or with a misspelled guard, stays closed. The agent starts and reports it."""
     exposed, misspelled = free_ports(2)
     pg = f'[[api.pg]]\naddr = "0.0.0.0:{exposed}"\n[[api.pg]]\naddr = "127.0.0.1:{misspelled}"\nread_only = true'
-    server = Server(workspace, "ash", pg=pg).start()
+    server = Server(workspace, "ash", pg=pg)
+    server.closed_ports = {exposed, misspelled}
+    server.start()
     check_equal([listens(port) for port in (server.port, exposed, misspelled)], [True, False, False], "open ports")
     for key in ("api.pg.anonymous", "api.pg.readonly"):
         wait_until(lambda key=key: key in server.cli("status", expect=None).stdout, 20, f"a health problem names {key}", pause=0.3)

@@ -94,6 +94,8 @@ class Agent:
         self.environment: dict[str, str] = {}
         # A command that runs the agent, such as `prlimit` with its options.
         self.prefix: list[str] = []
+        # The configured ports that the agent will refuse to open. `start` waits for all others.
+        self.closed_ports: set[int] = set()
         workspace.agents.append(self)
 
     @property
@@ -177,7 +179,7 @@ bootstrap = [{known}]
             raise Failure(f"{self.name} exited {self.started_process.returncode}\n{self.log_end()}")
         try:
             self.client(timeout=2).request("GET", "/v1/health")
-            return self._further_ports() <= listening_ports(self.started_process.pid)
+            return self._further_ports() - self.closed_ports <= listening_ports(self.started_process.pid)
         except (OSError, http.client.HTTPException):
             return False
 

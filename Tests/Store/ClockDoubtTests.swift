@@ -110,6 +110,26 @@ import Testing
         #expect(try host.collects())
     }
 
+    @Test("slow clock: a deletion and a reinsertion are dated after what they replace (rows)", arguments: [1, 5_000])
+    func deletion(rows: Int) throws {
+        let (peer, host) = (try Host(), try Host())
+        host.jump(days: -30)
+        let numbers = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < \(rows))"
+        let insertion = try peer.store.run("\(numbers) INSERT INTO t SELECT i, i FROM n")
+        host.store.take(insertion.chunks)
+        let deletion = try host.store.run("DELETE FROM t")
+        #expect(deletion.timestamp > insertion.timestamp && deletion.chunks.allSatisfy { $0.timestamp == deletion.timestamp })
+        peer.store.take(deletion.chunks)
+        #expect(try peer.store.text("SELECT count(*) FROM t") == ["0"])
+        let again = try host.store.run("INSERT INTO t VALUES (1, 'again')")
+        #expect(again.timestamp >= deletion.timestamp)
+        peer.store.take(again.chunks)
+        #expect(try peer.store.text("SELECT v FROM t") == ["again"])
+        try host.restart(clockMovedBy: 0)
+        #expect(try host.store.run("INSERT INTO t VALUES (0, 0)").timestamp < insertion.timestamp, "the hybrid clock is not dragged along")
+        for each in [peer, host] { try each.store.expectSound() }
+    }
+
     @Test("clock doubt: it lasts as long as the jump, the largest of many jumps counts, and damaged bytes do no harm")
     func duration() {
         let second: Int64 = 1_000_000_000

@@ -21,6 +21,9 @@ public struct HybridTimestamp: Hashable, Sendable, Comparable, CustomStringConve
         Int64(ntp64 >> 32) * 1_000_000_000 + Int64(((ntp64 & 0xFFFF_FFFF) * 1_000_000_000) >> 32)
     }
 
+    /// The last instant of this timestamp's second. It marks a transaction that was dated after a row instead of by its writer's clock.
+    package var postdated: HybridTimestamp { HybridTimestamp(ntp64: ntp64 | 0xFFFF_FFFF) }
+
     public static let zero = HybridTimestamp(ntp64: 0)
     public static func < (left: HybridTimestamp, right: HybridTimestamp) -> Bool { left.ntp64 < right.ntp64 }
     public var description: String { "\(ntp64)" }

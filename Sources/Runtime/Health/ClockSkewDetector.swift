@@ -17,6 +17,8 @@ struct ClockSkewDetector {
     mutating func update(with chunks: [Chunk], wall: Int64, now: @autoclosure () -> Instant) {
         let latest = HybridTimestamp(unixNanoseconds: wall &+ tolerance)
         for index in chunks.indices where chunks[index].timestamp > latest {
+            // A postdated transaction shows the clock of another writer.
+            guard chunks[index].timestamp != chunks[index].timestamp.postdated else { continue }
             note(chunks[index].id.actor, by: .nanoseconds(chunks[index].timestamp.unixNanoseconds) - .nanoseconds(wall), now: now())
         }
     }

@@ -169,12 +169,21 @@ enum Bookkeeping {
         return max(buffered, try readComplete(connection, site: site).max ?? 0)
     }
 
-    /// The timestamp of a site's highest version that has a row; nil when none has.
+    /// The timestamp of a site's highest version that has a row and is not postdated; nil when there is none.
     static func readNewestTimestamp(_ connection: Connection, site: Int) throws(StoreError) -> HybridTimestamp? {
         let statement = try connection.statement(
-            "SELECT timestamp FROM __patina_versions WHERE id BETWEEN ?1 AND ?2 ORDER BY id DESC LIMIT 1")
+            "SELECT timestamp FROM __patina_versions WHERE id BETWEEN ?1 AND ?2 AND timestamp & ?3 <> ?3 ORDER BY id DESC LIMIT 1")
+        try statement.bind(3, HybridTimestamp.zero.postdated.ntp64)
         try statement.bind(1, versionID(site, 1))
         try statement.bind(2, versionID(site, lastVersion))
+        guard try statement.step() else { return nil }
+        defer { statement.reset() }
+        return HybridTimestamp(ntp64: statement.unsigned(0))
+    }
+
+    static func readTimestamp(_ connection: Connection, id: Int64) throws(StoreError) -> HybridTimestamp? {
+        let statement = try connection.statement("SELECT timestamp FROM __patina_versions WHERE id = ?1")
+        try statement.bind(1, id)
         guard try statement.step() else { return nil }
         defer { statement.reset() }
         return HybridTimestamp(ntp64: statement.unsigned(0))

@@ -54,6 +54,15 @@ struct FoldedTransaction {
     var site: Int
     /// Sequence numbers that were used, those of overwritten cells included.
     var nextSequence: UInt64 = 0
+    /// The ids of the versions that wrote the rows that were deleted, or the tombstones that were replaced, in tables with a retention.
+    private(set) var replacedVersions: [Int64] = []
+
+    init(version: UInt64, site: Int, nextSequence: UInt64) { (self.version, self.site, self.nextSequence) = (version, site, nextSequence) }
+
+    mutating func noteReplaced(site: Int, version: UInt64) {
+        let id = Bookkeeping.versionID(site, version)
+        if replacedVersions.last != id { replacedVersions.append(id) }
+    }
 
     /// True when the transaction wrote this cell or sentinel.
     func wrote(_ sentinel: SentinelClock) -> Bool { sentinel.site == site && sentinel.version == version }

@@ -125,6 +125,7 @@ struct TransactionFolder {
     /// Makes a row exist by making its causal length odd. The caller sets the cells.
     private mutating func createRow(_ row: Int, rowid: Int64, alwaysWithSentinel: Bool) {
         let table = tables[result.rows[row].table]
+        if marksInsertions { noteReplacedVersions(of: row) }
         let isResurrection = result.rows[row].causalLength > 0
         result.rows[row].causalLength += 1
         if result.rows[row].causalLength > CellRun.versionLimit { reachedLimit = true }
@@ -146,7 +147,16 @@ struct TransactionFolder {
         }
     }
 
+    /// Called before a row is deleted or created.
+    @inline(never)
+    private mutating func noteReplacedVersions(of row: Int) {
+        guard tables[result.rows[row].table].retention != nil else { return }
+        if let sentinel = result.rows[row].sentinel { result.noteReplaced(site: sentinel.site, version: sentinel.version) }
+        for cell in result.rows[row].cells { result.noteReplaced(site: cell.clock.site, version: cell.clock.version) }
+    }
+
     private mutating func delete(_ row: Int) {
+        if marksInsertions { noteReplacedVersions(of: row) }
         // A row that was inserted without a clock counts as created once.
         let length = result.rows[row].causalLength
         result.rows[row].causalLength = length == 0 ? 2 : length + 1

@@ -106,11 +106,7 @@ struct TombstoneWindow {
     }
 
     private func time(_ site: Int, _ version: UInt64, _ connection: Connection) throws(StoreError) -> Int64? {
-        let statement = try connection.statement("SELECT timestamp FROM __patina_versions WHERE id = ?1")
-        try statement.bind(1, Bookkeeping.versionID(site, version))
-        guard try statement.step() else { return nil }
-        defer { statement.reset() }
-        return HybridTimestamp(ntp64: statement.unsigned(0)).unixNanoseconds
+        try Bookkeeping.readTimestamp(connection, id: Bookkeeping.versionID(site, version))?.unixNanoseconds
     }
 
     // MARK: Collected tombstones

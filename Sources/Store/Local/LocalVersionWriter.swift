@@ -53,6 +53,7 @@ final class LocalVersionWriter {
             context.buffer, tables: replica.catalog.tables, clocks: clocks, site: replica.ownSite, version: next,
             marksInsertions: replica.options.forgetsDeletions || replica.catalog.isShared)
         let folded = try folder.fold(stamp: stamp)
+        try date(&outcome, after: folded.replacedVersions)
         if chaos.point(.foldedEarly) { try clocks.flushOverlay() } else { try flushOverlayIfNeeded(rows: folded.rows.count) }
         let writer = TransactionWriter(
             buffer: context.buffer, folded: folded, tables: replica.catalog.tables, clocks: clocks, chunkBytes: chunkBytes, logsClocks: true
@@ -71,6 +72,15 @@ final class LocalVersionWriter {
         outcome.chunks = writer.makeChunks(actor: replica.actor, timestamp: outcome.timestamp, lastSequence: written.lastSequence)
         // The overlay is updated last, when only the commit can still fail.
         try take(written.clocks, of: Bookkeeping.versionID(replica.ownSite, next))
+    }
+
+    /// With a tombstone retention, peers ignore a deletion that is dated long before its row (`TombstoneWindow`). The hybrid clock is left
+    /// alone, also after a restart, so that one host's fast clock does not spread to every host that deletes one of its rows.
+    private func date(_ outcome: inout TransactionOutcome, after versions: [Int64]) throws(StoreError) {
+        for id in versions {
+            guard let written = try Bookkeeping.readTimestamp(connection, id: id), written > outcome.timestamp else { continue }
+            outcome.timestamp = written.postdated
+        }
     }
 
     private func insertVersion(
@@ -121,6 +131,7 @@ final class LocalVersionWriter {
                 buffer, part, from: sequence, tables: replica.catalog.tables, clocks: clocks, site: replica.ownSite, version: next,
                 marksInsertions: replica.options.forgetsDeletions || replica.catalog.isShared)
             let folded = try folder.fold(stamp: stamp)
+            try date(&outcome, after: folded.replacedVersions)
             sequence = folded.nextSequence
             let writer = TransactionWriter(
                 buffer: buffer, folded: folded, tables: replica.catalog.tables, clocks: clocks, chunkBytes: chunkBytes, logsClocks: false)
@@ -134,6 +145,7 @@ final class LocalVersionWriter {
         cutter.finish(at: last)
         try insertVersion(next, lastSequence: last, keys: keys.finish(), clocks: nil, &outcome)
         outcome.chunks = cutter.chunks(endingAt: last)
+        for index in outcome.chunks.indices { outcome.chunks[index].timestamp = outcome.timestamp }
         try take(nil, of: Bookkeeping.versionID(replica.ownSite, next))
     }
 

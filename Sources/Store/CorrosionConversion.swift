@@ -22,7 +22,9 @@ struct CorrosionConversion {
         }
         try store.reloadMemory()
         if hasBuffered {
-            var buffered = BufferedImport(store.replica) { (chunks) throws(StoreError) in _ = try store.apply(chunks, []) }
+            var buffered = BufferedImport(store.replica) { (chunks) throws(StoreError) in
+                _ = try store.apply(VersionGroup(chunks: chunks, empties: []))
+            }
             try buffered.run(progress)
             try store.writePostponedRanges()
         }

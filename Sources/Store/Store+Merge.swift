@@ -3,25 +3,26 @@ import PatinaCore
 /// Merges remote versions. Versions that arrive without their overwritten cells (reduced or empty versions) are correct only together with
 /// the versions that overwrote them (`docs/internals/merging.md`).
 extension Store {
-    /// Merges or buffers chunks from peers, and records empty versions. If a refused chunk may have overwritten a part of the others, only
-    /// the chunks that depend on no other version are committed. The rest is neither stored nor reported as refused.
+    /// Merges or buffers chunks from peers, and records empty versions. If a version that is not applied may have overwritten a part of
+    /// them, only the harmless chunks are stored. The rest is *withheld*: it is neither stored nor reported as refused.
     ///
     /// - Parameter excluded: chunks of the same group that the caller has already refused. They are not repeated in the result.
-    func apply(_ chunks: [Chunk], _ empties: [EmptyVersions], without excluded: [RefusedChunk] = []) throws(StoreError) -> StoreReply {
-        let group = VersionGroup(chunks: chunks.filter { !ledger.contains($0.id) }, empties: unknown(among: empties))
+    func apply(_ offered: VersionGroup, without excluded: [RefusedChunk] = []) throws(StoreError) -> StoreReply {
+        try backlog.noteDroppedNames(in: offered.chunks, self)
+        let group = replica.unknownPart(of: offered)
         if group.chunks.isEmpty, group.empties.isEmpty { return .applied(changes: [], refused: []) }
         defer { if !backlog.courtesy.hasGivenWay { backlog.courtesy.end() } }
-        var batch = ApplyBatch(backlog, usesSavepoints: false)
+        var batch = ApplyBatch(backlog, usesSavepoints: !group.required.isEmpty && backlog.deferred.versions > 0)
         do throws(StoreError) {
             return try merge(group, without: excluded, &batch)
         } catch {
             guard batch.suggestedRetry == .withIndependentChunks else { throw error }
         }
-        let independent = VersionGroup(chunks: group.independentChunks, empties: [])
-        let retried = Set(independent.chunks.map(\.id))
-        let refusedBefore = batch.refused.filter { !retried.contains($0.id) }
+        let (harmless, refusedBefore) = batch.salvage(group)
+        // This makes sync try again as soon as the schema changes or a table is resumed.
+        if !batch.deferred.isEmpty || backlog.deferred.versions > 0 { replica.schemaWork.hasWithheld = true }
         batch = ApplyBatch(backlog, usesSavepoints: false)
-        _ = try merge(independent, without: [], &batch)
+        if !harmless.isEmpty { _ = try merge(VersionGroup(chunks: harmless, empties: []), without: [], &batch) }
         return .applied(changes: batch.changes, refused: refusedBefore + batch.refused)
     }
 
@@ -58,7 +59,13 @@ extension Store {
             }
             for empty in empties { try batch.apply(empty) }
             if options.forgetsDeletions { try batch.applyRefusedAgain(chunks) }
-            if !batch.refused.isEmpty || !excluded.isEmpty { try batch.checkWhole(group, without: excluded) }
+            var group = group
+            if backlog.deferred.versions > 0, !group.required.isEmpty {
+                if batch.usesSavepoints { try batch.mergeDeferred(requiredBy: &group, deferredMerger) }
+                if options.forgetsDeletions { try batch.applyRefusedAgain(chunks) }
+                try batch.waiveOverdue(requiredBy: &group, deferredMerger)
+            }
+            if !batch.refused.isEmpty || !excluded.isEmpty || !group.required.isEmpty { try batch.checkWhole(group, without: excluded) }
             // If only the ledger has changed, the transaction ends without a write.
             isPostponed =
                 connection.writtenRows == before && batch.isPostponable && replica.unwritten.postponed.count < PostponedRanges.limit
@@ -79,17 +86,6 @@ extension Store {
         return result
     }
 
-    /// The empty versions that the ledger does not have yet.
-    private func unknown(among empties: [EmptyVersions]) -> [EmptyVersions] { empties.compactMap(clamped).filter { !isKnown($0) } }
-
-    /// Clamps a peer's range to the valid version numbers.
-    private func clamped(_ empty: EmptyVersions) -> EmptyVersions? {
-        let (first, last) = (max(empty.versions.lowerBound, 1), min(empty.versions.upperBound, replica.numbers.accepted(of: empty.actor)))
-        return first <= last ? EmptyVersions(actor: empty.actor, versions: first...last) : nil
-    }
-
-    private func isKnown(_ empty: EmptyVersions) -> Bool { ledger[empty.actor]?.incomplete(in: empty.versions).isEmpty ?? false }
-
     /// The number of deferred versions, which wait for the schema, for cells that a peer had dropped, or for a paused table.
     public var waitingVersions: Int { backlog.deferred.versions }
     /// The total size of their chunks.
@@ -98,6 +94,8 @@ extension Store {
     public var waitingReason: String? { backlog.deferralReasons.text }
     /// The tables that deferred versions need and the local schema lacks.
     package var missingTables: [String] { backlog.deferralReasons.missingTables }
+    /// Whether versions were committed without deferred ones that may have overwritten them, because those were too old.
+    package var hasWaivedOverdue: Bool { backlog.hasWaivedOverdue }
     /// The number of held values and rows, which the local tables reject. They are retried when the schema or their row changes.
     public var heldValues: Int { catalog.held.values + catalog.held.rows }
 

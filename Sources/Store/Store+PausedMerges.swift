@@ -11,10 +11,11 @@ extension Store {
 
     /// Like `apply`, but it merges the control tables first, in their own transactions. A pause then applies to the other chunks, and no
     /// other chunk can hold up a cluster record.
-    func applyBesidePauses(_ chunks: [Chunk], _ empties: [EmptyVersions]) throws(StoreError) -> StoreReply {
+    func applyBesidePauses(_ group: VersionGroup) throws(StoreError) -> StoreReply {
+        let chunks = group.chunks
         var refusals: [RefusedChunk] = []
-        func merge(_ chunks: [Chunk], _ empties: [EmptyVersions]) throws(StoreError) {
-            guard case .applied(let changes, let refused) = try apply(chunks, empties, without: refusals) else { return }
+        func merge(_ part: VersionGroup) throws(StoreError) {
+            guard case .applied(let changes, let refused) = try apply(part, without: refusals) else { return }
             replica.pauses.unreported += changes
             refusals += refused
         }
@@ -23,32 +24,30 @@ extension Store {
             guard !own.isEmpty else { continue }
             try SchemaEditor(replica).create(table, self)
             if table == .clusterRecords { replica.clusterRecordRevision += 1 }
-            try merge(own, [])
+            try merge(VersionGroup(chunks: own, empties: []))
             if table == .clusterRecords { replica.noticeSchemaRecords() }
         }
         try replica.readPauses()
         var rest: [Chunk] = []
         for var chunk in chunks where ControlTable.changed(by: chunk.body) == nil {
-            if PauseMark.remove(from: &chunk), !ledger.contains(chunk.id), heldTables(of: chunk).isEmpty {
-                refusals.append(
-                    RefusedChunk(
-                        id: chunk.id, reason: "its sender has paused one of its tables, and this node has not yet; sync will fetch it later"
-                    ))
+            if PauseMark.remove(from: &chunk), !ledger.contains(chunk.id), replica.pauses.heldTables(of: chunk).isEmpty {
+                let reason = "its sender has paused one of its tables, and this node has not yet; sync will fetch it later"
+                refusals.append(RefusedChunk(id: chunk.id, reason: reason, cause: .unknownPause))
             } else {
                 rest.append(chunk)
             }
         }
-        try merge(rest, empties)
+        try merge(VersionGroup(chunks: rest, empties: group.empties, required: group.required))
         let overflowed = Set(refusals.filter { $0.cause == .deferralLimit }.map(\.id))
         for chunk in rest where overflowed.contains(chunk.id) {
-            for table in heldTables(of: chunk) { replica.pauses.noteRefused(chunk.id, of: table, actorLimit: options.limits.members) }
+            for table in replica.pauses.heldTables(of: chunk) {
+                replica.pauses.noteRefused(chunk.id, of: table, actorLimit: options.limits.members)
+            }
         }
         if isResuming { replica.pauses.noteArrivals(rest, ledger, now: options.wallClock()) }
         defer { replica.pauses.unreported = [] }
         return .applied(changes: replica.pauses.unreported, refused: refusals)
     }
-
-    private func heldTables(of chunk: Chunk) -> [String] { PauseMark.tableNames(in: chunk.body).filter(replica.pauses.holds) }
 
     // MARK: Background work
 

@@ -22,11 +22,11 @@ extension Store {
 
     /// Performs `StoreTask.apply` with a transaction for each version. Reduced and empty versions are correct only together with the
     /// versions that overwrote them, so they come last.
-    func applyIsolated(_ chunks: [Chunk], _ empties: [EmptyVersions]) -> StoreReply {
+    func applyIsolated(_ group: VersionGroup) -> StoreReply {
         replica.crashGuard.isSplitting = true
         defer { replica.crashGuard.isSplitting = false }
         var (control, whole, reduced): ([[Chunk]], [[Chunk]], [[Chunk]]) = ([], [], [])
-        for pieces in Self.versions(in: chunks) {
+        for pieces in group.chunksByVersion {
             if ControlTable.changed(by: pieces[0].body) != nil {
                 control.append(pieces)
             } else if pieces.contains(where: { $0.ties == .reduced }) {
@@ -37,34 +37,22 @@ extension Store {
         }
         // A pause must apply to the rest of its batch.
         let first = control + whole
+        var others = group.required
+        for pieces in reduced { others.remove(pieces[0].id.versions, of: pieces[0].id.actor) }
+        for empty in group.empties { others.remove(empty.versions, of: empty.actor) }
         var hasRefused = false
         for (place, pieces) in (first + reduced).enumerated() {
             if place >= first.count, hasRefused || !replica.crashGuard.policy.splitsGroups { break }
-            let result = execute(.apply(chunks: pieces, empties: []))
+            if place >= first.count, backlog.deferred.versions > 0 || !ledger.hasApplied(others) { break }
+            let result = execute(StoreTask(VersionGroup(chunks: pieces, empties: []).operation))
             guard case .applied(let changes, let refused) = result else { return result }
             replica.crashGuard.unreported += changes
             hasRefused = hasRefused || !refused.isEmpty
         }
         // This skips what is merged by now, and refuses again what was refused.
-        let result = execute(.apply(chunks: chunks, empties: empties))
+        let result = execute(StoreTask(group.operation))
         guard case .applied(let changes, let refused) = result else { return result }
         defer { replica.crashGuard.unreported = [] }
         return .applied(changes: replica.crashGuard.unreported + changes, refused: refused)
-    }
-
-    /// The chunks of each version, in the order of their first chunks.
-    private static func versions(in chunks: [Chunk]) -> [[Chunk]] {
-        var versions: [[Chunk]] = []
-        var offsets: [ActorVersion: Int] = [:]
-        for chunk in chunks {
-            let name = ActorVersion(chunk.id.actor, chunk.id.version)
-            if let place = offsets[name] {
-                versions[place].append(chunk)
-            } else {
-                offsets[name] = versions.count
-                versions.append([chunk])
-            }
-        }
-        return versions
     }
 }

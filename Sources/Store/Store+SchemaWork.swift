@@ -49,7 +49,7 @@ extension Store {
         }
         if replica.schemaWork.mayTakeRefused {
             done.update.mayAcceptRefused = true
-            (replica.schemaWork.hasRefused, replica.schemaWork.mayTakeRefused) = (false, false)
+            (replica.schemaWork.hasRefused, replica.schemaWork.hasWithheld, replica.schemaWork.mayTakeRefused) = (false, false, false)
         }
         if heldValues == 0, replica.schemaWork.held?.isThorough == false { replica.schemaWork.held = nil }
         done.hasMore = needsUpkeep

@@ -23,7 +23,12 @@ extension Store {
 
     /// Runs the statements within the open transaction and turns what they changed into a version. The caller commits.
     func capture(_ statements: [Statement], key: RequestKey?, willRun: () -> Void) throws(StoreError) -> TransactionOutcome {
-        guard let key else { return try capture(statements, willRun) }
+        var outcome = if let key { try capture(statements, once: key, willRun) } else { try capture(statements, willRun) }
+        if outcome.version == nil { outcome.position = ReadPosition(of: ledger, at: actor) }
+        return outcome
+    }
+
+    private func capture(_ statements: [Statement], once key: RequestKey, _ willRun: () -> Void) throws(StoreError) -> TransactionOutcome {
         let (log, digest) = (RequestLog(connection: connection), RequestDigest(statements))
         if let known = try log.find(key, digest, replica) { return known }
         let outcome = try capture(statements, willRun)

@@ -247,15 +247,18 @@ public final class Store: TransactionOwner {
     /// The form of `perform` that the simulator and the runtime use.
     package func execute(_ task: StoreTask) -> StoreReply {
         if !replica.crashGuard.isSplitting { courtesy.begin() }
-        if replica.crashGuard.splitsBatches, case .apply(let chunks, let empties) = task { return applyIsolated(chunks, empties) }
+        if replica.crashGuard.splitsBatches, case .apply(let chunks, let empties) = task {
+            return applyIsolated(VersionGroup(received: chunks, empties))
+        }
         do throws(StoreError) {
             try checkUsable()
             switch task {
             case .apply(let chunks, let empties):
                 if chunks.isEmpty, let first = empties.first, first.discardsPieces { return try discardPieces(of: first.actor) }
                 createBuiltInTables(for: chunks)
+                let group = VersionGroup(received: chunks, empties)
                 return try retryingAfterIndexRepair { () throws(StoreError) in
-                    try concernsPauses(chunks) ? applyBesidePauses(chunks, empties) : apply(chunks, empties)
+                    try concernsPauses(chunks) ? applyBesidePauses(group) : apply(group)
                 }
             case .read(let request):
                 // Reads are served from the database, so it must have all ranges.

@@ -34,7 +34,7 @@ struct AdminBookkeepingTests {
         let versions = try statements.map { try writer.transact([Statement($0)]).chunks }
         try #require(versions[4].count > 1)
         let chunks = versions[0] + versions[4].dropFirst() + versions[6]
-        _ = try store.apply(chunks, [EmptyVersions(actor: Self.ghost, versions: 4...4)])
+        _ = try store.apply(VersionGroup(chunks: chunks, empties: [EmptyVersions(actor: Self.ghost, versions: 4...4)]))
         let site = try #require(store.replica.sites.ordinal(of: Self.ghost))
         try store.write { () throws(StoreError) in
             for chunk in versions[5] { try Bookkeeping.bufferChunk(store.connection, site: site, chunk) }
@@ -126,7 +126,7 @@ struct AdminBookkeepingTests {
                 await node.ask { $0.storeUpdated(StoreUpdate(changes: [.completed(Self.ghost, versions: 2...3)])) }
             } else {
                 _ = try await node.writer.request(lane: .control, timeout: nil) { (store: Store) throws(StoreError) in
-                    try store.apply([], [EmptyVersions(actor: Self.ghost, versions: 2...3)])
+                    try store.apply(VersionGroup(chunks: [], empties: [EmptyVersions(actor: Self.ghost, versions: 2...3)]))
                 }
             }
             let mismatch = AdminClient.Failure.refused("bookie mismatch: value_mismatch=1, only_in_memory=0, only_in_db=0")
@@ -151,7 +151,7 @@ struct AdminBookkeepingTests {
                 driver.join(cluster: 3, stored: before)
             }
             #expect(node.cluster == 3)
-            #expect(await node.waitUntilSeen([ActorVersion(Self.ghost, 5)], timeout: .seconds(60)))
+            #expect(await node.waitUntilSeen(ReadPosition("\(Self.ghost):5")!, timeout: .seconds(60)))
             #expect(try await ask(client, .checkBookkeeping).contains(#""ok":true"#))
         }
     }

@@ -217,7 +217,7 @@ struct PauseTests {
         keeper.take(before)
         let written = try origin.run("INSERT INTO t VALUES (2, 'poison')").chunks
         let served = try [origin, keeper].flatMap { try $0.serve([.versions(origin.actor, 1...1)]).chunks }
-        #expect(refusals(late, written + served).map(\.cause) == [.other, .other, .other])
+        #expect(refusals(late, written + served).map(\.cause) == [.unknownPause, .unknownPause, .unknownPause])
         late.take(try origin.run("INSERT INTO u VALUES (1, 'free')").chunks)
         late.take(pause)
         late.take(written + served)
@@ -278,8 +278,8 @@ struct PauseTests {
         defer { anchor.close() }
         var reader = try harness.store(2, schema: Self.schema)
         // All that such a build does with chunks.
-        _ = try reader.apply(try origin.pause("t", host: "origin").chunks, [])
-        _ = try reader.apply(try origin.run("INSERT INTO t VALUES (1, 'merged')").chunks, [])
+        _ = try reader.apply(VersionGroup(chunks: try origin.pause("t", host: "origin").chunks, empties: []))
+        _ = try reader.apply(VersionGroup(chunks: try origin.run("INSERT INTO t VALUES (1, 'merged')").chunks, empties: []))
         #expect(reader.waitingReason == "unknown table __patina_pauses")
         reader.close()
         reader = try harness.store(2)

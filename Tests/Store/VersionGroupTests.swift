@@ -25,7 +25,7 @@ import Testing
             harness.clock.nanoseconds += 100_000_000_000
             for task in [MaintenanceTask.clocks, .tombstones] { while try reader.maintain(task) {} }
         }
-        if cause == .other { _ = try writer.pause("jobs", host: "writer") }
+        if cause == .unknownPause { _ = try writer.pause("jobs", host: "writer") }
         return (writer, reader)
     }
 
@@ -39,7 +39,7 @@ import Testing
 
     @Test(
         "version groups: a refused version takes the reduced and empty versions with it, and not the independent ones (cause)",
-        arguments: [.deferralLimit, .forgottenDeletion, .other] as [RefusedChunk.Cause])
+        arguments: [.deferralLimit, .forgottenDeletion, .unknownPause] as [RefusedChunk.Cause])
     func withheld(cause: RefusedChunk.Cause) throws {
         let (writer, reader) = try stores(StoreHarness("group-\(cause)"), cause)
         defer { for store in [writer, reader] { store.close() } }

@@ -111,7 +111,7 @@ public struct ScriptedBackend: NodeAccess, SQLAccess {
     public func confirm(
         _ version: UInt64, by wanted: ConfirmationRequest.Wanted, isRegional: Bool, timeout: Duration
     ) async -> ConfirmedVersion { confirmation }
-    public func waitUntilSeen(_ versions: [ActorVersion], timeout: Duration) async -> Bool { hasSeen }
+    package func waitUntilSeen(_ position: ReadPosition, timeout: Duration) async -> Bool { hasSeen }
     public func hasCaughtUp() async -> Bool { isCaughtUp }
 
     package func snapshot(including sections: TelemetrySections) async -> TelemetrySnapshot? {

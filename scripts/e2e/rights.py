@@ -32,7 +32,7 @@ def test_same_answers(workspace: Workspace) -> None:
         requests += [("POST /v1/queries", sql), ("POST /v1/transactions", [sql]), ("POST /v1/subscriptions", sql)]
     for request, body in requests:
         answers = [host.curl("app").ask(request, body) for host in hosts]
-        first, second = ((answer[0], re.sub(r'"time":[^,}]*|"actor_id":"[^"]*"', "", body_of(answer))) for answer in answers)
+        first, second = ((answer[0], re.sub(r'"time":[^,}]*|"(actor_id|position)":"[^"]*"', "", body_of(answer))) for answer in answers)
         check_equal(first, second, f"{request} {body}")
         if "SELECT wrong" in str(body):
             check_equal(first[0], 403, f"the status of {request} {body}")

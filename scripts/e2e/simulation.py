@@ -212,6 +212,7 @@ HOST_MUTANTS = {
     "keys-purged-young": "no put is purged", "revocations-ignored": "revoked tokens stay revoked",
     "handover-sampled": "a handover leaves nothing behind",
     "writes-at-once": "first writes wait for peers",
+    "deferred-taken-as-applied": "reads show whole transactions", "positions-empty": "a position covers what was seen",
 }
 
 

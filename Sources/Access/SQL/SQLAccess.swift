@@ -52,13 +52,13 @@ package protocol SQLAccess: Sendable {
     /// - Returns: a function that unsubscribes.
     func subscribeToChanges(after last: UInt64?, into sink: any ChangeFeedSink) async throws(StoreError) -> @Sendable () -> Void
 
-    /// Waits until enough other members have stored a version that this node wrote.
+    /// Waits until enough other members have stored a version that this node wrote. Version 0 stands for all that it has applied.
     ///
     /// - Returns: the members that have it, which are fewer than wanted if the timeout expired.
     func confirm(_ version: UInt64, by wanted: ConfirmationRequest.Wanted, isRegional: Bool, timeout: Duration) async -> ConfirmedVersion
 
-    /// Waits until queries see these versions. Returns false if the timeout expires first.
-    func waitUntilSeen(_ versions: [ActorVersion], timeout: Duration) async -> Bool
+    /// Waits until queries see everything up to `position`. Returns false if the timeout expires first.
+    func waitUntilSeen(_ position: ReadPosition, timeout: Duration) async -> Bool
 }
 
 /// The rows of a query, which the consumer pulls in batches. The query is suspended between batches.

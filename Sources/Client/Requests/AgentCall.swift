@@ -111,12 +111,14 @@ public struct TransactionReply: Hashable, Sendable {
     public var missing: [ActorID]
     /// True if as many nodes confirmed as `ExecuteOptions.wait` requires, or if it is unset.
     public var isDurable = true
+    /// What a transaction without a version may have seen. A query with `after` waits for that.
+    public var position: String?
 }
 
 extension TransactionReply {
-    /// The value for a query's `after` parameter. Nil if no replicated row changed.
+    /// The value for a query's `after` parameter. Nil if no replicated row changed and the agent is too old to give a position.
     var name: String? {
-        guard let actor, let version else { return nil }
+        guard let actor, let version else { return position }
         return "\(actor.hexadecimal):\(version)"
     }
 }
@@ -152,7 +154,8 @@ extension AgentCall<TransactionReply> {
                 },
                 seconds: answer["time"]?.number ?? 0, version: answer["version"]?.integer.flatMap { UInt64(exactly: $0) },
                 actor: answer["actor_id"]?.string.flatMap { ActorID($0) }, isRepeated: isRepeated,
-                holders: actors("has"), missing: actors("missing"), isDurable: answer["durable"]?["enough"] != .boolean(false))
+                holders: actors("has"), missing: actors("missing"), isDurable: answer["durable"]?["enough"] != .boolean(false),
+                position: answer["position"]?.string)
         }
     }
 }

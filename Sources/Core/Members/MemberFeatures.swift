@@ -49,4 +49,6 @@ public struct MemberFeatures: OptionSet, Hashable, Sendable {
 extension MemberFeatures {
     /// The member stores cluster records and obeys them. Other members defer the transactions that write them.
     package static let clusterRecords = MemberFeatures(rawValue: 1 << 11)
+    /// The member answers the question which versions it has applied.
+    package static let positions = MemberFeatures(rawValue: 1 << 23)
 }

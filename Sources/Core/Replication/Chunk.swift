@@ -9,6 +9,8 @@ public struct Chunk: Hashable, Sendable {
     public var body: [UInt8]
     /// Set by a peer that reads the chunk from its database. It has no meaning in a chunk that comes straight from its writer.
     public var ties: ChunkTies
+    /// Set only in a reduced chunk on its way to the store.
+    package var overwriters: Overwriters?
 
     public init(id: ChunkID, timestamp: HybridTimestamp, body: [UInt8], ties: ChunkTies = .none) {
         self.id = id
@@ -29,6 +31,12 @@ public enum ChunkTies: UInt8, Hashable, Sendable {
     case shared = 1
     /// Cells that later versions overwrote were left out. The chunk is consistent only together with those versions.
     case reduced = 2
+}
+
+/// The versions that may have overwritten the cells which a server left out. The store commits the rest only together with them. It is
+/// boxed, so that it adds only one word to a chunk.
+package indirect enum Overwriters: Hashable, Sendable {
+    case among(VersionSets)
 }
 
 /// Identifies a chunk by actor, version and range of sequence numbers. Each actor's versions count from 1, and each version's sequence
@@ -74,6 +82,8 @@ public struct ChunkID: Hashable, Sendable, Comparable, CustomStringConvertible {
 public struct EmptyVersions: Hashable, Sendable {
     public var actor: ActorID
     public var versions: ClosedRange<UInt64>
+    /// Set only on the way to the store.
+    package var overwriters: Overwriters?
 
     public init(actor: ActorID, versions: ClosedRange<UInt64>) {
         self.actor = actor

@@ -26,6 +26,7 @@ extension ByteWriter {
             write(OperationTag.apply.rawValue)
             writeList(chunks) { $0.write($1) }
             writeList(empties) { $0.write($1) }
+            write(VersionGroup(received: chunks, empties).required)
         case .read(let request):
             write(OperationTag.read.rawValue)
             writeWants(request.wants)
@@ -89,7 +90,8 @@ extension ByteReader {
     package mutating func readStoreOperation() throws(MalformedInput) -> StoreOperation {
         let tag: OperationTag = try readCase("store operation")
         switch tag {
-        case .apply: return .apply(chunks: try readChunks(), empties: try readEmpties())
+        case .apply:
+            return VersionGroup(chunks: try readChunks(), empties: try readEmpties(), required: try readVersionSets(limit: .max)).operation
         case .read:
             let request = ReadRequest(wants: try readWants(limit: .max), byteLimit: try readInteger())
             switch try readByte() {

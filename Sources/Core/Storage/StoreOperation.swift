@@ -62,6 +62,8 @@ public struct RefusedChunk: Hashable, Sendable {
         case forgottenDeletion = 3
         /// Merging the version crashed the process. It is requested again after `StoreUpdate.mayAcceptRefused`.
         case quarantined = 4
+        /// The sender has paused one of the chunk's tables, and this node has not learned of the pause yet.
+        case unknownPause = 5
     }
 
     public var id: ChunkID

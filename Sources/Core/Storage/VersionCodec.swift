@@ -62,9 +62,32 @@ extension ByteReader {
         }
         return result
     }
+
+    /// Reads actors in ascending order, each with its versions.
+    ///
+    /// - Parameter limit: the maximum number of ranges of all actors together.
+    package mutating func readVersionSets(limit: Int) throws(MalformedInput) -> VersionSets {
+        var (result, rest) = (VersionSets(), limit)
+        for _ in 0..<(try readListCount(of: "actors", least: 19, limit: limit)) {
+            let (actor, versions) = (try readActor(), try readIntervals(limit: rest))
+            guard result.keys.last.map({ $0 < actor }) ?? true else { throw MalformedInput("the actors are not in ascending order") }
+            guard versions.min ?? 0 > 0 else { throw MalformedInput("a set of versions is empty or starts at 0") }
+            rest -= versions.ranges.count
+            result[actor] = versions
+        }
+        return result
+    }
 }
 
 extension ByteWriter {
+    package mutating func write(_ sets: VersionSets) {
+        writeVarint(UInt64(sets.count))
+        for (actor, versions) in sets {
+            write(actor)
+            writeIntervals(versions)
+        }
+    }
+
     package mutating func writeVersionRange(_ range: ClosedRange<UInt64>) {
         writeVarint(range.lowerBound)
         writeVarint(range.upperBound - range.lowerBound)

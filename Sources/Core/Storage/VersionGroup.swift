@@ -1,29 +1,73 @@
 /// Chunks and empty versions that sync hands to the store for one transaction (`docs/internals/merging.md`, "Catching up").
-package struct VersionGroup {
+package struct VersionGroup: Hashable, Sendable {
     package var chunks: [Chunk]
     package var empties: [EmptyVersions]
+    /// The versions that the server had merged and this node had not, whether or not they are in the group. Any of them may have
+    /// overwritten what the server left out.
+    package var required: VersionSets
 
-    package init(chunks: [Chunk], empties: [EmptyVersions]) {
+    package init(chunks: [Chunk], empties: [EmptyVersions], required: VersionSets = VersionSets()) {
         self.chunks = chunks
         self.empties = empties
+        self.required = required
     }
 
-    /// Whether the group may be committed although the store refused these chunks.
-    package func isWhole(despite refused: [RefusedChunk]) -> Bool {
-        var missing = VersionSets()
-        for chunk in refused where chunk.mayHaveOverwritten { missing.insert(IntervalSet(chunk.id.versions), of: chunk.id.actor) }
-        return isWhole(without: missing)
+    /// The content of a store operation, whose reduced and empty versions name the required ones.
+    package init(received chunks: [Chunk], _ empties: [EmptyVersions]) {
+        self.init(chunks: chunks, empties: empties)
+        if case .among(let versions)? = empties.first?.overwriters ?? chunks.first(where: { $0.ties == .reduced })?.overwriters {
+            required = versions
+        }
     }
 
-    /// Whether none of the `missing` versions can have overwritten what the server left out of this group.
+    /// The inverse of `init(received:_:)`.
+    package var operation: StoreOperation {
+        var (chunks, empties) = (chunks, empties)
+        let overwriters: Overwriters? = required.isEmpty ? nil : .among(required)
+        for index in chunks.indices where chunks[index].ties == .reduced { chunks[index].overwriters = overwriters }
+        for index in empties.indices { empties[index].overwriters = overwriters }
+        return .apply(chunks: chunks, empties: empties)
+    }
+
+    /// The chunks of each version, in the order of their first chunks.
+    package var chunksByVersion: [[Chunk]] {
+        var versions: [[Chunk]] = []
+        var offsets: [ActorVersion: Int] = [:]
+        for chunk in chunks {
+            let name = ActorVersion(chunk.id.actor, chunk.id.version)
+            if let place = offsets[name] {
+                versions[place].append(chunk)
+            } else {
+                offsets[name] = versions.count
+                versions.append([chunk])
+            }
+        }
+        return versions
+    }
+
+    /// Whether the server has left out any cells.
+    package var omitsCells: Bool { !empties.isEmpty || chunks.contains { $0.ties == .reduced } }
+
+    /// Whether the group may be committed, once the store has merged as much of it as it can.
     ///
     /// A server does not say which version overwrote a cell. Only an earlier version of the same actor is known not to have done so.
-    package func isWhole(without missing: VersionSets) -> Bool {
+    ///
+    /// - Parameters:
+    ///   - ledger: the store's ledger after the merge.
+    ///   - thin: the chunks that were buffered until a peer supplies the cells of a dropped column.
+    package func isWhole(in ledger: VersionLedger, despite refused: [RefusedChunk], thin: [ChunkID] = []) -> Bool {
+        var missing = ledger.unapplied(among: required)
+        // A version without cells has overwritten nothing, but its buffered chunks may have some.
+        for chunk in refused where !chunk.mayHaveOverwritten && ledger[chunk.id.actor]?.partials[chunk.id.version] == nil {
+            missing.remove(chunk.id.versions, of: chunk.id.actor)
+        }
+        for chunk in refused where chunk.mayHaveOverwritten { missing.insert(IntervalSet(chunk.id.versions), of: chunk.id.actor) }
         guard let actor = missing.keys.first, let newest = missing.values.first?.max else { return true }
         func isLater(_ writer: ActorID, _ version: UInt64) -> Bool { missing.count == 1 && writer == actor && version > newest }
+        let exempt = Set(refused.map(\.id) + thin)
         return empties.allSatisfy { isLater($0.actor, $0.versions.lowerBound) }
             && chunks.allSatisfy { chunk in
-                chunk.ties != .reduced || chunk.isIndependent || missing.contains(chunk.id) || isLater(chunk.id.actor, chunk.id.version)
+                chunk.ties != .reduced || chunk.isIndependent || exempt.contains(chunk.id) || isLater(chunk.id.actor, chunk.id.version)
             }
     }
 

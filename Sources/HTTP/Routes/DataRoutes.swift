@@ -55,12 +55,12 @@ extension APIHandler {
         let (query, exchange, limit) = (call.query, call.exchange, call.limit)
         let (timeout, blobs) = (try query.timeout(), try query.blobForm())
         let statement = try StatementDecoder.statement(call.request.body)
-        let versions = try query.seenVersions()
+        let position = try query.position()
         let (access, inlineCodes) = (sql(for: call), call.request.head.wantsInlineCodes)
         guard limit.enter() else { return exchange.respond(.overloaded) }
-        guard versions.isEmpty else {
+        guard position.isEmpty else {
             let task = Task {
-                guard await access.waitUntilSeen(versions, timeout: (timeout ?? limits.queryTimeout) ?? DurableWait.longestTimeout)
+                guard await access.waitUntilSeen(position, timeout: (timeout ?? limits.queryTimeout) ?? DurableWait.longestTimeout)
                 else {
                     limit.leave()
                     return exchange.respond(
@@ -83,13 +83,11 @@ extension APIHandler {
         _ outcome: TransactionOutcome, _ wait: DurableWait, since start: ContinuousClock.Instant, _ blobs: BlobForm, _ exchange: Exchange
     ) {
         Task {
-            // A transaction that changed nothing needs no confirmation.
-            var confirmation = ConfirmedVersion(version: 0, holders: [], missing: [])
-            if let version = outcome.version {
-                confirmation = await defaultWriter.confirm(version, by: wait.wanted, isRegional: wait.isRegional, timeout: wait.timeout)
-            }
-            let isEnough = outcome.version == nil || wait.isEnough(confirmation)
-            exchange.respond(.json(200, encode(outcome, blobs, time: start.duration(to: .now), (confirmation, isEnough))))
+            // A transaction that changed nothing may be the retry of a write that is on this disk only.
+            let confirmation = await defaultWriter.confirm(
+                outcome.version ?? 0, by: wait.wanted, isRegional: wait.isRegional, timeout: wait.timeout)
+            let durable = (confirmation, wait.isEnough(confirmation))
+            exchange.respond(.json(200, encode(outcome, blobs, time: start.duration(to: .now), durable)))
         }
     }
 
@@ -117,6 +115,10 @@ extension APIHandler {
             writer.raw("}")
         }
         finish(&writer, time: time, version: outcome.version)
+        if let position = outcome.position {
+            writer.raw(",\"position\":")
+            writer.string(position.description)
+        }
         if outcome.isRepeated { writer.raw(",\"repeated\":true") }
         if let durable {
             writer.raw(",\"durable\":{\"enough\":")

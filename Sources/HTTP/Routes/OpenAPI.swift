@@ -117,6 +117,7 @@ enum OpenAPI {
                     "columns": { "type": "array" }, "rows": { "type": "array" }, "rows_lost": { "type": "boolean" },
                     "notices": { "type": "array", "items": { "type": "string" } } } } },
                   "time": { "type": "number" }, "version": { "type": ["integer", "null"] }, "actor_id": { "type": "string" },
+                  "position": { "type": "string" },
                   "repeated": { "type": "boolean" }, "code": { "type": "string" },
                   "durable": { "type": "object", "required": ["enough", "has", "missing"] } } } } } },
               "Lines": { "description": "One JSON value per line" },

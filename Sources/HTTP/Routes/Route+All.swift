@@ -40,7 +40,7 @@ extension Route {
             parameters: [
                 .timeout, .blobs, .inlineCodes,
                 .init(
-                    "after", "Wait until this node has these transactions: a comma-separated list of actor_id:version",
+                    "after", "Wait until this node has these transactions: a comma-separated list of actor_id:version, or positions",
                     #""type": "string", "pattern": "^[0-9a-f]{32}:[0-9]{1,9}$""#),
             ], body: .select, responses: stream
         ) { try $0.handleQuery($1) })

@@ -41,19 +41,15 @@ struct DurableWait: Hashable, Sendable {
 }
 
 extension RequestQuery {
-    /// The `after=actor:version[,actor:version]` parameter of a read: the versions that it must see. Empty if absent.
-    func seenVersions() throws(Malformed) -> [ActorVersion] {
-        guard let text = text("after") else { return [] }
-        var versions: [ActorVersion] = []
-        for part in text.split(separator: ",", omittingEmptySubsequences: false) {
-            let halves = part.split(separator: ":", omittingEmptySubsequences: false)
-            guard halves.count == 2, let actor = ActorID(String(halves[0])), let version = UInt64(halves[1]), versions.count < 64 else {
-                throw Malformed(
-                    name: "after", value: text,
-                    expected: "up to 64 comma-separated ACTOR:VERSION pairs, from the actor_id and version of transaction responses")
-            }
-            versions.append(ActorVersion(actor, version))
+    /// The `after` parameter of a read: what it must see. Empty if absent.
+    func position() throws(Malformed) -> ReadPosition {
+        guard let text = text("after") else { return ReadPosition() }
+        guard let position = ReadPosition(text) else {
+            throw Malformed(
+                name: "after", value: text,
+                expected: "up to \(ReadPosition.entryLimit) comma-separated ACTOR:VERSION pairs, from the actor_id and version of "
+                    + "transaction responses, or the position of a response without a version")
         }
-        return versions
+        return position
     }
 }

@@ -23,6 +23,8 @@ package struct ReadinessTracker: Sendable {
         var deferredVersions: Int
         /// The node is still creating the tables of a shared schema.
         var awaitsSchema = false
+        /// Rows are missing because a version that may have overwritten them is not applied yet.
+        var withholdsRows = false
     }
 
     private enum Preparation { case alone, withPeers, obsolete }
@@ -121,7 +123,8 @@ package struct ReadinessTracker: Sendable {
         if !isCurrent, let peerTimeout, facts.isAlone || isStandalone, now - startedAt >= peerTimeout {
             (isCurrent, dueSince) = (true, now)
         }
-        if isPrepared, !facts.awaitsSchema, facts.deferredVersions == 0 || !isStrict || isStandalone { isReady = true }
+        let isApplied = facts.deferredVersions == 0 && !facts.withholdsRows
+        if isPrepared, !facts.awaitsSchema, isApplied || !isStrict || isStandalone { isReady = true }
         guard let dueSince, preparation == nil, facts.areMembersListed || now - dueSince >= Self.namesTimeout else { return false }
         (self.dueSince, preparation) = (nil, hasMetPeers ? .withPeers : .alone)
         return true

@@ -31,10 +31,22 @@ extension Symptom {
                 + "it from a backup of another host (`patina restore --self-actor-id`), and repeat the writes that only it had"
         case .deferralLimit:
             "\(refusal.reason). Give this host the schema files of the others and run `patina reload`, or resume the paused table"
-        case .incomplete, .quarantined, .other:
+        case .incomplete, .quarantined, .unknownPause, .other:
             // The reason can quote a value, and health problems reach tokens that may not read its table.
             "see \"a change was refused\" in the agent's log for the reason. Fix the cause; sync retries the transactions within 5 minutes"
         }
+    }
+
+    /// - Parameter writes: `Node.withheldWrites(at:)`.
+    package static func withholding(_ writes: (versions: UInt64, since: Instant)?, now: Instant) -> Symptom? {
+        guard let writes, now - writes.since >= refusalDelay else { return nil }
+        let count = writes.versions == 1 ? "1 transaction" : "\(writes.versions) transactions"
+        return Symptom(
+            .unapplied,
+            "this host withholds \(count), so rows of any table may be out of date here: a transaction that it cannot apply yet may have "
+                + "overwritten a part of them. Resume the paused table, or give this host the schema files of the others and run "
+                + "`patina reload`",
+            about: "withheld", age: now - writes.since)
     }
 
     /// The agent was not running for more than half of a tombstone retention.

@@ -152,7 +152,7 @@ package final class AvailabilityController: Controller {
         if readiness.needsClock {
             let facts = ReadinessTracker.Facts(
                 isAlone: context.isAlone, areMembersListed: table.isIdle && roster.isComplete, deferredVersions: deferredVersions(),
-                awaitsSchema: context.awaitsSchema)
+                awaitsSchema: context.awaitsSchema, withholdsRows: context.node.withheldWrites(at: now) != nil)
             mustPrepare = readiness.advance(to: now, facts)
             announceReadiness(in: context)
         }

@@ -43,9 +43,9 @@ final class WriteDelayController: Controller {
     }
 
     /// Waits for the versions whose tables a shared schema is still creating. Those that wait for schema files or for a paused table do not
-    /// count, because only an operator can release them.
+    /// count, because only an operator can release them. Withheld versions do, because they may have rows of any table.
     private func checkStore(in context: any ControllerContext) {
-        guard !isChecking else { return }
+        guard !isChecking, context.node.withheldWrites(at: context.now) == nil else { return }
         isChecking = true
         context.write(.ordinary) { store, _ in
             store.isSchemaShared && store.waitingVersions > 0 && !store.isPausing

@@ -31,7 +31,7 @@ package struct HostSettings: Sendable {
     }
 
     package var features: MemberFeatures {
-        var features: MemberFeatures = [.pauses, .clusterRecords, .offers, .chunkParts, .healthReports, .clusterIdentity]
+        var features: MemberFeatures = [.pauses, .clusterRecords, .offers, .chunkParts, .healthReports, .clusterIdentity, .positions]
         if sync.copyBytes > 0 { features.insert(.snapshots) }
         if store.sharedSchema.isEnabled { features.insert(.sharedSchema) }
         if !store.builtIn.isEmpty { features.insert(.builtInTables) }

@@ -37,6 +37,8 @@ public struct Broadcast {
         case confirmed(VersionList, by: ActorID)
         /// A peer that cannot reach a member asks this node to forward a confirmation question to it.
         case sent(VersionList, to: ActorID)
+        case positionAsked(by: ActorID, number: UInt64)
+        indirect case positionTold(PositionAnswer)
         /// This node has no configured region and has now detected one.
         case regionFound(UInt64)
         /// The member at this address knows a larger cluster than this node does, so this node may still lack the member list.
@@ -227,6 +229,8 @@ public struct Broadcast {
                 case .question(let list): outputs.append(.asked(list))
                 case .confirmation(let list, let holder): outputs.append(.confirmed(list, by: holder))
                 case .indirectQuestion(let list, let asked): outputs.append(.sent(list, to: asked))
+                case .positionQuestion(let asker, let number): outputs.append(.positionAsked(by: asker, number: number))
+                case .position(let answer): outputs.append(.positionTold(answer))
                 case .offer(let offer): heard(offer: offer, now: now, context: context, into: &outputs)
                 case .pull(let range, let receiver):
                     requested.ranges.append(range)
@@ -360,71 +364,6 @@ public struct Broadcast {
         let isShort = chaos.point(.cacheShort) && cache.dropOldest()
         let evicted = cache.insert(payload.id, bytes: payload.bytes, hops: payload.hops, isPushed: isPushed, now: now)
         if evicted > 0 || isShort { outputs.append(.measure(.dropped(.cachedChunks))) }
-    }
-
-    // MARK: Pushing without routes
-
-    mutating func push(_ payloads: [Payload], from sender: Address? = nil, context: NodeContext, into outputs: inout [Output]) {
-        guard !payloads.isEmpty, let own = context.members.memberIndex(of: actor) else { return }
-        let members = context.members
-        var rest = payloads[...]
-        // Nearly always all chunks have the same origin.
-        while let origin = rest.first?.id.actor {
-            let run = rest.prefix { $0.id.actor == origin }
-            rest = rest.dropFirst(run.count)
-            if configuration.kind == .flood {
-                push(run, to: floodTargets(members: members, own: own, origin: origin).lazy.map { members[$0].address }, into: &outputs)
-            } else if isLearnt {
-                refreshPeers(members)
-                push(run, to: learnt.eager.filter { $0 != sender }, into: &outputs)
-            } else {
-                let tree = RingTree(members: members, own: own, origin: origin, fanout: configuration.fanout)
-                let children = tree.eagerPositions.lazy.map { tree.eagerChild($0).address }
-                if offered.expiry != nil, run[run.startIndex].isBulky {
-                    let others = offer(run.map(\.id), as: .eager, to: Array(children), context: context, into: &outputs)
-                    push(run, to: others, into: &outputs)
-                } else {
-                    push(run, to: children, into: &outputs)
-                }
-            }
-        }
-    }
-
-    private mutating func push(_ payloads: ArraySlice<Payload>, to targets: some Collection<Address>, into outputs: inout [Output]) {
-        guard !targets.isEmpty else { return }
-        // All targets share one array of bytes.
-        let messages = pack(payloads, as: .eager)
-        for target in targets where !chaos.point(.pushSkipped) {
-            for message in messages { send(message, to: target, into: &outputs) }
-        }
-    }
-
-    /// Distinct indices of random members other than this node and the origin.
-    private mutating func floodTargets(members: MemberTable, own: Int, origin: ActorID) -> [Int] {
-        var targets: [Int] = []
-        // Rejection sampling costs the same for any cluster size, unlike a shuffle. The limit on attempts is for tiny clusters.
-        var draws = 0
-        while targets.count < configuration.fanout, draws < 4 * configuration.fanout {
-            draws += 1
-            let index = random.below(members.count)
-            if index != own, members[index].actor != origin, !targets.contains(index) { targets.append(index) }
-        }
-        return targets
-    }
-
-    private mutating func refreshPeers(_ members: MemberTable) {
-        if isMapStale { learnt.refresh(members, own: actor, wanted: (configuration.fanout + 1) / 2, random: &random) }
-        isMapStale = false
-    }
-
-    /// The learnt tree keeps the links on which chunks arrive first, and prunes the others.
-    private mutating func learn(from sender: Address, isNew: Bool, members: MemberTable, into outputs: inout [Output]) {
-        refreshPeers(members)
-        if isNew { return learnt.graft(sender) }
-        learnt.prune(sender)
-        var writer = envelope.writer()
-        writer.write(pruneFrom: address)
-        send(writer.bytes, to: sender, into: &outputs)
     }
 
     mutating func pack(_ payloads: ArraySlice<Payload>, as kind: BroadcastRecord.Kind) -> [[UInt8]] {

@@ -29,6 +29,10 @@ enum BroadcastRecord {
         case range = 13
         /// Tests a detour to a region.
         case detourProbe = 14
+        /// Asks the receiver which versions it has applied.
+        case positionQuestion = 15
+        /// The answer to that question.
+        case position = 16
     }
 
     case payload(EncodedChunk, hops: UInt64, isGraft: Bool)
@@ -45,6 +49,8 @@ enum BroadcastRecord {
     case pull(ChunkRange, by: Address)
     case range(of: ChunkID, offset: Int, ArraySlice<UInt8>)
     case detourProbe(DetourProbe)
+    case positionQuestion(from: ActorID, number: UInt64)
+    case position(PositionAnswer)
 
     /// Reads the next record. Returns nil for a kind from a newer release, which is skipped.
     static func read(from reader: inout ByteReader) throws(MalformedInput) -> BroadcastRecord? {
@@ -76,6 +82,11 @@ enum BroadcastRecord {
             return .pull(ChunkRange(id: id, offset: try record.readChunkPosition(), length: try record.readChunkPosition()), by: receiver)
         case .range: return .range(of: try record.readChunkID(), offset: try record.readChunkPosition(), try record.readBytes())
         case .detourProbe: return .detourProbe(try DetourProbe(from: &record))
+        case .positionQuestion: return .positionQuestion(from: try record.readActor(), number: try record.readVarint())
+        case .position:
+            let (member, number) = (try record.readActor(), try record.readVarint())
+            let versions = try record.readVersionSets(limit: PositionAnswer.rangeLimit)
+            return .position(PositionAnswer(member: member, number: number, versions: versions))
         case nil: return nil
         }
     }
@@ -133,7 +144,35 @@ struct VersionList: Hashable, Sendable {
     }
 }
 
+/// All versions that a member has applied.
+struct PositionAnswer: Hashable, Sendable {
+    /// An answer with more ranges is neither sent nor accepted.
+    static let rangeLimit = 262_144
+
+    var member: ActorID
+    /// The number of the question.
+    var number: UInt64
+    var versions: VersionSets
+}
+
 extension ByteWriter {
+    mutating func write(positionQuestion number: UInt64, from asker: ActorID) {
+        write(BroadcastRecord.Kind.positionQuestion.rawValue)
+        writeRecord { record in
+            record.write(asker)
+            record.writeVarint(number)
+        }
+    }
+
+    mutating func write(_ answer: PositionAnswer) {
+        write(BroadcastRecord.Kind.position.rawValue)
+        writeRecord { record in
+            record.write(answer.member)
+            record.writeVarint(answer.number)
+            record.write(answer.versions)
+        }
+    }
+
     /// - Parameter member: the member that has the versions, or that is to be asked about them.
     mutating func write(_ kind: BroadcastRecord.Kind, by member: ActorID? = nil, _ list: VersionList) {
         write(kind.rawValue)

@@ -4,6 +4,9 @@
 /// once its store has it. Questions and answers are records of broadcast messages, so a question sent together with the change is answered
 /// after one round trip. A silent member may be unreachable from this node only, so other members are asked to forward the question
 /// (`IndirectQuestions`).
+///
+/// A request for version 0 concerns the node's whole ledger. The members are then polled for their positions. An equal digest counts as an
+/// answer too, and is the only one that a release without `MemberFeatures.positions` gives.
 struct Confirmations: Sendable {
     enum Bounds {
         /// The maximum number of concurrent requests. A further one completes immediately, without confirmations.
@@ -14,6 +17,8 @@ struct Confirmations: Sendable {
         static let questionAge: Duration = .seconds(60)
         /// The delay before a question is first repeated. It doubles up to `longestPause`.
         static let firstPause: Duration = .seconds(1)
+        /// The first delay for positions. A member does not keep that question, and usually lacks only what is on its way.
+        static let firstPositionPause: Duration = .microseconds(31_250)
         static let longestPause: Duration = .seconds(8)
         /// The minimum number of members that are asked at first.
         static let firstAsked = 8
@@ -24,6 +29,7 @@ struct Confirmations: Sendable {
 
         var member: MemberRecord
         var state = State.silent
+        var tellsPosition = true
     }
 
     private struct Wait: Sendable {
@@ -36,6 +42,8 @@ struct Confirmations: Sendable {
         var holders: [ActorID] = []
         var pause = Bounds.firstPause
         var next: Instant
+        /// What a member must have applied, in a request for version 0.
+        var seen: VersionSets?
 
         var isOver: Bool {
             switch request.wanted {
@@ -60,6 +68,8 @@ struct Confirmations: Sendable {
     private var timerAt: Instant?
     /// The ledger's fingerprint when `questions` were last checked.
     private var seen = Fingerprint.zero
+    /// A deliberate bug for the simulator's tests: a transaction without a version has seen nothing.
+    var ignoresPositions = false
 
     init(configuration: NodeConfiguration) { self.configuration = configuration }
 
@@ -69,8 +79,8 @@ struct Confirmations: Sendable {
     ///   - members: all tracked members.
     ///   - unheard: the members of an earlier run that have not been seen in this one.
     mutating func begin(
-        _ request: ConfirmationRequest, among members: [Member], unheard: [MemberRecord] = [], now: Instant,
-        into effects: inout some EffectSink
+        _ request: ConfirmationRequest, among members: [Member], unheard: [MemberRecord] = [], ledger: VersionLedger = VersionLedger(),
+        now: Instant, into effects: inout some EffectSink
     ) {
         let region = configuration.attributes.region
         let others = members.filter { member in
@@ -78,13 +88,17 @@ struct Confirmations: Sendable {
         }
         var peers = others.filter(\.state.isPresent)
             .sorted { ($0.roundTrip ?? .seconds(1_000), $0.record.actor) < ($1.roundTrip ?? .seconds(1_000), $1.record.actor) }
-            .map { Peer(member: $0.record) }
+            .map { Peer(member: $0.record, tellsPosition: $0.tellsPosition) }
         if peers.isEmpty, request.wanted == .all {
             // With no present peers, "all" would succeed trivially, which the caller does not want. The expected members count instead.
             peers = others.filter { $0.state == .down }.map { Peer(member: $0.record, state: .gone) }
             if !request.isRegional { peers += unheard.map { Peer(member: $0) } }
         }
         var wait = Wait(request: request, deadline: now + request.patience, peers: peers, next: now + Bounds.firstPause)
+        if request.version == 0 {
+            wait.seen = ignoresPositions ? VersionSets() : ledger.completeVersions
+            (wait.pause, wait.next) = (Bounds.firstPositionPause, now + Bounds.firstPositionPause)
+        }
         guard waits.count < Bounds.waits else {
             effects.measure(.dropped(.confirmations))
             return complete(wait, into: &effects)
@@ -99,6 +113,7 @@ struct Confirmations: Sendable {
 
     private mutating func ask(_ wait: inout Wait, upTo count: Int, isRepeated: Bool = false, into effects: inout some EffectSink) {
         wait.asked = max(wait.asked, count)
+        guard wait.seen == nil else { return askForPositions(wait, into: &effects) }
         let question = VersionList(address: configuration.address, actor: configuration.actor, versions: [wait.request.version])
         var writer = envelope.writer(capacity: 48)
         writer.write(.question, question)
@@ -109,6 +124,22 @@ struct Confirmations: Sendable {
             var writer = envelope.writer(capacity: 64)
             writer.write(.indirectQuestion, by: indirectQuestion.asked, question)
             effects.send(writer.bytes, to: indirectQuestion.forwarder, as: .broadcast)
+        }
+    }
+
+    private func askForPositions(_ wait: Wait, into effects: inout some EffectSink) {
+        var writer = envelope.writer(capacity: 48)
+        writer.write(positionQuestion: 0, from: configuration.actor)
+        for peer in wait.peers.prefix(wait.asked) where peer.state == .silent && peer.tellsPosition {
+            effects.send(writer.bytes, to: peer.member.address, as: .broadcast)
+        }
+    }
+
+    /// Records that a member has applied these versions; nil stands for all that this node has.
+    mutating func holds(_ actor: ActorID, _ versions: VersionSets?, into effects: inout some EffectSink) {
+        for index in waits.indices.reversed() {
+            guard let seen = waits[index].seen, versions?.covers(seen) ?? true else { continue }
+            confirm(index, by: actor, into: &effects)
         }
     }
 
@@ -133,7 +164,7 @@ struct Confirmations: Sendable {
             } else {
                 continue
             }
-            versions.append(waits[index].request.version)
+            if waits[index].seen == nil { versions.append(waits[index].request.version) }
         }
         guard !versions.isEmpty else { return }
         // Versions beyond the list limit are asked about when their questions are repeated.
@@ -157,13 +188,16 @@ struct Confirmations: Sendable {
             return effects.send(writer.bytes, to: asker.address, as: .broadcast)
         }
         indirectQuestions.heard(actor, isDirect: list.address == configuration.address)
-        for index in waits.indices.reversed() where list.versions.contains(waits[index].request.version) {
-            guard let peer = waits[index].peers.firstIndex(where: { $0.member.actor == actor }) else { continue }
-            guard waits[index].peers[peer].state != .confirmed else { continue }
-            waits[index].peers[peer].state = .confirmed
-            waits[index].holders.append(actor)
-            endIfOver(index, into: &effects)
+        for index in waits.indices.reversed() where waits[index].seen == nil && list.versions.contains(waits[index].request.version) {
+            confirm(index, by: actor, into: &effects)
         }
+    }
+
+    private mutating func confirm(_ index: Int, by actor: ActorID, into effects: inout some EffectSink) {
+        guard let peer = waits[index].peers.firstIndex(where: { $0.member.actor == actor && $0.state != .confirmed }) else { return }
+        waits[index].peers[peer].state = .confirmed
+        waits[index].holders.append(actor)
+        endIfOver(index, into: &effects)
     }
 
     /// Stops waiting for a member that is down or has left.
@@ -203,7 +237,7 @@ struct Confirmations: Sendable {
                 complete(waits.remove(at: index), into: &effects)
             } else if waits[index].next <= now {
                 var wait = waits[index]
-                ask(&wait, upTo: wait.peers.count, isRepeated: true, into: &effects)
+                ask(&wait, upTo: wait.pause < Bounds.firstPause ? wait.asked : wait.peers.count, isRepeated: true, into: &effects)
                 waits[index] = wait
                 waits[index].pause = min(waits[index].pause * 2, Bounds.longestPause)
                 waits[index].next = now + waits[index].pause
@@ -265,4 +299,9 @@ struct Confirmations: Sendable {
             "the number of confirmation requests or questions exceeds its limit")
         precondition(waits.isEmpty || timerAt != nil, "pending confirmation requests must have a timer")
     }
+}
+
+extension Member {
+    /// False if the member is known to run a release without positions.
+    var tellsPosition: Bool { attributes.isEmpty || attributes.features.contains(.positions) }
 }

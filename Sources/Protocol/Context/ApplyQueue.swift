@@ -23,8 +23,7 @@ struct ApplyQueue: Sendable {
 
     /// Chunks that must be merged in one transaction.
     private struct Group: Sendable {
-        var chunks: [Chunk]
-        var empties: [EmptyVersions]
+        var content: VersionGroup
         /// The value of `taken` before the group was added. Earlier chunks go first.
         var position: UInt64
     }
@@ -66,7 +65,7 @@ struct ApplyQueue: Sendable {
             changes += min(chunk.id.sequences.upperBound - chunk.id.sequences.lowerBound, UInt64(chunk.body.count)) + 1
         }
         for chunk in waiting { add(chunk) }
-        for group in groups { for chunk in group.chunks { add(chunk) } }
+        for group in groups { for chunk in group.content.chunks { add(chunk) } }
         return (chunks, changes)
     }
 
@@ -84,13 +83,13 @@ struct ApplyQueue: Sendable {
     }
 
     /// Queues chunks and empty versions for one transaction, leaving out chunks that are already pending.
-    mutating func offerTogether(_ chunks: [Chunk], _ empties: [EmptyVersions]) {
+    mutating func offerTogether(_ chunks: [Chunk], _ empties: [EmptyVersions], required: VersionSets = VersionSets()) {
         let position = taken
         let added = chunks.filter { pending.insert($0.id).inserted }
         guard !added.isEmpty || !empties.isEmpty else { return }
         together += added.count
         taken += UInt64(added.count)
-        groups.append(Group(chunks: added, empties: empties, position: position))
+        groups.append(Group(content: VersionGroup(chunks: added, empties: empties, required: required), position: position))
     }
 
     /// The next operation for the store, with at most `limit` chunks; nil if the queue is empty.
@@ -98,10 +97,10 @@ struct ApplyQueue: Sendable {
         guard hasWaiting else { return nil }
         var limit = max(1, min(limit, limits.applyBatchChunks))
         if let group = groups.first {
-            if group.position == given, let group = groups.popFirst() {
+            if group.position == given, let group = groups.popFirst()?.content {
                 given += UInt64(group.chunks.count)
                 inHand.append(Batch(token: token, chunks: group.chunks.map(\.id), bytes: 0, isTogether: true, empties: group.empties))
-                return .apply(chunks: group.chunks, empties: group.empties)
+                return group.operation
             }
             limit = min(limit, Int(group.position - given))
         }
@@ -135,7 +134,7 @@ struct ApplyQueue: Sendable {
 
     func checkInvariants() {
         let inHandChunks = inHand.reduce(0) { $0 + $1.chunks.count }
-        let grouped = groups.reduce(0) { $0 + $1.chunks.count }
+        let grouped = groups.reduce(0) { $0 + $1.content.chunks.count }
         precondition(pending.count == waiting.count + grouped + inHandChunks, "every pending chunk must be queued or in a batch")
         precondition(pending.count - together <= limits.pendingChunks, "the number of pending chunks exceeds its limit")
         precondition(!pending.isEmpty || bytes == 0, "an empty queue must have no bytes")

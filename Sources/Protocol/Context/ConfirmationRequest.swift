@@ -9,12 +9,15 @@ public struct ConfirmationRequest: Hashable, Sendable {
 
     /// Chosen by the engine, and repeated in the result.
     public var number: UInt64
+    /// 0 stands for every version that the node has applied, which is what a transaction without a version may have seen.
     public var version: UInt64
     public var wanted: Wanted
     /// Only members of this node's own region count.
     public var isRegional: Bool
     /// The timeout. After it, the result lists the members that have confirmed so far.
     public var patience: Duration
+    /// If set, the node only asks this member, once, which versions it has applied. An answer is `NodeNotification.position`.
+    package var positionOf: ActorID?
 
     public init(number: UInt64, version: UInt64, wanted: Wanted, isRegional: Bool = false, patience: Duration) {
         self.number = number

@@ -27,8 +27,9 @@ extension Node {
                 effects.append(.notify(.versionApplied(id.actor, version: id.version)))
                 for later in index..<batch.chunks.count where batch.chunks[later].isSameVersion(as: id) { isComplete[later] = true }
             }
+            if batch.isTogether { sync.storeAnswered(group: batch, refusing: refused, now: now, ledger: ledger) }
             guard !refused.isEmpty else { return }
-            sync.storeRefused(refused, of: batch, now: now, ledger: ledger)
+            sync.storeRefused(refused, now: now, ledger: ledger)
             let hasOnePeer = self.hasOnePeer
             sync.refusals.hasOnePeer = hasOnePeer
             for chunk in refused { effects.append(.notify(.chunkRefused(chunk.id, reason: chunk.reason))) }

@@ -19,6 +19,23 @@ extension Node {
     /// The versions that the store refused and still lacks, by writer.
     package var refusedWrites: [RefusedWrites] { sync.refusals.summary(ledger) }
 
+    /// The transactions whose rows are missing here because a version that may have overwritten them is not applied yet. Nil if there are
+    /// none, or if the cause may be a refusal that never ends; `refusedWrites` has those.
+    package func withheldWrites(at now: Instant) -> (versions: UInt64, since: Instant)? {
+        guard let since = sync.refusals.withheld.since, !skipsRefusals(at: now) else { return nil }
+        let count = sync.refusals.withheld.withRows.reduce(0) { $0 &+ ledger.lacking($1.value, of: $1.key).count }
+        return count == 0 ? nil : (count, since)
+    }
+
+    /// The withheld versions, including the empty ones.
+    package var withheldVersions: VersionSets { sync.refusals.withheld.all }
+
+    /// Whether groups may be committed without versions that the store keeps refusing, so that readers see parts of transactions.
+    package func skipsRefusals(at now: Instant) -> Bool { sync.refusals.hasRejections(at: now) }
+
+    /// Whether the node was ever too far behind to wait for the rest of a group, so that readers may have seen parts of transactions.
+    package var hasSplitGroups: Bool { sync.catchUp.hasSplitGroups }
+
     /// At most one other member is known, alive or not. Identities that have shared an address count as one member.
     var hasOnePeer: Bool {
         guard membership.members.count <= 2 else { return false }

@@ -136,10 +136,11 @@ public struct Node {
             toMembership(.leaveRequested, now)
         case .commanded(.rejoin): if !removalState.hasStopped { toMembership(.rejoinRequested, now) }
         case .commanded(.confirm(let request)):
+            if let member = request.positionOf { return askForPosition(of: member, number: request.number, into: &effects) }
             // Departed members can far outnumber the present ones, and matter only if the request may find no present peer.
             let needsDeparted = request.wanted == .all && (request.isRegional || membership.members.count == 1)
             let members = needsDeparted ? membership.all : membership.present
-            confirmations.begin(request, among: members, unheard: membership.unheard, now: now, into: &effects)
+            confirmations.begin(request, among: members, unheard: membership.unheard, ledger: ledger, now: now, into: &effects)
         }
         route(now: now, into: &effects)
     }
@@ -303,6 +304,7 @@ public struct Node {
                 sync.absent.heard(digest, ledger)
                 if digest == ledger.fingerprint, let member = membership.members.member(peer) {
                     handover.agrees(member, with: ledger, now: now)
+                    confirmations.holds(peer, nil, into: &effects)
                 }
                 sync.heard(digest, from: peer, now: now, into: &syncOutputs)
             case .notify(let notice):
@@ -343,6 +345,8 @@ public struct Node {
                 confirmations.confirmed(list, by: holder, asker: membership.members.member(list.actor), into: &effects)
             case .sent(let list, let asked):
                 confirmations.sent(list, to: membership.members.member(asked), into: &effects)
+            case .positionAsked(let asker, let number): tellPosition(to: asker, number: number, into: &effects)
+            case .positionTold(let answer): heard(answer, into: &effects)
             case .regionFound(let region):
                 membership.advertise(foundRegion: region, now: now, into: &membershipOutputs)
                 configuration.attributes = membership.identity.attributes
@@ -379,8 +383,12 @@ public struct Node {
                 } else if !offer(chunk, into: &effects), !applyQueue.contains(chunk.id) {
                     sync.chunkWasDropped()
                 }
-            case .arrivedTogether(let chunks, let empties):
-                applyQueue.offerTogether(chunks.filter { !ledger.contains($0.id) }, empties)
+            case .arrivedTogether(let group):
+                // A reduced chunk of a deferred version may say that its table has been dropped.
+                let chunks = group.chunks.filter {
+                    $0.ties == .reduced ? !ledger.isComplete($0.id.actor, $0.id.version) : !ledger.contains($0.id)
+                }
+                applyQueue.offerTogether(chunks, group.empties, required: group.required)
             case .ownVersionsSeen(let versions, let peer):
                 if let member = membership.members.member(peer) { handover.holds(member, versions, now: now) }
             case .schedule(let timer, let instant): effects.append(.schedule(.sync(timer), at: instant))

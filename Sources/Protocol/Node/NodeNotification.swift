@@ -18,6 +18,8 @@ package enum NodeNotification: Hashable, Sendable {
     indirect case resolveClone(CloneResolution)
     /// `NodeCommand.handOver` has ended, and the engine should make the node leave.
     indirect case handedOver(HandoverOutcome)
+    /// A member has answered the request with this number and `ConfirmationRequest.positionOf`.
+    indirect case position(of: ActorID, number: UInt64, VersionSets)
     /// A snapshot transfer started, progressed or ended.
     indirect case snapshot(SnapshotNotification)
     /// A member was forgotten, this node was removed, or versions were lost with their writer.

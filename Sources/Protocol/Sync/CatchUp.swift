@@ -11,8 +11,10 @@ struct CatchUp: Sendable {
     /// What goes to the store in one transaction.
     struct Release {
         var content = HeldChunks()
-        /// The states of the servers that delivered it.
-        var offers: [PeerState] = []
+        /// The versions that may have overwritten a part of it.
+        var required = VersionSets()
+        /// The same for *split* groups, which could not wait until all of those had arrived.
+        var requiredBySplit = VersionSets()
         /// The servers that have nothing more for this node.
         var finished: [ActorID] = []
     }
@@ -40,6 +42,8 @@ struct CatchUp: Sendable {
     private var needsReview = false
     /// The limit was exceeded. Until the current sessions end, chunks are merged as they arrive.
     private(set) var isOverflown = false
+    /// A group has ever overflowed or been outrun.
+    private(set) var hasSplitGroups = false
 
     init(limits: Limits, stallTimeout: Duration) {
         chunkLimit = limits.heldChunks
@@ -102,21 +106,16 @@ struct CatchUp: Sendable {
         _ session: SessionID, with server: ActorID, offer: PeerState, needs: [ActorNeeds], ledger: VersionLedger, now: Instant
     ) {
         guard !needs.isEmpty || !isIdle else { return }
-        groups.append(HeldGroup(session: session, server: server, offer: offer, required: VersionSets(), openedAt: now, progressAt: now))
-        require(needs, at: groups.count - 1)
+        groups.append(HeldGroup(session: session, server: server, required: VersionSets(), openedAt: now, progressAt: now))
+        require(offer, at: groups.count - 1, ledger)
         adopt(into: session, ledger)
     }
 
-    private mutating func require(_ needs: [ActorNeeds], at index: Int) {
-        for need in needs {
-            groups[index].required.insert(need.versions, of: need.actor)
-            guard !need.pieces.isEmpty else { continue }
-            // A version that the server has only in part has overwritten nothing there.
-            let merged = groups[index].offer.complete(of: need.actor)
-            for piece in need.pieces where merged.contains(piece.version) {
-                groups[index].required.insert(IntervalSet(piece.version...piece.version), of: need.actor)
-            }
-        }
+    /// A version that the server has only in part has overwritten nothing there.
+    private mutating func require(_ state: PeerState, at index: Int, _ ledger: VersionLedger) {
+        var merged = VersionSets()
+        for each in state.actors { merged.insert(state.complete(of: each.actor), of: each.actor) }
+        groups[index].required.insert(ledger.unapplied(among: merged))
     }
 
     /// Records whether the session lacks more than `few` versions, and returns that.
@@ -144,14 +143,12 @@ struct CatchUp: Sendable {
 
     /// Records the end of a response.
     ///
-    /// - Parameter updates: the states that have changed at the server, and `offer` is its state including them.
-    mutating func responseEnded(on session: SessionID, isCut: Bool, updates: PeerState?, offer: PeerState, _ ledger: VersionLedger) {
+    /// - Parameter updates: the states that have changed at the server.
+    mutating func responseEnded(on session: SessionID, isCut: Bool, updates: PeerState?, _ ledger: VersionLedger) {
         guard let index = index(of: session) else { return }
         groups[index].confirm()
         if isCut { groups[index].isLong = true }
-        guard let updates else { return }
-        groups[index].offer = offer
-        require(ledger.needs(comparedTo: updates), at: index)
+        if let updates { require(updates, at: index, ledger) }
     }
 
     /// Called when a session has nothing left to request. Returns true if it must go through its server's versions again, because it has
@@ -175,9 +172,10 @@ struct CatchUp: Sendable {
     /// Records that a session has delivered everything that its server had. Returns false if the session has no group.
     ///
     /// - Parameter position: the position of the apply queue behind the independent chunks that have arrived so far.
-    mutating func settle(_ session: SessionID, after position: UInt64) -> Bool {
+    mutating func settle(_ session: SessionID, after position: UInt64, isOutrun: Bool = false) -> Bool {
         guard let index = index(of: session) else { return false }
-        groups[index].phase = .landing(position)
+        (groups[index].phase, groups[index].isOutrun) = (.landing(position), isOutrun)
+        if isOutrun { hasSplitGroups = true }
         return true
     }
 
@@ -287,7 +285,7 @@ struct CatchUp: Sendable {
         var release = Release(finished: whole.map(\.server))
         for group in whole where !group.content.isEmpty {
             release.content.append(group.content)
-            release.offers.append(group.offer)
+            if group.isOutrun { release.requiredBySplit.insert(group.required) } else { release.required.insert(group.required) }
         }
         if !broadcast.isEmpty, !whole.isEmpty || !expectsSession {
             release.content.append(takeBroadcast(with: whole, isStarting: isStarting, ledger))
@@ -326,13 +324,13 @@ struct CatchUp: Sendable {
         var release = Release()
         for index in groups.indices where !groups[index].content.isEmpty {
             release.content.append(groups[index].content)
-            release.offers.append(groups[index].offer)
+            release.requiredBySplit.insert(groups[index].required)
             groups[index].content = HeldChunks()
             groups[index].confirm()
         }
         release.content.append(broadcast)
         groups.removeAll { $0.phase != .open }
-        (broadcast, isOverflown) = (HeldChunks(), true)
+        (broadcast, isOverflown, hasSplitGroups) = (HeldChunks(), true, true)
         return release
     }
 

@@ -41,6 +41,8 @@ struct ClientSession: Sendable {
     /// The server's state, including the updates that it sent later.
     var offer = PeerState()
     var approach = RefusalTracker.Approach.fetch
+    /// Deferred versions that block withheld ones, and that the session has yet to request again.
+    var blockers: [ReadRequest.Want] = []
     /// The earliest time for the next request.
     var notBefore = Instant.zero
     var hasAsked = false

@@ -51,8 +51,7 @@ struct HeldGroup: Sendable {
 
     let session: SessionID
     let server: ActorID
-    var offer: PeerState
-    /// The versions that the server has merged and this node lacked.
+    /// The versions that the server has merged and this node had not, including those that are deferred here.
     var required: VersionSets
     let openedAt: Instant
     /// When a session last made progress with the group.
@@ -70,6 +69,8 @@ struct HeldGroup: Sendable {
     var isLong = false
     /// The session also fetches the versions that other groups hold, so that it does not depend on them.
     var isSelfContained = false
+    /// The server gained versions faster than the session could fetch them, so some of `required` were never requested.
+    var isOutrun = false
     /// Another group has discarded versions that the session may have skipped.
     var needsRecheck = false
     /// The state of a suspended group, as of the last round: other groups no longer wait for a stalled one, and nothing waits for a

@@ -12,12 +12,12 @@ package struct RefusedWrites: Hashable, Sendable {
     }
 }
 
-/// Tracks the versions that the store refused and still lacks, which members hold them, and what was withheld because of them.
+/// Tracks the versions that the store refused and still lacks, which members hold them, and what was withheld.
 ///
-/// A server that has merged such a version omits the cells that it overwrote. If this node accepted those *reduced* (partly overwritten)
-/// and empty versions and the server were lost, the cells would be missing here although the ledgers agree. So while only one member holds
-/// a refused version, it *blocks* that member's reduced and empty versions: they are *withheld* from the store and fetched from other
-/// members. `RefusedVersions` decides when a refused version is requested again.
+/// A server that has merged a version omits the cells that it overwrote. If that version is refused or deferred here, the server's
+/// *reduced* (partly overwritten) and empty versions would show readers half a transaction, and the cells would be lost with the server.
+/// The version therefore *blocks* them: they are *withheld* from the store, and fetched from other members or later. `RefusedVersions`
+/// decides when a refused version is requested again.
 struct RefusalTracker: Sendable {
     /// What a session does about the withheld versions.
     enum Approach: Sendable {
@@ -37,7 +37,7 @@ struct RefusalTracker: Sendable {
 
     private struct Entry: Sendable {
         var versions = IntervalSet()
-        /// The versions refused for a reason other than the limit on deferred versions.
+        /// The versions that the store may never accept. The others only wait for the schema or a paused table.
         var rejected = IntervalSet()
         var holders: [Holder] = []
         var example: RefusedChunk
@@ -50,12 +50,12 @@ struct RefusalTracker: Sendable {
     private static let holderLimit = 4
     /// A version whose holders have been down for this long is lost, and no longer counts as a gap.
     private static let holderTimeout = Duration.seconds(30)
-    /// How long a version that could not be deferred blocks the only known peer. A new node does not know the members that are down.
-    private static let onlyPeerTimeout = Duration.seconds(60)
+    /// A refusal that is younger than this usually ends by itself, such as that of an update which has overtaken its row's insertion.
+    private static let graceTime = Duration.seconds(10)
     private static let retryPauses = Duration.seconds(1)...Duration.seconds(300)
 
     private var entries = SortedDictionary<ActorID, Entry>()
-    private(set) var withheld = VersionSets()
+    var withheld = WithheldVersions()
     /// This node knows at most one other member, alive or not. No third node can have what that member overwrote.
     var hasOnePeer = false
     private var retry = (at: Instant.zero, pause: retryPauses.lowerBound)
@@ -69,8 +69,9 @@ struct RefusalTracker: Sendable {
         let (actor, versions) = (chunk.id.actor, IntervalSet(chunk.id.versions))
         guard entries[actor] != nil || entries.count < Self.actorLimit else { return false }
         entries.update(actor, initial: Entry(example: chunk, since: now)) { entry in
-            if chunk.cause != .deferralLimit { Self.add(versions, to: &entry.rejected) }
-            if chunk.cause != .deferralLimit || entry.rejected.isEmpty { entry.example = chunk }
+            let isRejected = chunk.cause != .deferralLimit && chunk.cause != .unknownPause
+            if isRejected { Self.add(versions, to: &entry.rejected) }
+            if isRejected || entry.rejected.isEmpty { entry.example = chunk }
             guard !entry.versions.contains(chunk.id.version) else { return }
             Self.add(versions, to: &entry.versions)
             // Assume that the writer holds its own version until its state shows otherwise.
@@ -84,17 +85,9 @@ struct RefusalTracker: Sendable {
         return true
     }
 
-    /// Returns true when one of the versions was not withheld before.
-    mutating func withhold(_ versions: IntervalSet, of actor: ActorID) -> Bool {
-        var all = withheld[actor] ?? IntervalSet()
-        guard !versions.ranges.allSatisfy(all.contains) else { return false }
-        Self.add(versions, to: &all)
-        withheld[actor] = all
-        return true
-    }
-
     /// Updates the holders from a peer's state, which covers every actor in which it differs from this node.
     mutating func compared(with state: PeerState, of peer: ActorID, now: Instant) {
+        withheld.compared(with: state, of: peer, now: now)
         for actor in entries.keys {
             guard var entry = entries[actor] else { continue }
             let held = state.complete(of: actor).intersection(entry.versions)
@@ -111,14 +104,10 @@ struct RefusalTracker: Sendable {
     /// Forgets the versions that have reached the disk.
     mutating func prune(_ ledger: VersionLedger) {
         for (actor, entry) in entries { keep(ledger.lacking(entry.versions, of: actor), of: actor) }
-        for (actor, versions) in withheld {
-            var rest = IntervalSet()
-            Self.add(ledger.lacking(versions, of: actor), to: &rest)
-            withheld[actor] = rest.isEmpty ? nil : rest
-        }
+        if !withheld.isEmpty { withheld.prune(ledger) }
     }
 
-    /// Forgets the versions that no member holds any more, and returns them. The withheld versions go with the last refused one.
+    /// Forgets the versions that no member holds any more, and returns them.
     mutating func expire(among members: MemberTable, now: Instant) -> VersionSets {
         var expired = VersionSets()
         for actor in entries.keys {
@@ -131,8 +120,8 @@ struct RefusalTracker: Sendable {
             expired.insert(entry.versions.subtracting(held), of: actor)
             keep(entry.versions.intersection(held), of: actor)
         }
-        if entries.isEmpty {
-            for (actor, versions) in withheld { expired.insert(versions, of: actor) }
+        if withheld.areGone(among: members, now: now) || withheld.isEmpty, entries.isEmpty {
+            expired.insert(withheld.all)
             self = RefusalTracker()
         }
         return expired
@@ -155,12 +144,22 @@ struct RefusalTracker: Sendable {
 
     // MARK: Queries
 
-    /// The refused versions that a server has merged, and that would be lost with it.
+    /// Whether the store has refused some versions for so long that it may never accept them.
+    func hasRejections(at now: Instant) -> Bool { entries.values.contains { !$0.rejected.isEmpty && now - $0.since >= Self.graceTime } }
+
+    /// The refused versions of an actor.
+    func refused(of actor: ActorID) -> IntervalSet { entries[actor]?.versions ?? IntervalSet() }
+
+    /// The refused and deferred versions that a server has merged, unless they are dispensable.
     func blockers(at server: PeerState, _ context: NodeContext, now: Instant) -> VersionSets {
         var result = VersionSets()
         for (actor, entry) in entries {
             let merged = server.complete(of: actor).intersection(entry.versions)
-            result.insert(context.ledger.lacking(merged, of: actor).subtracting(harmless(entry, context.members, now)), of: actor)
+            result.insert(context.ledger.lacking(merged, of: actor).subtracting(dispensable(entry, context.members, now)), of: actor)
+        }
+        for actor in context.ledger.scattered {
+            guard let deferred = context.ledger[actor]?.deferred, !deferred.isEmpty else { continue }
+            result.insert(server.complete(of: actor).intersection(deferred), of: actor)
         }
         return result
     }
@@ -168,19 +167,20 @@ struct RefusalTracker: Sendable {
     /// The versions that the store will probably refuse again, and that a group may be committed without.
     func dispensable(among members: MemberTable, now: Instant) -> VersionSets {
         var result = VersionSets()
-        for (actor, entry) in entries { result.insert(harmless(entry, members, now).intersection(entry.rejected), of: actor) }
+        for (actor, entry) in entries { result.insert(dispensable(entry, members, now), of: actor) }
         return result
     }
 
-    /// The refused versions that block nothing: two members hold them, or there is no other member to ask.
-    private func harmless(_ entry: Entry, _ members: MemberTable, _ now: Instant) -> IntervalSet {
-        if hasOnePeer, members.count <= 2 { return now - entry.since >= Self.onlyPeerTimeout ? entry.versions : entry.rejected }
+    /// Two members hold such a version, or there is no other member to ask. Waiting for it could stop replication for good.
+    private func dispensable(_ entry: Entry, _ members: MemberTable, _ now: Instant) -> IntervalSet {
+        guard now - entry.since >= Self.graceTime else { return IntervalSet() }
+        if hasOnePeer, members.count <= 2 { return entry.rejected }
         var (once, twice) = (IntervalSet(), IntervalSet())
         for holder in entry.holders where members.member(holder.peer) != nil {
             twice.insert(once.intersection(holder.versions))
             once.insert(holder.versions)
         }
-        return twice
+        return twice.intersection(entry.rejected)
     }
 
     /// - Parameter unfitting: versions that are not requested until the schema changes. A retry without them is useless.

@@ -60,8 +60,7 @@ extension Sync {
                 own[index].updates[actor.actor] = actor
                 own[index].offer.update(actor)
             }
-            catchUp.responseEnded(
-                on: own[index].id, isCut: !remaining.isEmpty, updates: updates?.state, offer: own[index].offer, context.ledger)
+            catchUp.responseEnded(on: own[index].id, isCut: !remaining.isEmpty, updates: updates?.state, context.ledger)
         case (.receivingSnapshot, .snapshot(let frame)):
             if case .piece = frame { own[index].progressAt = now }
             try clientReceived(snapshot: frame, on: own[index].id, now: now, into: &outputs)

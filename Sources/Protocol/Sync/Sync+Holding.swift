@@ -45,11 +45,7 @@ extension Sync {
         for server in whole.finished { markCaughtUp(with: server) }
         guard !whole.content.isEmpty else { return }
         arrived.insert(whole.content.versions)
-        let group = VersionGroup(chunks: whole.content.chunks, empties: whole.content.empties)
-        guard refusals.isEmpty else {
-            return releaseAroundRefusals(group, offers: whole.offers, now: now, context: context, into: &outputs)
-        }
-        outputs.append(.arrivedTogether(group.chunks, group.empties))
+        submit(whole, now: now, context: context, into: &outputs)
     }
 
     /// The apply queue had no room for a chunk from a session, so the current sessions will not have delivered everything.

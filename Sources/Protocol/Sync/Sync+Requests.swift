@@ -62,6 +62,13 @@ extension Sync {
         }
         own[index].state = .holding(needs)
         guard needs.isEmpty else { return wait(at: index, for: needs, now: now, context: context, into: &outputs) }
+        if !own[index].blockers.isEmpty {
+            let wants = own[index].blockers
+            own[index].blockers = []
+            if own.flatMap(\.asked).restricting(wants).isEmpty {
+                return request(wants, leaving: needs, at: index, now: now, context: context, into: &outputs)
+            }
+        }
         // A server whose versions must not be requested now also counts towards the backoff between sessions.
         if refused.contains(where: { !$0.isEmpty }) { own[index].hasAsked = true }
         if own[index].hasLostChunks { return finish(at: index, restFor: .zero, now: now, into: &outputs) }
@@ -71,7 +78,8 @@ extension Sync {
                 SyncNeeds(context.ledger.needs(comparedTo: own[index].offer), blockVersions: configuration.rangeVersions))
             return advance(id, now: now, context: context, into: &outputs)
         }
-        if !catchUp.settle(id, after: landing.last?.taken ?? 0) { markCaughtUp(with: own[index].server.actor) }
+        let isOutrun = !own[index].updates.isEmpty && own[index].updateRounds >= Self.updateRounds
+        if !catchUp.settle(id, after: landing.last?.taken ?? 0, isOutrun: isOutrun) { markCaughtUp(with: own[index].server.actor) }
         conclude(at: index, now: now, context: context, into: &outputs)
     }
 

@@ -59,7 +59,7 @@ public struct Sync {
         /// A chunk for the apply queue.
         case arrived(Chunk)
         /// Chunks and empty versions for the apply queue that must be merged in one transaction.
-        case arrivedTogether([Chunk], [EmptyVersions])
+        indirect case arrivedTogether(VersionGroup)
         /// A comparison has shown that a peer has these of this node's own versions.
         case ownVersionsSeen(IntervalSet, at: ActorID)
         case schedule(Timer, at: Instant)
@@ -287,7 +287,7 @@ public struct Sync {
         if !refusals.isEmpty { expireRefusals(now: now, context: context) }
         if usesSnapshots { tickSnapshots(now: now, ledger: context.ledger, into: &outputs) }
         if own.count < limits.ownSessions, now >= earliestRound, !snapshotReceiver.excludesVersions, !chaos.point(.roundSkipped),
-            let server = chooseServer(now: now, members: context.members)
+            let server = chooseRemoteServer(now: now, members: context.members)
         {
             // Back off after a session that requested versions and changed nothing. Otherwise a peer with a version that the store refuses
             // would be asked for it every second.
@@ -312,6 +312,16 @@ public struct Sync {
     /// The available peers whose digests have differed for a while.
     func ripeDifferences(now: Instant) -> [DigestTracker.Difference] {
         peerDigests.differences.filter { $0.since + settleTime <= now && isAvailable($0.actor) }
+    }
+
+    /// After a wiped disk, the former identity at this node's address counts as up for a while. A session with it would reach this node
+    /// itself, and suggest that it has caught up.
+    private mutating func chooseRemoteServer(now: Instant, members: MemberTable) -> MemberRecord? {
+        while let server = chooseServer(now: now, members: members) {
+            guard server.address == members.member(actor)?.address, isAvailable(server.actor) else { return server }
+            rest(server.actor, until: now + configuration.maximumInterval)
+        }
+        return nil
     }
 
     /// Prefers a peer with which a transfer was interrupted, then one whose digest has differed for a while, then a member that has just

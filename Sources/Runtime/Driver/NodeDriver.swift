@@ -367,6 +367,7 @@ final class NodeDriver: @unchecked Sendable {
         monitor?.observe(notification, now: now)
         switch notification {
         case .handedOver(let outcome): handoverEnded(outcome)
+        case .position(let member, let number, let versions): waits.answered(number, by: member, with: versions)
         // SQL can query gaps.
         case .absentVersionsChanged: if let versions = running?.node.absentVersions { running?.readers.source.note(versions) }
         case .resolveClone(let resolution): if let writer = running?.writer { carryOut(resolution, writer, logger) }
@@ -393,10 +394,19 @@ final class NodeDriver: @unchecked Sendable {
     // MARK: Waiting for versions
 
     /// Completes `promise` with true once all versions are present, or with false if the node stops first.
-    func wait(for versions: [ActorVersion], _ promise: OneShot<Bool>) {
+    func wait(for versions: VersionSets, _ promise: OneShot<Bool>) {
         loop.preconditionCurrent()
         guard let ledger = running?.node.ledger else { return promise.complete(false) }
         waits.add(versions, ledger, promise)
+    }
+
+    /// Asks a member once which versions it has applied.
+    func askForPosition(of member: ActorID, _ promise: OneShot<VersionSets>) {
+        loop.preconditionCurrent()
+        guard let number = waits.addQuestion(to: member, promise) else { return }
+        var request = ConfirmationRequest(number: number, version: 0, wanted: .all, patience: .zero)
+        request.positionOf = member
+        deliver(.commanded(.confirm(request)))
     }
 
     /// Asks peers to confirm a version of this node. The request's `number` is assigned here.

@@ -78,6 +78,7 @@ extension NodeDriver {
         sample.symptoms += monitor.symptoms(observation)
         sample.symptoms += Symptom.refusals(
             running?.node.refusedWrites ?? [], among: observation.members, isWaitingNamed: isWaitingNamed, now: now)
+        if let withheld = Symptom.withholding(running?.node.withheldWrites(at: now), now: now) { sample.symptoms.append(withheld) }
         let mayHaveFailures =
             observation.members.contains { $0.state == .down } || controllers?.availability.roster.hasRemembered == true
             || running?.node.memberHealth.contains { $0.departure?.state == .down } == true

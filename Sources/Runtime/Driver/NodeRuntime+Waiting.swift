@@ -7,6 +7,8 @@ import PatinaStore
 extension NodeRuntime {
     /// How long `hasCaughtUp` waits for a node without peers, which is ready as soon as its services are loaded.
     private static let standaloneTimeout = Duration.seconds(2)
+    /// How often a member is asked for its position until it answers.
+    private static let questionInterval = Duration.seconds(1)
 
     /// Whether queries see everything that this node's peers knew when it started. Once true, it stays true unless it is removed.
     public func hasCaughtUp() async -> Bool {
@@ -21,16 +23,34 @@ extension NodeRuntime {
     package func prepare(with work: @escaping @Sendable () async -> Void) { driver.link.preparation.complete(work) }
 
     /// Waits until the versions are visible to local queries. Returns false after `timeout`.
-    public func waitUntilSeen(_ versions: [ActorVersion], timeout: Duration) async -> Bool {
+    package func waitUntilSeen(_ position: ReadPosition, timeout: Duration) async -> Bool {
+        let deadline = Instant.now + timeout
+        var versions = position.versions
+        for member in position.nodes where member != actor {
+            guard let applied = await self.versions(appliedBy: member, until: deadline) else { return false }
+            versions.insert(applied)
+        }
         let promise = OneShot<Bool>()
-        driver.loop.execute { [driver] in driver.wait(for: versions, promise) }
-        let isHere = await promise.wait(atMost: timeout) ?? false
+        driver.loop.execute { [driver, versions] in driver.wait(for: versions, promise) }
+        let isHere = await promise.wait(atMost: position.nodes.isEmpty ? timeout : max(deadline - .now, .zero)) ?? false
         // Completing the promise marks the wait as abandoned.
         promise.complete(false)
         return isHere
     }
 
-    /// Waits until other members have stored a version of this node, as durably as they are configured to.
+    private func versions(appliedBy member: ActorID, until deadline: Instant) async -> VersionSets? {
+        let promise = OneShot<VersionSets>()
+        // Completing the promise marks its questions as abandoned.
+        defer { promise.complete(VersionSets()) }
+        while Instant.now < deadline, !Task.isCancelled {
+            driver.loop.execute { [driver] in driver.askForPosition(of: member, promise) }
+            if let versions = await promise.wait(atMost: min(Self.questionInterval, max(deadline - .now, .zero))) { return versions }
+        }
+        return nil
+    }
+
+    /// Waits until other members have stored a version of this node, as durably as they are configured to. Version 0 stands for all that
+    /// this node has applied.
     ///
     /// - Returns: the members that have it. After `timeout` they may be fewer than requested.
     public func confirm(

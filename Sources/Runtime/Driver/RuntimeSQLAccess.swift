@@ -58,7 +58,7 @@ struct RuntimeSQLAccess: SQLAccess {
         await node.confirm(version, by: wanted, isRegional: isRegional, timeout: timeout)
     }
 
-    func waitUntilSeen(_ versions: [ActorVersion], timeout: Duration) async -> Bool {
-        await node.waitUntilSeen(versions, timeout: timeout)
+    func waitUntilSeen(_ position: ReadPosition, timeout: Duration) async -> Bool {
+        await node.waitUntilSeen(position, timeout: timeout)
     }
 }

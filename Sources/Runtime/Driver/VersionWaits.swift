@@ -6,22 +6,24 @@ struct VersionWaits {
     /// The maximum number of requests that wait for versions. Further ones fail immediately.
     static let limit = 65_536
 
+    /// The maximum number of open questions for positions. A further one is asked when it is repeated.
+    private static let questionLimit = 1_024
+
     private struct Arrival {
-        let versions: [ActorVersion]
+        let versions: VersionSets
         let promise: OneShot<Bool>
     }
 
     private var arrivals: [Arrival] = []
     private var confirmations: [UInt64: OneShot<ConfirmedVersion>] = [:]
+    private var questions: [(number: UInt64, member: ActorID, promise: OneShot<VersionSets>)] = []
     private var nextNumber: UInt64 = 0
     /// The ledger's fingerprint when `arrivals` were last checked.
     private var seen = Fingerprint.zero
 
     /// Completes `promise` with true once the ledger has all versions.
-    mutating func add(_ versions: [ActorVersion], _ ledger: VersionLedger, _ promise: OneShot<Bool>) {
-        // Versions start at 1, so version 0 needs no wait.
-        let versions = versions.filter { $0.version > 0 }
-        if versions.allSatisfy({ ledger.isComplete($0.actor, $0.version) }) { return promise.complete(true) }
+    mutating func add(_ versions: VersionSets, _ ledger: VersionLedger, _ promise: OneShot<Bool>) {
+        if ledger.hasApplied(versions) { return promise.complete(true) }
         // Remove abandoned waits to make space.
         if arrivals.count >= Self.limit { arrivals.removeAll { $0.promise.current != nil } }
         guard arrivals.count < Self.limit else { return promise.complete(false) }
@@ -36,7 +38,7 @@ struct VersionWaits {
         seen = ledger.fingerprint
         arrivals.removeAll { arrival in
             if arrival.promise.current != nil { return true }
-            guard arrival.versions.allSatisfy({ ledger.isComplete($0.actor, $0.version) }) else { return false }
+            guard ledger.hasApplied(arrival.versions) else { return false }
             arrival.promise.complete(true)
             return true
         }
@@ -51,6 +53,20 @@ struct VersionWaits {
 
     mutating func confirmed(_ number: UInt64, _ confirmation: ConfirmedVersion) {
         confirmations.removeValue(forKey: number)?.complete(confirmation)
+    }
+
+    /// Registers `promise` for a member's position. Returns the number for the question, or nil if too many are open.
+    mutating func addQuestion(to member: ActorID, _ promise: OneShot<VersionSets>) -> UInt64? {
+        questions.removeAll { $0.promise.current != nil }
+        guard questions.count < Self.questionLimit else { return nil }
+        nextNumber += 1
+        questions.append((nextNumber, member, promise))
+        return nextNumber
+    }
+
+    /// An answer is also recent enough for the earlier questions.
+    func answered(_ number: UInt64, by member: ActorID, with versions: VersionSets) {
+        for question in questions where question.member == member && question.number <= number { question.promise.complete(versions) }
     }
 
     mutating func endAll() {

@@ -7,6 +7,7 @@ import PatinaStore
 extension ForeignWriteAction: SimulatedFault {
     package func begin(in simulation: Simulation, firing: Int) {
         guard let table = simulation.scenario.writtenTables.first else { return }
+        simulation.agents?.reads.isSuspended = true
         for node in nodes {
             let host = simulation.hosts[node]
             guard let disk = host.disk else { continue }

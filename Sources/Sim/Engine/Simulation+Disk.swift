@@ -68,6 +68,7 @@ extension Simulation {
                 for _ in 0..<bits where disk.flipBit(in: file.path) { faultEffects.mark(firing) }
                 host.hasLostData = true
                 host.isDamaged = true
+                if file != .reservation { agents?.reads.isSuspended = true }
                 agents?.availability.dataLost(at: host)
             case .errors(let operation, let share):
                 switch operation {
@@ -122,7 +123,9 @@ extension Simulation {
         case .wipe:
             wipe(disk, of: host)
         case .restoreBackup(let reservation): restore(host, disk, from: backups[action.mark]?[host.index], reservation)
-        case .clone(let source): clone(hosts[source], onto: host, disk)
+        case .clone(let source):
+            agents?.reads.isSuspended = true
+            clone(hosts[source], onto: host, disk)
         case .powerLoss, .tornWrite, .bitFlip, .errors, .full, .slow: break
         }
     }

@@ -96,6 +96,7 @@ extension Simulation {
         let core = Host(
             settings, configuration, database, environment(of: host, store, hasAppliedFiles: hasAppliedFiles), now: clock.now)
         if host.settings.machine.mutant == .handoverSampled { core.node.sampleHandover() }
+        if host.settings.machine.mutant == .positionsEmpty { core.node.ignorePositions() }
         // An event log must contain all effects that an agent's node would have.
         if !showsMembers || store == nil, nodeLogs == nil { core.node.hideMembers() }
         nodeLogs?.begin(host.index, wall: host.wall.nanoseconds, now: clock.now, configuration: configuration, database: database)

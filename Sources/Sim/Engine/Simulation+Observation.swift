@@ -40,6 +40,7 @@ extension Simulation {
         }
         removals?.checkMembers(in: self)
         agents?.checkPeriodically()
+        if let agents { for host in hosts { agents.read(at: host, losses: losses) } }
         timeline.heap.push(.invariantCheck, at: (clock.now + Referee.checkInterval).nanoseconds)
     }
 
@@ -49,19 +50,6 @@ extension Simulation {
         referee.metrics.repairedRows += audit.repaired
         // Other causes, such as dropped columns and expired tombstones, are expected.
         referee.metrics.openRows += audit.refused + UInt64(audit.unresolved.count { $0.cause == .differs })
-    }
-
-    /// Faults that change rows behind the store's back, or roll back versions that other nodes have.
-    private static let corruptingFaults: Set<String> = ["foreign-write", "bit-flip", "restore-backup", "disk-rollback", "clone"]
-
-    /// An implicit check. Unless a fault corrupted a store or a schema change dropped data, any difference that an audit finds is a merge
-    /// bug.
-    private var differingReplicas: SimulationReport.CheckResult? {
-        let (repaired, open) = (referee.metrics.repairedRows, referee.metrics.openRows)
-        let isCorrupted = !losses.isEmpty || scenario.faults.contains { Self.corruptingFaults.contains($0.kind) }
-        guard repaired + open > 0, mutant == nil, !isCorrupted else { return nil }
-        return SimulationReport.CheckResult(
-            name: "replicas agree", valid: false, detail: "audits repaired \(repaired) rows and left \(open) that still differ")
     }
 
     package func finish() -> SimulationReport {
@@ -100,7 +88,7 @@ extension Simulation {
                 SimulationReport.CheckResult(
                     name: "stores work", valid: false, detail: "\(stores.failures.count) failures; first: \(first)"))
         }
-        if let differing = differingReplicas { results.append(differing) }
+        if mutant == nil, let differing = stores.differingReplicas(losses: losses) { results.append(differing) }
         results += (removals?.failures ?? []) + (sharedSchema?.failures ?? []) + ofAgents
         results += referee.separation.failures + referee.idleFaults
         var report = SimulationReport(

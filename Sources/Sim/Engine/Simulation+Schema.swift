@@ -62,6 +62,7 @@ extension Simulation {
             committed(done.written, process, at: host)
             if agents != nil { mirror(at: host) }
             if !done.update.isEmpty, mutant != .waitingNotTold { deliver(input: .storeUpdated(done.update), to: host) }
+            if !done.update.changes.isEmpty { agents?.read(at: host, losses: losses) }
             scheduleTurn(at: host)
         } catch {
             noteFailure(of: error, at: host, "upkeep")

@@ -66,6 +66,7 @@ extension Simulation {
         // An agent's host has the records of a version before its node learns of that version.
         if agents != nil { mirror(at: host) }
         deliver(input: .storeReplied(token, reply), to: host)
+        agents?.stored(task, reply, at: host, losses: losses)
         scheduleSchemaWork(of: host)
         checkpointIfLong(at: host)
         scheduleTurn(at: host)
@@ -147,6 +148,9 @@ extension SimulatedHost {
     fileprivate func perform(_ task: StoreTask) -> StoreReply {
         if let light { return light.perform(task, wall: wall.nanoseconds) }
         guard let process, let store = process.store else { preconditionFailure("a running host has a real or a light store") }
+        if settings.machine.mutant == .deferredTakenAsApplied, case .apply(let chunks, let empties) = task {
+            return process.perform(StoreTask(VersionGroup(chunks: chunks, empties: empties).operation), on: store)
+        }
         return process.perform(task, on: store)
     }
 }

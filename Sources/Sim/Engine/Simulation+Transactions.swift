@@ -109,6 +109,11 @@ extension Simulation {
         timeline.trace.record(.transaction, host: host.index, at: clock.now)
         referee.metrics.transactionsAcknowledged += 1
         if let client = transaction.own { sqlRunner?.tally.done(client, changed: outcome.version != nil) }
+        if let position = outcome.position, let positions = agents?.positions,
+            let request = positions.answered(with: position, wanting: transaction.confirmations, at: host)
+        {
+            deliver(.commanded(.confirm(request)), to: host)
+        }
         guard let version = outcome.version else { return }
         timeline.trace.record(number: version)
         for chunk in outcome.chunks { timeline.trace.record(bytes: chunk.body) }

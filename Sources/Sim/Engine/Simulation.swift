@@ -98,7 +98,7 @@ public final class Simulation {
         removals = RemovalChecker(scenario: scenario, hosts: hosts, clock: clock, referee: referee)
         confirmations = ConfirmationChecker(hosts: hosts, clock: clock, referee: referee)
         sharedSchema = SharedSchemaChecker(scenario: scenario, hosts: hosts)
-        agents = AgentChecks(scenario: scenario, hosts: hosts, clock: clock, referee: referee)
+        agents = AgentChecks(scenario: scenario, hosts: hosts, clock: clock, referee: referee, oracle: oracle)
         sqlRunner =
             scenario.hasCustomSQL ? SQLRunner(scenario: scenario, faults: faults, hosts: hosts, clock: clock, referee: referee) : nil
 
@@ -260,7 +260,7 @@ public final class Simulation {
             deliver(.commanded(.leave), to: host)
         case .clusterIdentityChanged(let identity): host.clusterIdentity = identity
         case .caughtUp: agents?.availability.caughtUp(host)
-        case .otherClusterCalled, .foreignNodeSeen, .audited, .absentVersionsChanged: break
+        case .otherClusterCalled, .foreignNodeSeen, .audited, .absentVersionsChanged, .position: break
         }
     }
 
@@ -304,6 +304,7 @@ public final class Simulation {
                 referee.noticed(notice, at: host, in: self)
                 removals?.observe(notice, at: host, in: self)
                 confirmations?.observe(notice, at: host, in: self)
+                agents?.positions.observe(notice, at: host, in: self)
                 agents?.availability.observe(notice, at: host)
                 if !host.clients.isEmpty, case .versionApplied(let actor, let version) = notice {
                     subscribers.awaitEvents(version, writtenBy: hostOf[actor], at: host)

@@ -5,6 +5,9 @@ package struct HostOutcome: Sendable {
     package var readyProcesses: UInt64 = 0
     package var isolations: UInt64 = 0
     package var longHandovers: UInt64 = 0
+    package var checkedReads: UInt64 = 0
+    package var withheldGroups: UInt64 = 0
+    package var confirmedPositions: UInt64 = 0
     package var refusedMigrations: UInt64 = 0
     package var conflicts: UInt64 = 0
     package var splitTransactions: UInt64 = 0
@@ -24,6 +27,9 @@ package struct HostOutcome: Sendable {
         metric("host.ready", "processes that became ready after they had caught up with a peer") { $0.readyProcesses },
         metric("host.isolations", "times that a host found itself isolated") { $0.isolations },
         metric("host.long_handovers", "complete handovers that began with more than 512 unconfirmed versions") { $0.longHandovers },
+        metric("host.checked_reads", "reads during the run that were compared with the oracle") { $0.checkedReads },
+        metric("host.withheld_groups", "catch-up groups whose overwritten versions a store left out") { $0.withheldGroups },
+        metric("host.confirmed_positions", "transactions without a version that a peer confirmed") { $0.confirmedPositions },
         metric("host.refused_ddl", "transactions of DDL faults that found a host's DDL gate closed") { $0.refusedMigrations },
         metric("host.conflicts", "writes of workloads to a row whose previous write the host did not have") { $0.conflicts },
         metric("host.split_transactions", "transactions of more than one chunk") { $0.splitTransactions },
@@ -56,6 +62,8 @@ package enum HostCheck: String, CaseIterable, Sendable {
     case tokens = "revoked tokens stay revoked"
     case differences = "differences are reported"
     case firstWrites = "first writes wait for peers"
+    case wholeTransactions = "reads show whole transactions"
+    case positions = "a position covers what was seen"
 
     /// What the check requires, and what its failure means.
     package var words: (holds: String, fails: String) {
@@ -71,6 +79,9 @@ package enum HostCheck: String, CaseIterable, Sendable {
         case .tokens: ("no host accepts a token whose revocation it has", "a revoked token was accepted")
         case .differences: ("hosts end with equal rows, or one reports that they may differ", "hosts differ and report that all is well")
         case .firstWrites: ("a new or restored host catches up before it writes", "a new or restored host wrote before it had caught up")
+        case .wholeTransactions: ("a host’s rows are what its applied transactions produce", "a read showed a part of a transaction")
+        case .positions:
+            ("a transaction that changes nothing waits for what it saw", "a transaction that changed nothing did not wait for what it saw")
         }
     }
 }

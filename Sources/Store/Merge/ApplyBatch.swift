@@ -8,7 +8,7 @@ struct ApplyBatch {
     enum Retry {
         /// A version failed after some of its rows may have been written. Savepoints undo that version and keep the others.
         case withSavepoints
-        /// A refused version may have overwritten others of its group, so only the chunks that depend on no other version are safe.
+        /// A version that is not applied may have overwritten others of the group, so only the chunks that depend on none are safe.
         case withIndependentChunks
     }
 
@@ -17,6 +17,9 @@ struct ApplyBatch {
     let usesSavepoints: Bool
     var changes: [LedgerChange] = []
     private(set) var refused: [RefusedChunk] = []
+    /// The versions that were deferred instead of merged, and those of their chunks that lack the cells of a dropped column.
+    private(set) var deferred = VersionSets()
+    private(set) var thin: [ChunkID] = []
     /// Set when the batch aborts its transaction. Nil after any other error, such as a failure of the storage.
     private(set) var suggestedRetry: Retry?
     /// The versions that became complete, by site.
@@ -140,10 +143,10 @@ struct ApplyBatch {
         for chunk in chunks where late.contains(chunk.id) { try apply(chunk) }
     }
 
-    /// Throws, which rolls the transaction back, when the group must not be committed without its refused chunks.
+    /// Throws, which rolls the transaction back, when the group must not be committed without the versions that are not applied.
     mutating func checkWhole(_ group: VersionGroup, without excluded: [RefusedChunk]) throws(StoreError) {
-        guard !group.isWhole(despite: refused + excluded) else { return }
-        throw abort("a refused version may have overwritten other versions of its group", retry: .withIndependentChunks)
+        guard !group.isWhole(in: replica.ledger, despite: refused + excluded, thin: thin) else { return }
+        throw abort("a version that is not applied may have overwritten other versions of the group", retry: .withIndependentChunks)
     }
 
     mutating func apply(_ empty: EmptyVersions) throws(StoreError) {
@@ -304,6 +307,8 @@ struct ApplyBatch {
     {
         try backlog.countDeferred(chunk, site: site, reason: reason)
         if reason == nil { try backlog.checkPartialLimit(for: chunk, site: site) }
+        if reason != nil { deferred.insert(IntervalSet(chunk.id.versions), of: chunk.id.actor) }
+        if claimed != nil { thin.append(chunk.id) }
         backlog.buffered.bytes += chunk.body.count
         let kept = try claimed.map { (claimed) throws(MergeFailure) in try joined(chunk, claimed, site) }
         try inStore { () throws(StoreError) in

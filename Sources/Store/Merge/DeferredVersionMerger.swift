@@ -132,13 +132,22 @@ extension ApplyBatch {
         }
     }
 
+    enum RetryOutcome {
+        case merged
+        /// It needs a table, a column or cells that are not here, or its table is paused.
+        case waits
+        /// It fits the schema, and the merge refuses it.
+        case refused
+    }
+
     /// Merges a deferred version if it now fits the schema. Otherwise it updates the sequence numbers that its chunks account for.
-    mutating func retry(site: Int, version: UInt64) throws(StoreError) {
+    @discardableResult
+    mutating func retry(site: Int, version: UInt64) throws(StoreError) -> RetryOutcome {
         let actor = replica.sites.actors[site]
-        guard replica.crashGuard.admit(GuardedWork(actor, version: version)) else { return }
-        if try retrySeparately(site: site, actor: actor, version: version) { return }
+        guard replica.crashGuard.admit(GuardedWork(actor, version: version)) else { return .refused }
+        if try retrySeparately(site: site, actor: actor, version: version) { return .merged }
         let pieces = try Bookkeeping.readBuffered(replica.connection, site: site, actor: actor, version...version, withBodies: true)
-        guard let last = pieces.last?.chunk else { return }
+        guard let last = pieces.last?.chunk else { return .waits }
         do throws(MergeFailure) {
             var assembled = AssembledVersion()
             var received = IntervalSet()
@@ -158,13 +167,15 @@ extension ApplyBatch {
                     try assembled.addKnown(changeset, of: piece.chunk.id, catalog: replica.catalog, isWhole: claimed == nil) ?? unknown
             }
             if let unknown { backlog.deferralReasons.note(unknown) }
-            guard unknown == nil, received.contains(0...last.id.lastSequence) else { return }
+            guard unknown == nil, received.contains(0...last.id.lastSequence) else { return .waits }
             try mergeAssembled(&assembled, last, site, hadPartial: true)
+            return .merged
         } catch {
             // The version stays deferred. A failing constraint may be gone after the next schema change.
             if case .store(let error) = error { throw error }
             // The version may also update a row whose insertion is deferred later in the order.
             replica.schemaWork.hasFailed = true
+            return .refused
         }
     }
 }

@@ -14,6 +14,8 @@ final class MergeBacklog {
     /// The size of all stored chunks.
     var buffered = BufferedBytes()
     var courtesy = MergeCourtesy()
+    /// A group has ever stopped waiting for deferred versions because of their age.
+    var hasWaivedOverdue = false
     private var lacked = MissingCellTimeouts()
 
     private var connection: Connection { replica.connection }

@@ -47,6 +47,8 @@ public struct TransactionOutcome: Hashable, Sendable {
     public var chunks: [Chunk]
     /// The transaction was already committed under the same `RequestKey`. This is its original result, and nothing was run now.
     public var isRepeated = false
+    /// What a transaction without a version may have seen. Only `transact` and `transactTogether` set it.
+    package var position: ReadPosition?
     /// The ids of the large tables whose change is not in force yet. `Store.upkeep` rebuilds them, and `SharedSchemaStatus.pending` lists
     /// them until then.
     package var pendingTables: [String] = []

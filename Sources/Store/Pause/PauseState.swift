@@ -42,6 +42,8 @@ struct PauseState {
         return skipsResumed && resumed.containsBytewise(table)
     }
 
+    func heldTables(of chunk: Chunk) -> [String] { PauseMark.tableNames(in: chunk.body).filter(holds) }
+
     /// Updates the state with the pauses that the database has now.
     mutating func take(_ pauses: [TablePause], now: Int64) {
         let names = BytewiseSet(pauses.map(\.table))
@@ -88,6 +90,11 @@ struct PauseState {
             while let last = actors.keys.last, let versions = actors[last], Self.areHere(versions, ledger[last]) { actors[last] = nil }
             if !actors.isEmpty { refused[table] = actors }
         }
+    }
+
+    /// Whether nothing that was refused for a resumed table is still missing.
+    func areRefusedVersionsHere(_ ledger: VersionLedger) -> Bool {
+        resumed.allSatisfy { refused[$0]?.allSatisfy { Self.areHere($0.value, ledger[$0.key]) } ?? true }
     }
 
     /// Whether the versions are merged, or deferred with all their chunks.

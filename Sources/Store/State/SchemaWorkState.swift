@@ -30,6 +30,8 @@ struct SchemaWorkState {
     var mayHaveCleanup = true
     /// Versions that need a missing table or column were refused, and peers can send them again.
     var hasRefused = false
+    /// Versions were withheld because of deferred ones. They may never be sent again, so this does not stop tombstone collection.
+    var hasWithheld = false
     /// The schema has changed since then.
     var mayTakeRefused = false
 
@@ -46,7 +48,7 @@ struct SchemaWorkState {
         retried = .start
         held = HeldCursor()
         mayHaveCleanup = true
-        mayTakeRefused = hasRefused
+        mayTakeRefused = hasRefused || hasWithheld
     }
 }
 

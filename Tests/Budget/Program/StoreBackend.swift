@@ -65,7 +65,7 @@ final class StoreBackend: ClientAccess, SQLAccess, @unchecked Sendable {
     func confirm(
         _ version: UInt64, by wanted: ConfirmationRequest.Wanted, isRegional: Bool, timeout: Duration
     ) async -> ConfirmedVersion { ConfirmedVersion(version: version, holders: [], missing: []) }
-    func waitUntilSeen(_ versions: [ActorVersion], timeout: Duration) async -> Bool { false }
+    func waitUntilSeen(_ position: ReadPosition, timeout: Duration) async -> Bool { false }
     func hasCaughtUp() async -> Bool { true }
     func snapshot(including sections: TelemetrySections) async -> TelemetrySnapshot? { nil }
 }

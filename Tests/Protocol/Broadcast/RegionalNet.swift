@@ -149,7 +149,7 @@ final class RegionalNet {
                 if case .duplicate = measurement { hosts[number].copies += 1 }
                 measured.append(measurement)
             case .contacted(let address): hosts[number].contacts.append(address)
-            case .asked, .confirmed, .sent, .regionFound, .notify: break
+            case .asked, .confirmed, .sent, .positionAsked, .positionTold, .regionFound, .notify: break
             }
         }
     }

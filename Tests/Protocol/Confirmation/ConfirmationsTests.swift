@@ -72,6 +72,28 @@ import Testing
         }
     }
 
+    @Test("confirmations: version 0 needs all that the node had applied, shown by a position or by an equal digest")
+    func positions() {
+        var (asker, ledger) = (Asker(), VersionLedger())
+        ledger.apply(.completed(Sample.actor(0), versions: 1...3))
+        let behind = ledger.completeVersions
+        ledger.apply(.completed(Sample.actor(7), versions: 1...1))
+        let request = ConfirmationRequest(number: 1, version: 0, wanted: .atLeast(2), patience: .seconds(10))
+        var peers = members(1...3)
+        // Member 3 runs an older release.
+        for index in 0..<3 { peers[index].attributes = peers[index].attributes.with(features: index < 2 ? .positions : .core) }
+        asker.run { $0.begin(request, among: peers, ledger: ledger, now: $1, into: &$2) }
+        #expect(asker.asked == [1, 2] && asker.told == nil)
+        asker.answer(by: 1, 0)
+        asker.run { $0.holds(Sample.actor(1), behind, into: &$2) }
+        asker.run { $0.holds(Sample.actor(2), ledger.completeVersions, into: &$2) }
+        #expect(asker.told == nil)
+        asker.wait(until: .milliseconds(40))
+        #expect(asker.asked == [1])
+        asker.run { $0.holds(Sample.actor(3), nil, into: &$2) }
+        #expect(asker.told == ConfirmedVersion(version: 0, holders: [Sample.actor(2), Sample.actor(3)], missing: []))
+    }
+
     @Test("confirmations: the answer comes with the last that is wanted, and names those that were asked in vain")
     func atLeast() {
         var asker = Asker()

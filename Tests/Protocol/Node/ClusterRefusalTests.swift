@@ -77,14 +77,16 @@ import Testing
         #expect(gaps(at: 2, cluster) == 0)
     }
 
-    @Test("refusals: a refused version that two members hold does not hold up other versions (cause)", arguments: causes)
+    @Test(
+        "refusals: if two members hold a refused version, it holds up others only while it waits for the schema (cause)", arguments: causes)
     func twoHolders(cause: RefusedChunk.Cause) {
         let cluster = overwritten(cause, isShared: true)
-        #expect(cluster.run(atMost: .seconds(30)) { $0.members[2].node.ledger.isComplete(Sample.actor(1), 1) } != nil)
-        #expect(gaps(at: 2, cluster) == 1)
+        let isTaken = cluster.run(atMost: .seconds(40)) { $0.members[2].node.ledger.isComplete(Sample.actor(1), 1) } != nil
+        #expect(isTaken == (cause != .deferralLimit))
+        #expect(gaps(at: 2, cluster) == (isTaken ? 1 : 2))
     }
 
-    @Test("refusals: a node with one peer takes the other versions, because no third node can have more (cause)", arguments: causes)
+    @Test("refusals: a node with one peer takes the other versions, unless the refused one waits for the schema (cause)", arguments: causes)
     func onePeer(cause: RefusedChunk.Cause) {
         let cluster = joined(2)
         cluster.crash(1)
@@ -94,9 +96,9 @@ import Testing
         cluster.members[0].store.ties = .shared
         (cluster.members[1].store.refused, cluster.members[1].store.refusal) = ([Sample.actor(0)], cause)
         cluster.restart(1)
-        let limit = Duration.seconds(cause == .deferralLimit ? 100 : 10)
-        #expect(cluster.run(atMost: limit) { $0.members[1].node.ledger.isComplete(Sample.actor(0), 1) } != nil)
-        #expect(gaps(at: 1, cluster) == 1)
+        let isTaken = cluster.run(atMost: .seconds(100)) { $0.members[1].node.ledger.isComplete(Sample.actor(0), 1) } != nil
+        #expect(isTaken == (cause != .deferralLimit))
+        #expect(gaps(at: 1, cluster) == (isTaken ? 1 : 2))
     }
 
     @Test("full history: a node lacks it while an offer is not stored, also after the peer is lost or the node restarts")

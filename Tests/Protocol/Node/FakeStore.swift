@@ -51,14 +51,17 @@ struct FakeStore {
         operations += 1
         switch operation {
         case .apply(let chunks, let empties):
+            var group = VersionGroup(received: chunks, empties)
             largestBatch = max(largestBatch, chunks.count)
             if isFailing { return .failed(reason: "the disk is full") }
             var changes: [LedgerChange] = []
             let refusals = chunks.filter { refused.contains($0.id.actor) }.map {
                 RefusedChunk(id: $0.id, reason: "no such table", cause: refusal)
             }
-            var group = VersionGroup(chunks: chunks, empties: empties)
-            if !group.isWhole(despite: refusals) { group = VersionGroup(chunks: group.independentChunks, empties: []) }
+            var merged = self
+            for chunk in chunks where !refused.contains(chunk.id.actor) { _ = merged.store(chunk) }
+            for empty in group.empties { merged.ledger.apply(.completed(empty.actor, versions: empty.versions)) }
+            if !group.isWhole(in: merged.ledger, despite: refusals) { group = VersionGroup(chunks: group.independentChunks, empties: []) }
             for chunk in group.chunks where !refused.contains(chunk.id.actor) {
                 if let change = store(chunk) { changes.append(change) }
             }

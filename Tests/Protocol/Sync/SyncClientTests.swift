@@ -25,6 +25,17 @@ import Testing
 
     // MARK: Rounds
 
+    @Test("sync: no session is opened with a former identity at this node's own address")
+    func predecessor() {
+        let harness = SyncHarness()
+        let former = MemberRecord(actor: Sample.actor(1), address: Sample.address(0), generation: 1)
+        harness.context.members = MemberTable([Sample.record(0), former, Sample.record(2)])
+        harness.handle(.memberUp(former.actor))
+        harness.handle(.digestHeard(theirs, from: former.actor))
+        #expect(harness.openSession(within: .seconds(120)) != nil)
+        #expect(harness.opened.map(\.to) == [Sample.address(2)])
+    }
+
     @Test("sync: a peer with another digest is greeted once the difference has lasted, with our digests")
     func greeting() throws {
         var ledger = VersionLedger()

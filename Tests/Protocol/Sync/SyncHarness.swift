@@ -114,7 +114,7 @@ final class SyncHarness {
     var arrived: [Chunk] { outputs.compactMap { if case .arrived(let chunk) = $0 { chunk } else { nil } } }
     /// What was to be merged in one transaction, each time.
     var together: [(chunks: [Chunk], empties: [EmptyVersions])] {
-        outputs.compactMap { if case .arrivedTogether(let chunks, let empties) = $0 { (chunks, empties) } else { nil } }
+        outputs.compactMap { if case .arrivedTogether(let group) = $0 { (group.chunks, group.empties) } else { nil } }
     }
     var reads: [ReadRequest] { outputs.compactMap { if case .read(let request, _) = $0 { request } else { nil } } }
     var finished: [SessionID] { outputs.compactMap { if case .finish(let id) = $0 { id } else { nil } } }

@@ -110,7 +110,8 @@ export class Client {
   query<T = Row>(sql: string, parameters?: ParameterValues, options: QueryOptions & RowOptions<T> = {}): Query<T> {
     const { timeoutSeconds, after } = options;
     const body = statementBody([sql, parameters], this.#adapters);
-    const versions = after && [after].flat().filter((each) => each.version !== null).map((each) => `${each.actor}:${each.version}`).join();
+    const entries = (each: Version) => each.version === null ? each.position?.split(",") ?? [] : [`${each.actor}:${each.version}`];
+    const versions = [...new Set([after ?? []].flat().flatMap(entries))].join();
     const query = { timeout: timeoutSeconds, after: versions || undefined, blobs: "base64" };
     const seconds = timeoutSeconds ?? usualSeconds.query;
     // The agent may wait this long for the versions, and as long again for a row.

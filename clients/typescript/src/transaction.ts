@@ -9,6 +9,8 @@ export interface Version {
   version: number | null;
   /** The node that ran it. */
   actor: string;
+  /** What a transaction without a version may have seen. A query with `after` waits for that. */
+  position?: string;
 }
 
 /** The result of a committed transaction. */
@@ -35,6 +37,7 @@ export interface TransactionAnswer {
   time: number;
   version: number | null;
   actor_id: string;
+  position?: string;
   repeated?: boolean;
   durable?: { enough: boolean; has: string[]; missing: string[] };
 }
@@ -69,6 +72,7 @@ export function resultOf<T>(answer: TransactionAnswer, sqlOf: (index: number) =>
     seconds: answer.time,
     version: answer.version,
     actor: answer.actor_id,
+    ...(answer.position !== undefined && { position: answer.position }),
     repeated: answer.repeated ?? false,
     ...(problem instanceof RowsLostError && { rowsLost: true }),
     ...(answer.durable && { durable: answer.durable }),

@@ -13,6 +13,8 @@ final class AgentChecks {
     let tokens: TokenChecker
     let drops: DropChecker
     let handovers: HandoverChecker
+    let reads: ReadChecker
+    let positions: PositionChecker
     private let findings: AgentFindings
     private let hosts: [SimulatedHost]
     private let mayDiffer: Bool
@@ -20,7 +22,7 @@ final class AgentChecks {
     private var lastWrites: [[UInt64]: ActorVersion] = [:]
 
     /// Returns nil unless the scenario selects an agent's defaults.
-    init?(scenario: Scenario, hosts: [SimulatedHost], clock: VirtualClock, referee: Referee) {
+    init?(scenario: Scenario, hosts: [SimulatedHost], clock: VirtualClock, referee: Referee, oracle: OracleChecker) {
         guard scenario.node.machine.isAgent else { return nil }
         findings = AgentFindings(hostCount: hosts.count, clock: clock, referee: referee)
         (self.hosts, mayDiffer) = (hosts, scenario.hasAbsence(beyond: .tombstones))
@@ -28,6 +30,8 @@ final class AgentChecks {
         (identities, keys) = (IdentityChecker(findings), KeyChecker(findings, hosts: hosts))
         (tokens, drops) = (TokenChecker(findings), DropChecker(findings, hosts: hosts))
         handovers = HandoverChecker(findings, hosts: hosts)
+        reads = ReadChecker(findings, scenario: scenario, hostCount: hosts.count, oracle: oracle)
+        positions = PositionChecker(findings, hosts: hosts)
     }
 
     var clock: VirtualClock { findings.clock }
@@ -43,6 +47,24 @@ final class AgentChecks {
             let previous = lastWrites.updateValue(ActorVersion(host.identity, version), forKey: [UInt64(row.table), row.key])
             if let previous, !host.has(previous) { findings.outcome.conflicts += 1 }
         }
+    }
+
+    /// A client reads at a host. That happens once a second, and whenever the store has done something that could split a transaction.
+    func read(at host: SimulatedHost, losses: SchemaLosses) {
+        reads.check(host, losses: losses)
+        positions.check(host)
+    }
+
+    func stored(_ task: StoreTask, _ reply: StoreReply, at host: SimulatedHost, losses: SchemaLosses) {
+        if case .snapshot(.installed) = reply { return read(at: host, losses: losses) }
+        guard case .applied = reply, case .apply(let chunks, let empties) = task, let ledger = host.ledger else { return }
+        let group = VersionGroup(chunks: chunks, empties: empties)
+        guard group.omitsCells else { return }
+        let isStored =
+            group.chunks.allSatisfy { ledger.contains($0.id) }
+            && group.empties.allSatisfy { ledger.lacking(IntervalSet($0.versions), of: $0.actor).isEmpty || $0.discardsPieces }
+        if !isStored { findings.outcome.withheldGroups += 1 }
+        read(at: host, losses: losses)
     }
 
     func checkPeriodically() {

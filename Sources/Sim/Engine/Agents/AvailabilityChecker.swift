@@ -68,7 +68,11 @@ final class AvailabilityChecker {
             return nil
         }
         for (actor, versions) in required {
-            let missing = versions.subtracting(ledger[actor]?.complete ?? IntervalSet())
+            var missing = versions.subtracting(ledger[actor]?.complete ?? IntervalSet())
+            // Readers miss nothing of a withheld version that is empty.
+            if let node = host.process?.node, node.withheldWrites(at: findings.clock.now) == nil {
+                missing.remove(node.withheldVersions[actor] ?? IntervalSet())
+            }
             if !missing.isEmpty { return "versions \(missing) of \(actor)" }
         }
         return nil

@@ -215,7 +215,7 @@ package final class Referee {
     private func confirmed<Cluster: ClusterView>(_ confirmation: ConfirmedVersion, to node: Cluster.Observed, in cluster: Cluster) {
         let now = cluster.now
         metrics.confirmed(version: confirmation.version, by: node.index, holders: confirmation.holders.count, at: now)
-        guard checks.watches(.confirmedIsHeld) else { return }
+        guard checks.watches(.confirmedIsHeld), confirmation.version > 0 else { return }
         for actor in confirmation.holders {
             // Either a host or its clone may have confirmed, and the two have different versions.
             guard !cluster.isShared(actor), let index = cluster.node(of: actor) else { continue }

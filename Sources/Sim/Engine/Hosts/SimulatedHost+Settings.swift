@@ -34,8 +34,8 @@ extension SimulatedHost {
 
     private var withheldFeatures: MemberFeatures {
         guard nextWire != .earlier else { return MemberFeatures(rawValue: .max) }
-        // Only controllers read these.
-        var features: MemberFeatures = settings.machine.isAgent ? [] : [.pauses, .clusterRecords, .sharedSchema]
+        // Only agents use these.
+        var features: MemberFeatures = settings.machine.isAgent ? [] : [.pauses, .clusterRecords, .sharedSchema, .positions]
         // A light node has no database to snapshot.
         if !settings.machine.copies || light != nil { features.insert(.snapshots) }
         if !settings.machine.reportsHealth { features.insert(.healthReports) }

@@ -26,7 +26,7 @@ final class ConfirmationChecker {
     }
 
     func observe(_ notice: Notice, at origin: SimulatedHost, in cluster: some ClusterView) {
-        guard case .confirmed(_, let confirmation) = notice else { return }
+        guard case .confirmed(_, let confirmation) = notice, confirmation.version > 0 else { return }
         for actor in confirmation.holders {
             guard !cluster.isShared(actor), let index = cluster.node(of: actor), hosts[index].identity == actor else { continue }
             // The confirmation may have been sent before the disk lost data.

@@ -1,6 +1,7 @@
 import CSQLite
 import PatinaProtocol
 import PatinaSimDisk
+import PatinaSimMeasures
 import PatinaSimScenario
 import PatinaStore
 
@@ -69,6 +70,19 @@ final class StoreChecker {
         } else {
             failures.append("node:\(host.index) at \(clock.now): \(problem)")
         }
+    }
+
+    /// Faults that change rows behind the store's back, or roll back versions that other nodes have.
+    private static let corruptingFaults: Set<String> = ["foreign-write", "bit-flip", "restore-backup", "disk-rollback", "clone"]
+
+    /// An implicit check. Unless a fault corrupted a store or a schema change dropped data, any difference that an audit finds is a merge
+    /// bug.
+    func differingReplicas(losses: SchemaLosses) -> SimulationReport.CheckResult? {
+        let (repaired, open) = (referee.metrics.repairedRows, referee.metrics.openRows)
+        let isCorrupted = !losses.isEmpty || scenario.faults.contains { Self.corruptingFaults.contains($0.kind) }
+        guard repaired + open > 0, !isCorrupted else { return nil }
+        return SimulationReport.CheckResult(
+            name: "replicas agree", valid: false, detail: "audits repaired \(repaired) rows and left \(open) that still differ")
     }
 
     /// Marks checks that need SQLite as inconclusive if only light nodes could have answered them.

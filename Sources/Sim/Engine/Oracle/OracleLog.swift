@@ -14,6 +14,8 @@ package struct OracleLog {
     /// Writers in the order in which they first wrote.
     private var actors: [ActorID] = []
     private var written: [[UInt64: [OracleEvent]]] = []
+    /// The versions that wrote each row. Never iterated.
+    private var writes: [OracleRowName: [(writer: Int, version: UInt64)]] = [:]
     var mutation: OracleMutation?
     /// How long nodes keep tombstones; nil means forever.
     var tombstoneRetention: Duration?
@@ -40,6 +42,7 @@ package struct OracleLog {
                     row: name, writer: writer, version: version, length: row.causalLength, sentinel: row.sentinel?.sequence, cells: cells)
                 event.written = chunk.timestamp.unixNanoseconds
                 events.append(event)
+                if writes[name]?.last.map({ $0 != (writer, version) }) ?? true { writes[name, default: []].append((writer, version)) }
             }
         }
         written[writer][version] = (again ? written[writer][version] ?? [] : []) + events
@@ -74,9 +77,6 @@ package struct OracleLog {
     ///
     /// - Parameter known: the complete versions of each actor. They must include all versions that they depend on.
     package func outcome(known: (ActorID) -> IntervalSet) -> Outcome {
-        // Half of the retention: see docs/internals/tombstones.md.
-        let reach = tombstoneRetention.map { ($0 / 2).nanoseconds }
-        let rule = OracleRule(ranks: actors.map { actor in actors.count { $0 < actor } }, mutation: mutation, reach: reach)
         var byRow: [OracleRowName: [OracleEvent]] = [:]
         var names: [OracleRowName] = []
         for (writer, actor) in actors.enumerated() {
@@ -89,6 +89,29 @@ package struct OracleLog {
                 }
             }
         }
+        return outcome(of: names, from: byRow)
+    }
+
+    /// Like `outcome(known:)`, for only the rows that some versions wrote.
+    func outcome(ofRowsWrittenBy versions: VersionSets, in ledger: VersionLedger) -> Outcome {
+        var byRow: [OracleRowName: [OracleEvent]] = [:]
+        var names: [OracleRowName] = []
+        for (writer, actor) in actors.enumerated() {
+            for version in (versions[actor] ?? IntervalSet()).ranges.joined() {
+                for name in (written[writer][version] ?? []).map(\.row) where byRow[name] == nil {
+                    names.append(name)
+                    let known = (writes[name] ?? []).filter { ledger.isComplete(actors[$0.writer], $0.version) }
+                    byRow[name] = known.flatMap { (written[$0.writer][$0.version] ?? []).filter { $0.row == name } }
+                }
+            }
+        }
+        return outcome(of: names, from: byRow)
+    }
+
+    private func outcome(of names: [OracleRowName], from byRow: [OracleRowName: [OracleEvent]]) -> Outcome {
+        // Half of the retention: see docs/internals/tombstones.md.
+        let reach = tombstoneRetention.map { ($0 / 2).nanoseconds }
+        let rule = OracleRule(ranks: actors.map { actor in actors.count { $0 < actor } }, mutation: mutation, reach: reach)
         var outcome = Outcome(tables: tables.map { Outcome.Table(name: $0.name, columns: $0.columns, keys: [], rows: [:], writes: [:]) })
         for name in names {
             let events = byRow[name] ?? []

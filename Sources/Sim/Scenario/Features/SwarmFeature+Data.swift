@@ -4,7 +4,7 @@ import PatinaTOML
 /// The features of the store and of the controllers. Their retentions and thresholds are so small that the rare paths run in every seed.
 extension SwarmFeature {
     static let data: [SwarmFeature] = [
-        SwarmFeature(name: "conflicts", metrics: ["host.conflicts"]) { draw in
+        SwarmFeature(name: "conflicts", metrics: ["host.conflicts", "host.checked_reads"]) { draw in
             draw.workload("hot", ("every", "1s"))
             draw.workload("delete", ("every", "500ms"), ("keys", #"{ dist = "uniform", n = 30 }"#))
             draw.workload("service", ("every", "500ms"))
@@ -18,8 +18,10 @@ extension SwarmFeature {
             draw.workload("upsert", ("every", "8s"), ("rows", "40"), ("row", "200B"), ("keys", keys))
             draw.workload("upsert", ("every", "20s"), ("row", draw.pick("10KiB", "40KiB")), ("keys", keys))
         },
-        SwarmFeature(name: "confirmations", metrics: ["confirmation.count"]) { draw in
+        SwarmFeature(name: "confirmations", bits: ["positions"], metrics: ["confirmation.count", "host.confirmed_positions"]) { draw in
             draw.workload("upsert", ("every", "1s"), ("confirm", draw.pick("1", "2")))
+            // Most of these find no row.
+            draw.workload("delete", ("every", "1s"), ("confirm", "1"), ("keys", #"{ dist = "uniform", n = 1000 }"#))
         },
         SwarmFeature(name: "subscriptions", faultKinds: ["client-away", "client-slow"], metrics: ["subscription.count"]) { draw in
             draw.workload("subscribe", ("at", "node:0-1"), ("query", "SELECT id, name FROM items WHERE id < 20"))
@@ -47,8 +49,11 @@ extension SwarmFeature {
             draw.set("node.disk.maintenance_interval", "4s")
             draw.workload("delete", ("every", "500ms"), ("keys", #"{ dist = "uniform", n = 60 }"#))
         },
-        SwarmFeature(name: "table-pauses", faultKinds: ["table-pause"], bits: ["pauses"]) { draw in
-            draw.fault("table-pause", [("select", "node:0-1")])
+        SwarmFeature(name: "table-pauses", faultKinds: ["table-pause"], bits: ["pauses"], metrics: ["host.withheld_groups"]) { draw in
+            let time = draw.moment()
+            draw.fault("table-pause", at: time, [("select", "node:0-1")])
+            // A host catches up on what was written before and during the pause.
+            if draw.pick(true, false) { draw.fault("crash", at: time - .seconds(2), [("for", "3s")]) }
         },
         SwarmFeature(name: "schema-files", faultKinds: ["schema-change"]) { draw in
             let files = [Scenario.builtInSchema, "CREATE TABLE tags (id INTEGER NOT NULL PRIMARY KEY, tag TEXT);"]

@@ -86,13 +86,20 @@ def is_nothing(body: list[Checked]) -> bool:
     return bool(body) and all(isinstance(each, Many) and not each.params for each in body)
 
 
+def _entries(done: Transaction) -> list[str]:
+    """What stands for a transaction in the `after` parameter."""
+    if done.version is not None:
+        return [f"{done.actor.hex}:{done.version}"]
+    return done.position.split(",") if done.position else []
+
+
 def query(
     sql: str, params: Parameters, timeout: float | None, after: Transaction | Iterable[Transaction] = (), adapters: Adapters = NO_ADAPTERS
 ) -> Request:
     path, silence = _query_path(timeout), None if timeout is None else timeout + GRACE
     if after:
         seen = [after] if isinstance(after, Transaction) else after
-        if versions := ",".join(f"{each.actor.hex}:{each.version}" for each in seen if each.version is not None):
+        if versions := ",".join(dict.fromkeys(entry for each in seen for entry in _entries(each))):
             # The agent waits as long for the transactions as then for a row.
             path, silence = f"{path}&{urlencode({'after': versions})}", None if timeout is None else 2 * timeout + GRACE
     body = values.statement(sql, params, adapters)
@@ -147,7 +154,8 @@ def read_transaction(body: bytes, sent: Sequence[Checked] = ()) -> Transaction:
         nodes = answer.get("durable")
         durable = nodes and Durable(nodes["enough"], tuple(map(UUID, nodes["has"])), tuple(map(UUID, nodes["missing"])))
         columns = tuple(tuple(result.get("columns", ())) for result in results)
-        return Transaction(sum(each), each, answer["version"], UUID(answer["actor_id"]), tuple(rows), is_repeated, durable, columns)
+        actor, position = UUID(answer["actor_id"]), answer.get("position")
+        return Transaction(sum(each), each, answer["version"], actor, tuple(rows), is_repeated, durable, columns, position)
     except (ValueError, TypeError, LookupError, AttributeError, RecursionError):
         raise unexpected(body) from None
 

@@ -63,6 +63,8 @@ class Transaction:
     """Which other nodes have it. None without `wait`."""
     columns_each: tuple[tuple[str, ...], ...] = field(default=(), compare=False, repr=False)
     """The column names of each statement, even if it returned no rows."""
+    position: str | None = field(default=None, compare=False, repr=False)
+    """What a transaction without a version may have seen. A query with `after` waits for that."""
 
     @property
     def rows_lost(self) -> bool:

@@ -1,0 +1,107 @@
+"""Readers, `?after` and `?wait` depend on what a host has applied, not on what it has received."""
+
+import json
+from typing import Any
+
+from harness import Agent, Workspace, check, check_equal, wait_until
+from health import status
+
+COMMON = """
+CREATE TABLE svc (id INTEGER PRIMARY KEY NOT NULL, port INTEGER DEFAULT 0);
+CREATE TABLE accounts (id INTEGER PRIMARY KEY NOT NULL, n INTEGER);
+"""
+ALL = COMMON + "CREATE TABLE x (id INTEGER PRIMARY KEY NOT NULL);"
+
+
+def write(agent: Agent, *statements: str, options: str = "") -> dict[str, Any]:
+    answer = agent.client().request("POST", f"/v1/transactions?{options}", json.dumps(statements))
+    check_equal(answer.status, 200, f"a transaction: {answer.text}")
+    return dict(answer.json)
+
+
+def read_status(agent: Agent, after: str, timeout: int = 1) -> int:
+    return agent.client().request("POST", f"/v1/queries?after={after}&timeout={timeout}", json.dumps("SELECT 1")).status
+
+
+def view(agent: Agent) -> Any:
+    return agent.client().scalar(
+        "SELECT coalesce((SELECT port FROM svc), 'none') || ' ' || (SELECT group_concat(n) FROM (SELECT n FROM accounts ORDER BY id))"
+    )
+
+
+def give_schema(agent: Agent, text: str) -> None:
+    (agent.directory / "schema.sql").write_text(text)
+    agent.cli("reload")
+
+
+def test_catching_up(workspace: Workspace) -> None:
+    """A host that returns during a rollout or a pause shows only states that existed, and says that it is behind."""
+    first, second = workspace.cluster(2, schema=COMMON)
+    give_schema(first, ALL)
+    for number, is_paused in enumerate((False, True)):
+        start = write(first, "DELETE FROM svc", "REPLACE INTO accounts VALUES (1, 50), (2, 50)", options="wait=1&wait_timeout=30")
+        check(start["durable"]["enough"], f"the start: {start}")
+        if is_paused:
+            first.cli("table", "pause", "x", "--wait", "30")
+        second.terminate()
+        wait_until(lambda: status(first)["members"] == 1, 30, "the second host has left, so that it gets no broadcast")
+        inserted = write(first, "INSERT INTO svc VALUES (1, 8080)")
+        write(first, "UPDATE accounts SET n = n + CASE id WHEN 1 THEN -10 ELSE 10 END")
+        write(first, "UPDATE svc SET port = 8081", "UPDATE accounts SET n = 41 WHERE id = 1", f"INSERT INTO x VALUES ({number})")
+        # A restart empties the cache from which broadcasts are repaired.
+        first.terminate()
+        first.start()
+        second.start()
+
+        def reports() -> bool:
+            check_equal(view(second), "none 50,50", "the rows while the last transaction waits")
+            return any("withholds" in problem for problem in status(second)["problems"])
+
+        wait_until(reports, 60, "the host reports what it withholds")
+        after = f"{inserted['actor_id'].replace('-', '')}:{inserted['version']}"
+        check_equal(read_status(second, after), 503, "a read after the overwritten insertion")
+        check_equal(second.client().request("GET", "/v1/ready").status, 503, "readiness")
+        if is_paused:
+            first.cli("table", "resume", "x")
+        else:
+            give_schema(second, ALL)
+        check_equal(read_status(second, after, timeout=25), 200, "the same read afterwards")
+        check_equal(view(second), "8081 41,60", "the rows afterwards")
+        wait_until(lambda: second.client().request("GET", "/v1/ready").status == 200, 30, "the host is ready")
+        wait_until(lambda: status(second)["problems"] == [], 30, "the problems have ended")
+
+
+def test_rollout_taken_back(workspace: Workspace) -> None:
+    """A host stops withholding when the table that it waits for is dropped by the host that had it."""
+    first, second = workspace.cluster(2, schema=COMMON)
+    write(first, "INSERT INTO accounts VALUES (1, 50)", options="wait=1&wait_timeout=30")
+    give_schema(first, ALL)
+    second.terminate()
+    wait_until(lambda: status(first)["members"] == 1, 30, "the second host has left, so that it gets no broadcast")
+    write(first, "INSERT INTO svc VALUES (1, 8080)", "UPDATE accounts SET n = 40")
+    write(first, "UPDATE svc SET port = 8081", "INSERT INTO x VALUES (1)")
+    first.terminate()
+    first.start()
+    second.start()
+    wait_until(lambda: status(second)["waiting_for_schema"] == 1, 60, "the last transaction is deferred")
+    check_equal(view(second), "none 50", "the rows while it waits")
+    (first.directory / "schema.sql").write_text(COMMON)
+    first.cli("reload", "--allow-destructive")
+    wait_until(lambda: view(second) == "8081 40", 60, "the rows arrive")
+
+
+def test_unchanged_write(workspace: Workspace) -> None:
+    """Repeating a write that is on one disk only does not make it durable, and the repetition's position waits for it."""
+    first, second = workspace.cluster(2, schema=COMMON)
+    give_schema(first, ALL)
+    upsert = "INSERT INTO x VALUES (1) ON CONFLICT DO NOTHING"
+    answers = [write(first, upsert, options="wait=1&wait_timeout=1") for _ in range(2)]
+    check_equal([(each["version"] is None, each["durable"]["enough"]) for each in answers], [(False, False), (True, False)], "the attempts")
+    positions = [answers[1]["position"], f"{answers[1]['actor_id'].replace('-', '')}:now"]
+    check_equal([read_status(second, each) for each in positions], [503, 503], "reads at the host that lacks the table")
+
+    give_schema(second, ALL)
+    check_equal([read_status(second, each, timeout=25) for each in positions], [200, 200], "reads once it has the table")
+    check_equal(second.client().scalar("SELECT count(*) FROM x"), 1, "its rows")
+    durable = write(first, upsert, options="wait=1&wait_timeout=25")["durable"]
+    check_equal((durable["enough"], len(durable["has"])), (True, 1), "a third attempt")

@@ -92,7 +92,7 @@ struct AgentCommand: ParsableCommand {
     private func startAgain(after error: AgentError) -> String {
         // The new program inherits these dispositions, so the signals cannot terminate it while it starts.
         for number in [SIGHUP, SIGUSR1, SIGUSR2] { signal(number, SIG_IGN) }
-        var arguments = CommandLine.arguments.map { strdup($0) } + [nil]
+        var arguments = ProgramArguments.all.map { strdup($0) } + [nil]
         execv("/proc/self/exe", &arguments)
         return "\(error); restart the agent to give it a new actor ID (\(SystemError("execv")))"
     }

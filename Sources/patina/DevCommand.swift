@@ -58,7 +58,7 @@ struct DevCluster: ParsableCommand {
         Output.line("")
         let (first, last) = (cluster.nodes[0], cluster.nodes[cluster.nodes.count - 1])
         // The name by which the user called this program works in their other terminals, unless it is a relative path.
-        let called = CommandLine.arguments[0]
+        let called = ProgramArguments.all[0]
         let patina = HostSetup.shellWord(called.contains("/") ? Environment.executable : called)
         if schema == nil {
             Output.line("Write to one agent and read from another, with the CLI or over HTTP:")

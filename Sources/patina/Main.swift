@@ -10,7 +10,7 @@ enum Main {
     static func main() async {
         // This must come first. The agent handles these signals, and one that arrives before its handlers are installed must not terminate
         // it. Other commands keep the default behaviour.
-        if CommandLine.arguments.contains("agent") { for number in [SIGHUP, SIGUSR1, SIGUSR2] { signal(number, SIG_IGN) } }
+        if ProgramArguments.all.contains("agent") { for number in [SIGHUP, SIGUSR1, SIGUSR2] { signal(number, SIG_IGN) } }
         // This unblocks signals, so pending ones are delivered here.
         InheritedState.reset()
         Scheduling.prepareIfLiveAgent()
@@ -18,8 +18,8 @@ enum Main {
         let style: ParsingStyle = isCorrosion ? .clap(name: "corrosion", version: "corrosion \(Version.corrosion)") : .own
         let heading = isCorrosion ? "" : "error: "
         do {
-            if CommandLine.arguments.isEmpty { throw Failure("the program cannot read its arguments: mount /proc") }
-            switch try Patina.parse(Array(CommandLine.arguments.dropFirst()), style: style) {
+            if ProgramArguments.all.isEmpty { throw Failure("the program cannot read its arguments: mount /proc") }
+            switch try Patina.parse(Array(ProgramArguments.all.dropFirst()), style: style) {
             case .run(let command): try await command.run()
             case .show(let text): Output.line(text)
             }

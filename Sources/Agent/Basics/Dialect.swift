@@ -10,5 +10,5 @@ public enum Dialect: String, Hashable, Sendable {
     }
 
     /// The dialect of this process.
-    public static let current = Dialect(programPath: CommandLine.arguments.first ?? "")
+    public static let current = Dialect(programPath: ProgramArguments.all.first ?? "")
 }

@@ -119,6 +119,8 @@ struct SecurityWarningTests {
         }
         for bind in ["'127.0.0.1:1'", "'[::1]:1'"] { #expect(try warnings(bind).isEmpty) }
         #expect(try warnings("'127.0.0.1:1'", "", "[api.consul]\naddr = '0.0.0.0:3'").count == 1)
+        #expect(try warnings("'127.0.0.1:1'", "", "[api.consul]\naddr = ['127.0.0.1:3', '10.88.0.1:3']").count == 1)
+        #expect(try warnings("'127.0.0.1:1'", "", "[api.consul]\naddr = ['127.0.0.1:3', '[::1]:3']").isEmpty)
     }
 
     static let secrets: [(api: String, more: String)] = [

@@ -232,14 +232,24 @@ public struct AgentConfiguration: Sendable {
 
     /// `[api.consul]` and `[api.dns]`: service discovery for Consul's clients.
     public struct Services: Hashable, Sendable {
-        /// The address of the Consul API; nil if it is disabled.
-        public var consul: Address?
+        /// The addresses of the Consul API; empty if it is disabled.
+        public var consulAddresses: [Address] = []
+        /// The first of `consulAddresses`. Setting it replaces them all.
+        public var consul: Address? {
+            get { consulAddresses.first }
+            set { consulAddresses = newValue.map { [$0] } ?? [] }
+        }
         /// The Consul API's token; if nil, the HTTP API's token applies.
         public var consulToken: String?
         /// The Consul API requires no token, even if the HTTP API does.
         public var isConsulAnonymous = false
-        /// The address of the DNS server; nil if it is disabled.
-        public var dns: Address?
+        /// The addresses of the DNS server; empty if it is disabled.
+        public var dnsAddresses: [Address] = []
+        /// The first of `dnsAddresses`. Setting it replaces them all.
+        public var dns: Address? {
+            get { dnsAddresses.first }
+            set { dnsAddresses = newValue.map { [$0] } ?? [] }
+        }
         /// The settings of the DNS server. Their datacenter also applies to the Consul API.
         public var dnsSettings = DNSSettings()
 

@@ -14,7 +14,7 @@ extension AgentConfiguration {
                 "the HTTP API at \(bind) requires no authentication: anyone who can reach it can read and write everything. "
                     + "Add authorization = { bearer-token = \"a long random string\" } under [api], or bind it to 127.0.0.1")
         }
-        guard let consul = services.consul else { return sentences }
+        guard let consul = services.consulAddresses.first(where: { !$0.isLoopback }) ?? services.consul else { return sentences }
         if consulToken == nil {
             let demandsNamed = api.hasNamedTokens && !services.isConsulAnonymous
             guard !consul.isLoopback, !demandsNamed else { return sentences }

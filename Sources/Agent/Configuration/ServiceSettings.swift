@@ -5,8 +5,9 @@ enum ServiceSettings {
     static let consul: [Setting] = [
         Setting(
             "api.consul.addr", ours: true, sampled: true, "\"127.0.0.1:8500\"", fallback: "none (disabled)",
-            "the address of the Consul-compatible HTTP API for [service discovery](../guides/service-discovery.md)"
-        ) { (reader, key, new) throws(ConfigurationError) in new.services.consul = try reader.address(key) },
+            "the address of the Consul-compatible HTTP API for [service discovery](../guides/service-discovery.md), or an array of "
+                + "addresses. They may [appear later](../guides/containers.md#listen-on-the-bridge)"
+        ) { (reader, key, new) throws(ConfigurationError) in new.services.consulAddresses = try reader.addresses(key) ?? [] },
         Setting(
             "api.consul.token", ours: true, "\"a long random string\"", fallback: "the token of `api.authorization`",
             "the token that every request must present, in any of the ways that Consul accepts"
@@ -27,8 +28,9 @@ enum ServiceSettings {
         Setting(
             "api.dns.addr", ours: true, sampled: true, "\"127.0.0.1:8600\"", fallback: "none (disabled)",
             "the UDP and TCP address of the DNS server for names such as `web.service.consul` ([service "
-                + "discovery](../guides/service-discovery.md))"
-        ) { (reader, key, new) throws(ConfigurationError) in new.services.dns = try reader.address(key) },
+                + "discovery](../guides/service-discovery.md)), or an array of addresses. They may [appear "
+                + "later](../guides/containers.md#listen-on-the-bridge)"
+        ) { (reader, key, new) throws(ConfigurationError) in new.services.dnsAddresses = try reader.addresses(key) ?? [] },
         Setting(
             "api.dns.domain", ours: true, "\"consul\"", "the domain to serve"
         ) { (reader, key, new) throws(ConfigurationError) in if let name = try reader.domain(key) { new.services.dnsSettings.domain = name }

@@ -4,22 +4,23 @@ import PatinaLogging
 
 /// The listener for service discovery over DNS, configured in `[api.dns]`.
 struct DNSListener: FrontEndListener {
-    private let server: DNSServer
+    private let servers: ListenerGroup
 
     static func open(_ context: ListenerContext) async throws(AgentError) -> DNSListener? {
-        let configuration = context.configuration
-        guard let address = configuration.services.dns else { return nil }
-        do throws(SystemError) {
+        let (services, logger) = (context.configuration.services, context.log.logger(label: "patina.dns"))
+        guard !services.dnsAddresses.isEmpty else { return nil }
+        let servers = try await ListenerGroup.open(
+            services.dnsAddresses, key: "api.dns.addr", failures: context.failedListeners, logger: logger
+        ) { (address) async throws(SystemError) in
             let server = try await DNSServer.start(
-                on: address, context.catalogue, host: configuration.gossip.knownName, settings: configuration.services.dnsSettings,
-                logger: context.log.logger(label: "patina.dns"))
-            return DNSListener(server: server)
-        } catch {
-            throw .cannotListen(on: address, key: "api.dns.addr", error)
+                on: address, context.catalogue, host: context.configuration.gossip.knownName, settings: services.dnsSettings,
+                logger: logger)
+            return ListenerGroup.Server(address: server.address) { _ in await server.stop() }
         }
+        return DNSListener(servers: servers)
     }
 
-    func addAddresses(to addresses: inout AgentAddresses) { addresses.others["dns"] = server.address }
+    func addAddresses(to addresses: inout AgentAddresses) { servers.addAddresses(named: "dns", to: &addresses) }
 
-    func close(grace: Duration) async { await server.stop() }
+    func close(grace: Duration) async { await servers.close(grace: grace) }
 }

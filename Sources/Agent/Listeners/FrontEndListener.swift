@@ -52,6 +52,8 @@ final class FailedListeners: Sendable {
     var problems: [String] { sentences.withLock { $0 } }
 
     func add(_ problem: String) { sentences.withLock { $0.append(problem) } }
+
+    func remove(_ problem: String) { sentences.withLock { $0.removeAll { $0 == problem } } }
 }
 
 extension AgentError {

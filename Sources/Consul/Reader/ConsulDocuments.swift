@@ -205,7 +205,7 @@ struct ConsulDocuments {
         """
 
     /// `/v1/agent/self`. The version is that of the Consul API that Patina implements.
-    func agent(_ node: ServiceNode, services: Int, checks: Int, dns: Address?) -> JSONValue {
+    func agent(_ node: ServiceNode, services: Int, checks: Int, dns: [Address]) -> JSONValue {
         let version = "1.12.9"
         func texts(_ entries: (String, String)...) -> JSONValue { .object(entries.map { .init($0.0, .string($0.1)) }) }
         let configuration = JSONValue.members(
@@ -228,8 +228,8 @@ struct ConsulDocuments {
             ("serf_lan", Self.zeros(Self.serfNumbers)), ("serf_wan", Self.zeros(Self.serfNumbers)))
         // Nomad reads these settings when it fingerprints the agent. A port of -1 means disabled.
         let settings = JSONValue.members(
-            ("ConnectEnabled", .boolean(false)), ("DNSAddrs", Self.strings(dns.map { ["tcp://\($0)", "udp://\($0)"] } ?? [])),
-            ("DNSPort", .integer(dns.map { Int64($0.port) } ?? -1)), ("Datacenter", .string(datacenter)), ("GRPCAddrs", .array([])),
+            ("ConnectEnabled", .boolean(false)), ("DNSAddrs", Self.strings(dns.flatMap { ["tcp://\($0)", "udp://\($0)"] })),
+            ("DNSPort", .integer(dns.first.map { Int64($0.port) } ?? -1)), ("Datacenter", .string(datacenter)), ("GRPCAddrs", .array([])),
             ("GRPCPort", .integer(-1)), ("NodeName", .string(node.name)))
         return .members(
             ("Config", configuration), ("DebugConfig", settings), ("Coord", coordinate), ("Member", member(node)), ("Stats", statistics),

@@ -12,8 +12,8 @@ struct ConsulReader: Sendable {
     let datacenter: String
     /// The local registrations.
     let given: RegisteredDefinitions
-    /// The address of the agent's DNS server, if it has one.
-    var dns: Address?
+    /// The addresses of the agent's DNS server.
+    var dns: [Address] = []
 
     /// The documents for the `/v1/agent` routes.
     var ownDocuments: ConsulDocuments { ConsulDocuments(datacenter: datacenter, given: given) }

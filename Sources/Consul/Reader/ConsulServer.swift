@@ -14,14 +14,14 @@ public final class ConsulServer: Sendable {
     ///   - keys: the key-value store, which the caller runs.
     ///   - host: the name of this host.
     ///   - datacenter: the datacenter name reported to clients.
-    ///   - dns: the address of the agent's DNS server, which is reported to clients too.
+    ///   - dns: the addresses of the agent's DNS server, which are reported to clients too.
     ///   - authenticator: checks the token of every request.
     ///   - names: the Host headers accepted over loopback; nil accepts any.
     ///   - answerBytes: the memory budget for large responses. The response cache gets half as much again.
     ///   - loop: serves the connections, and must outlive the server.
     package init(
         _ catalogue: ServiceCatalogue, _ registry: ServiceRegistry, keys: KeyValueStore, host: String, datacenter: String,
-        dns: Address? = nil,
+        dns: [Address] = [],
         authenticator: Authenticator,
         names: ServerNames?, answerBytes: Int, loop: EventLoop, logger: Logger
     ) {
@@ -33,6 +33,9 @@ public final class ConsulServer: Sendable {
                 bodies: ResponseCache(limit: answerBytes / 2), budget: ResponseBudget(limit: answerBytes)), names: names, loop: loop,
             logger: logger)
     }
+
+    /// Creates a server for another socket, which shares the caches and memory budgets of `other`.
+    package init(beside other: ConsulServer) { server = WebServer(beside: other.server, identity: nil) }
 
     /// Listens, and serves until `shutdown`. Call this once.
     ///

@@ -32,9 +32,11 @@ public final class DNSServer: @unchecked Sendable {
     public static func start(
         on address: Address, _ catalogue: ServiceCatalogue, host: String, settings: DNSSettings, logger: Logger
     ) async throws(SystemError) -> DNSServer {
+        // Binding comes first, so that waiting for an absent address starts no threads.
+        let socket = try UDPSocket(bind: address, segmentation: false, fragments: true)
         let loop = try EventLoop.start(named: "patina-dns")
         do throws(SystemError) {
-            let server = try DNSServer(on: address, loop, catalogue, host, settings)
+            let server = try DNSServer(socket, loop, catalogue, host, settings)
             let listener = try Sockets.listen(on: server.address)
             loop.execute { server.serve(listener, logger) }
             return server
@@ -45,11 +47,11 @@ public final class DNSServer: @unchecked Sendable {
     }
 
     private init(
-        on address: Address, _ loop: EventLoop, _ catalogue: ServiceCatalogue, _ host: String, _ settings: DNSSettings
+        _ socket: UDPSocket, _ loop: EventLoop, _ catalogue: ServiceCatalogue, _ host: String, _ settings: DNSSettings
     ) throws(SystemError) {
         self.loop = loop
-        socket = try UDPSocket(bind: address, segmentation: false, fragments: true)
-        self.address = socket.localAddress
+        self.socket = socket
+        address = socket.localAddress
         let zone = DNSZone(catalogue, host: host, settings: settings, now: { .now }, clock: { UInt32(truncatingIfNeeded: time(nil)) })
         guard let zone else { throw SystemError("use the domain \(settings.domain)", code: EINVAL) }
         let resolvers = settings.resolvers.isEmpty ? nil : ResolverPool(settings.resolvers, timeout: settings.resolverTimeout, on: loop)

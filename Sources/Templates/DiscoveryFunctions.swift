@@ -32,7 +32,11 @@ struct DiscoveryFunctions {
             return try service(first, tag: tag)
         case ("key", 1), ("key", 2):
             if let row = try query(Statement("\(Self.entries) key = ?", .positional([.text(first)])), true).rows.first {
-                return try Self.value(row)
+                let value = Self.value(row[1])
+                if case .blob = value {
+                    throw ScriptHostError("the value of the key \(first.debugDescription) is not UTF-8 text: store it as Base64")
+                }
+                return value
             }
             guard arguments.count == 2 else {
                 throw ScriptHostError("waiting for the key \(first.debugDescription): set it, or pass a default as in key(name, \"text\")")
@@ -44,7 +48,7 @@ struct DiscoveryFunctions {
             for row in try query(Statement("\(Self.entries) \(range)", .positional([.text(first)])), true).rows {
                 let rest = SQLiteValue(row[0]).text.utf8.dropFirst(first.utf8.count)
                 // Consul's tools create an empty key for a folder.
-                if !rest.isEmpty { found[String(decoding: rest, as: UTF8.self)] = try Self.value(row) }
+                if !rest.isEmpty { found[String(decoding: rest, as: UTF8.self)] = Self.value(row[1]) }
             }
             return .map(found)
         default: return nil
@@ -60,12 +64,10 @@ struct DiscoveryFunctions {
         }
     }
 
-    private static func value(_ row: [Value]) throws(ScriptHostError) -> ScriptValue {
-        guard case .blob(let bytes) = row[1] else { return .string(SQLiteValue(row[1]).text) }
-        guard let text = String(validating: bytes, as: UTF8.self) else {
-            throw ScriptHostError("the value of the key \(SQLiteValue(row[0]).text.debugDescription) is not UTF-8 text: store it as Base64")
-        }
-        return .string(text)
+    /// A key's value as a string, or as a blob if it is not UTF-8.
+    private static func value(_ cell: Value) -> ScriptValue {
+        guard case .blob(let bytes) = cell else { return .string(SQLiteValue(cell).text) }
+        return String(validating: bytes, as: UTF8.self).map { .string($0) } ?? .blob(bytes)
     }
 
     private func service(_ name: String, tag: String?) throws(ScriptHostError) -> ScriptValue {

@@ -223,6 +223,14 @@ def test_keys_and_rights(workspace):
     (folder / "slash.rhai").write_text('<%= key("/shop/flags0", "default") %> <%= keys("/shop/flags/").len() %>')
     agent.cli("template", "--once", f"{folder}/slash.rhai:{folder}/slash", "--token", host.tokens["keys"])
     check_equal((folder / "slash").read_text(), "outside 1", "names with a leading slash")
+    (folder / "icon").write_bytes(b"\xff\x00")
+    for name, source in (("icons/a", folder / "icon"), ("icons/b", folder / "slash")):
+        agent.cli("kv", "put", name, "--file", source, "--token", host.tokens["all"])
+    for script, code in (('let all = keys("icons/"); for name in all.keys() { %><%= name %>=<%= type_of(all[name]) %>;<% }', 0),
+                         ('key("icons/a");', 1)):
+        (folder / "icons.rhai").write_text(f"<% {script} %>")
+        agent.cli("template", "--once", f"{folder}/icons.rhai:{folder}/icons", "--token", host.tokens["keys"], expect=code)
+    check_equal((folder / "icons").read_text(), "a=blob;b=string;", "keys with a binary value")
     check_equal(ask("all", "DELETE", "kv/shop/db_url"), 200, "a deletion")
     time.sleep(0.5)
     check_equal((folder / "keys").read_text(), wanted, "the file after the deletion of its key")

@@ -60,6 +60,34 @@ import Testing
         }
     }
 
+    @Test("regions: a region in place of the datacenter selects its hosts")
+    func regions() throws {
+        add(["", "", ""], of: "web")
+        add([""], of: "db")
+        func place(_ regions: String...) {
+            let records = regions.enumerated().map { number, region in
+                ("host-\(number)", CatalogueState.NodeRecord(address: "10.0.0.\(number)", meta: [MetaEntry("region", region)]))
+            }
+            catalogue.update { $0.setRecords(Dictionary(uniqueKeysWithValues: records)) }
+        }
+        let responder = try responder()
+        /// The number of addresses, or nil for NXDOMAIN.
+        func count(_ name: String) throws -> Int? {
+            let answer = try ask(responder, MessageTests.query(name + ".consul"))
+            return answer[3] & 15 == DNSCode.noSuchName.rawValue ? nil : DNSAnswerReader(answer).addresses().count
+        }
+        place("ams", "FRA", "fra")
+        let cases: [(String, Int?)] = [
+            ("web.service.dc1", 3), ("web.service.Fra", 2), ("web.service.ams", 1), ("web.service.iad", nil), ("db.service.fra", nil),
+            ("blue.web.service.fra", nil), ("web.service.fra.dc1", nil), ("host-1.node.fra", 1), ("host-1.node.ams", nil), ("fra", 0),
+            ("service.fra", 0), ("iad", nil), ("service.iad", nil),
+        ]
+        for (name, expected) in cases { #expect(try count(name) == expected, "\(name)") }
+        place("fra", "fra", "fra")
+        #expect(try count("web.service.fra") == 3)
+        #expect(try count("web.service.ams") == nil)
+    }
+
     @Test("a name has one alias, and another one each time")
     func aliases() throws {
         add(["a.example", "b.example", "c.example"], of: "web")

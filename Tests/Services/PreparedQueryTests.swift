@@ -85,6 +85,7 @@ import Testing
         check("a2", "down", "critical")
         #expect(try run(#""Failover": {"NearestN": 2}"#) == ("z1", "zrh 1"))
         #expect(try run(#""Failover": {"Datacenters": ["nowhere", "ams", "mia", "zrh"]}"#) == ("m1", "mia 1"))
+        #expect(try run(#""Failover": {"Datacenters": ["AMS", "Mia"]}"#) == ("m1", "mia 1"))
         check("z1", "down", "critical")
         #expect(try run(#""Failover": {"NearestN": 1}"#) == ("", "zrh 1"))
         #expect(try run(#""Failover": {"NearestN": 1, "Datacenters": ["zrh", "mia"]}"#) == ("m1", "mia 2"))

@@ -54,6 +54,12 @@ def test_failover(workspace):
         check_equal([nodes(f"{path}?near={near}")[0] for near in ("_agent", "fra-1")], ["ams-2", "fra-1"], path)
     check_equal(nodes("health/service/web?node-meta=region:ams"), ["ams-1", "ams-2"], "the hosts of a region")
     check_equal(nodes("catalog/nodes?filter=Meta.region+==+fra"), ["fra-1"], "a filter")
+    for path in ("catalog/nodes", "catalog/service/web", "health/service/web", "health/checks/web"):
+        found = [nodes(f"{path}?dc={name}") for name in ("FRA", "ams")]
+        check_equal(found, [["fra-1"], ["ams-1", "ams-2"]], f"a region as the datacenter of {path}")
+    check_equal((len(nodes("health/service/web?dc=dc1")), list(here.ask("catalog/services?dc=iad")[0])), (4, ["web"]), "other lists")
+    for path in ("health/service/web?dc=mia", "kv/a?dc=fra", "query?dc=fra"):
+        check_equal(call(here.consul_port, "GET", path), (500, "No path to datacenter"), path)
     check_equal(here.dig("fra-1.node.consul", "TXT"), ['"region=fra"'], "the TXT record")
 
     def shell(agent, having):
@@ -67,7 +73,7 @@ def test_failover(workspace):
 
     check("ID" in json.loads(shell(far, "name_prefix_match")), "the query has an ID")
     wait_until(lambda: ports() == [8002, 8001], 10, "the own region is served, this host first")
-    *records, body = shell(here, "dig @").split("\n")
+    *records, body = shell(here, "nearest-web/execute").split("\n")
     check_equal((len(records), json.loads(body)["Datacenter"], json.loads(body)["Failovers"]), (2, "ams", 0), "the guide's lookups")
     check_equal(ports("_nearest-web._tcp", "+tcp"), [8002, 8001], "the form of RFC 2782")
     check_equal(

@@ -124,7 +124,7 @@ struct ConsulHandler: WebHandler {
         let exchange = caller.map { exchange.relayed(revokedBy: $0.watch) } ?? exchange
         guard case .route(let route) = ConsulRoute.match(path) else { preconditionFailure("a path without a route was refused before") }
         do throws(Refusal) {
-            let wanted = try ConsulRequest(request.head)
+            let wanted = try ConsulRequest(request.head).scoped(to: route, in: reader.catalogue, datacenter: reader.datacenter)
             try reader.check(route, wanted)
             guard reader.catalogue.isLoaded else { throw .noLeader }
             if try waitForService(route, wanted, exchange) { return }
@@ -156,7 +156,9 @@ struct ConsulHandler: WebHandler {
             if let body = known ?? bodies.body(signature, asOf: index) { return body }
             let body = Self.json(try reader.answer(call.route, call.request), call.request)
             // Round-trip times change without a new index, so responses sorted by them are not cached.
-            if call.request.query["near"] == nil { bodies.keep(body, signature, asOf: index) }
+            // Neither is a region's list of services, whose index does not follow the regions of the hosts.
+            let isVolatile = call.request.query["near"] != nil || call.route == .services && call.request.region != nil
+            if !isVolatile { bodies.keep(body, signature, asOf: index) }
             return body
         }
         if known.map({ $0.count <= Self.pieceBytes }) ?? isShort(call) {

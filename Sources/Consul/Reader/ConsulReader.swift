@@ -37,7 +37,7 @@ struct ConsulReader: Sendable {
 
     /// Validates a request before it reads or blocks.
     func check(_ route: ConsulRoute, _ request: ConsulRequest) throws(Refusal) {
-        try check(datacenter: request.query["dc"])
+        if request.region == nil { try check(datacenter: request.query["dc"]) }
         switch route {
         case .service(""), .health(""), .checks(""): throw Refusal(400, "Bad request: Missing service name")
         case .node(""), .nodeServices(""), .nodeChecks(""): throw Refusal(400, "Bad request: Missing node name")
@@ -160,6 +160,7 @@ struct ConsulReader: Sendable {
             let parts = text.split(separator: ":", maxSplits: 1, omittingEmptySubsequences: false)
             return MetaEntry(String(parts[0]), parts.count > 1 ? String(parts[1]) : "")
         }
+        if let region = request.region { return { node in node.isIn(region: region) && wanted.allSatisfy(node.meta.contains) } }
         return wanted.isEmpty ? nil : { node in wanted.allSatisfy(node.meta.contains) }
     }
 

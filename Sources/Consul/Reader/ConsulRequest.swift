@@ -29,6 +29,8 @@ struct ConsulRequest: Sendable {
     /// `leader`, `stale` or `consistent`.
     let consistency: String
     let isCached: Bool
+    /// The region that the response is restricted to; see `scoped`.
+    var region: String?
 
     init(_ head: RequestHead) throws(Refusal) {
         query = QueryPairs(head.query)
@@ -85,6 +87,7 @@ struct ConsulRequest: Sendable {
     /// A cache key that covers everything the response body depends on.
     func signature(of path: String) -> String {
         var signature = path
+        if let region { signature += "\u{0}dc=\(region.utf8.count):\(region)" }
         // A path contains no NUL, but a value may, so its length delimits it.
         for (name, value) in query.all where Self.shaping.contains(name) { signature += "\u{0}\(name)=\(value.utf8.count):\(value)" }
         return signature

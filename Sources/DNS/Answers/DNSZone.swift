@@ -125,20 +125,20 @@ struct DNSZone {
         let kind = Self.kinds.contains(rest[place]) ? rest[place] : "service"
         let suffix = rest[(place + 1)...]
         rest = Array(rest[..<(kind == rest[place] ? place : place + 1)])
-        guard suffix.isEmpty || (suffix.count == 1 && suffix.first == settings.datacenter.lowercased()) else {
-            return .records(nothing(in: zone))
-        }
+        // Any other label in place of the datacenter selects a region.
+        let region = suffix.first == settings.datacenter.lowercased() ? nil : suffix.first
+        guard suffix.count <= 1, region == nil || kind == "service" || kind == "node" else { return .records(nothing(in: zone)) }
         switch kind {
         case "service" where !rest.isEmpty:
             let (service, tag) = Self.service(rest)
             // Negative answers are not cached, or made-up names could fill the cache.
             guard let view = catalogue.service(service) else { return .records(nothing(at: below, in: zone)) }
-            let answer = self.answer(name, service, tag, view, type, in: zone)
+            let answer = self.answer(name, service, tag, region, view, type, in: zone)
             if remembered.count >= Self.memory { remembered.removeAll(keepingCapacity: true) }
             remembered[question] = Remembered(service: service, view: view, answer: answer, version: version, isKeptUntil: .zero)
             return answer
         case "node" where !rest.isEmpty:
-            return .records(node(rest.joined(separator: "."), type, in: zone) ?? nothing(at: below, in: zone))
+            return .records(node(rest.joined(separator: "."), region, type, in: zone) ?? nothing(at: below, in: zone))
         case "query": return preparedQuery(rest, type, from: client, in: zone)
         case "addr" where rest.count == 1: return .records(encodedAddress(rest[0], type) ?? nothing(in: zone))
         // Patina assigns no virtual addresses.
@@ -168,12 +168,14 @@ struct DNSZone {
     // MARK: Services
 
     private func answer(
-        _ name: DNSName, _ service: String, _ tag: String?, _ view: ServiceView, _ type: DNSType, in zone: DNSName
+        _ name: DNSName, _ service: String, _ tag: String?, _ region: String?, _ view: ServiceView, _ type: DNSType, in zone: DNSName
     ) -> PreparedAnswer {
         func healthy(_ isWanted: (String) -> Bool) -> [ServiceView.Instance]? {
             let worst: ServiceHealth = settings.onlyPassing ? .passing : .warning
-            return view.instances(upTo: worst) { tag == nil || $0.service.tags.contains { isWanted($0.lowercased()) } }?
-                .filter { $0.health <= worst }
+            let found = view.instances(upTo: worst) { instance in
+                region.map(instance.node.isIn) != false && (tag == nil || instance.service.tags.contains { isWanted($0.lowercased()) })
+            }?.filter { $0.health <= worst }
+            return region != nil && found?.isEmpty == true && view.lacksRegions ? nil : found
         }
         guard let instances = healthy({ $0 == tag }) else { return .records(DNSAnswer(code: .failure, isAuthoritative: false)) }
         guard !instances.isEmpty else {
@@ -309,8 +311,8 @@ struct DNSZone {
     }
 
     /// Nil when there is no such host.
-    private func node(_ name: String, _ type: DNSType, in zone: DNSName) -> DNSAnswer? {
-        guard let node = catalogue.node(name) else { return nil }
+    private func node(_ name: String, _ region: String?, _ type: DNSType, in zone: DNSName) -> DNSAnswer? {
+        guard let node = catalogue.node(name), region.map(node.isIn) != false else { return nil }
         var answer = DNSAnswer()
         let texts = meta(node, owner: nil, settings.nodeTTL)
         if type == .txt || type == .any { answer.answers = texts }
@@ -406,7 +408,9 @@ struct DNSZone {
 
     private mutating func hasNamesBelow(_ labels: [String]) -> Bool {
         var labels = labels
-        if labels.last == settings.datacenter.lowercased() { labels.removeLast() }
+        if let last = labels.last, last == settings.datacenter.lowercased() || !Self.kinds.contains(last) && catalogue.hasRegion(last) {
+            labels.removeLast()
+        }
         guard let kind = labels.popLast() else { return true }
         // Names such as `_web._tcp.consul` exist, and the same below `service` for every tag.
         guard !labels.isEmpty else { return ["service", "node", "addr", "virtual"].contains(kind) || kind.hasPrefix("_") }

@@ -67,7 +67,7 @@ package struct QueryExecutor: Sendable {
         let regions = catalogue.roundTrips.regions(asOf: catalogue.index(of: .nodes), of: catalogue.nodes)
         let known = regions.map { $0.name ?? datacenter }
         let nearest = Array(known.filter { $0 != own }.prefix(query.nearestRegions))
-        let listed = query.regions.filter { known.contains($0) }
+        let listed = query.regions.flatMap { name in known.filter { $0.lowercased() == name.lowercased() } }
         let unmeasured = query.nearestRegions > 0 ? regions.filter(\.isUnmeasured).map { $0.name ?? datacenter } : []
         var (outcome, tried, isUnknown) = (nil as Outcome?, Set<String>(), false)
         for region in [own] + nearest + listed + unmeasured where tried.insert(region).inserted {

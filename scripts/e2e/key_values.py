@@ -6,6 +6,7 @@ import contextlib
 import http.client
 import json
 import subprocess
+from typing import Any
 
 from harness import Agent, Answer, Workspace, check, check_equal, wait_until
 from services import Finder
@@ -89,6 +90,59 @@ def test_api(workspace: Workspace) -> None:
 
     with concurrent.futures.ThreadPoolExecutor() as pool:
         list(pool.map(read_own_writes, range(4)))
+
+
+def test_transactions(workspace: Workspace) -> None:
+    """`/v1/txn` runs its operations in order, and either all of them or none."""
+    agent = Finder(workspace, "hub").start().find()
+
+    def send(body: object) -> Answer:
+        return call(agent, "PUT", "txn", json.dumps(body).encode(), root="/v1/")
+
+    def transact(*operations: str) -> tuple[int, list[tuple[Any, Any]]]:
+        """Each operation is `VERB KEY [VALUE]`. Returns the status, and the keys with their values or the errors."""
+        words = [[*operation.split(" "), ""] for operation in operations]
+        answer = send([{"KV": {"Verb": verb, "Key": key, "Value": base64.b64encode(rest[0].encode()).decode()}, "Node": None}
+                       for verb, key, *rest in words])
+        check(answer.status in (200, 409), f"{operations[:4]}: {answer.status} {answer.text}")
+        if answer.status == 409:
+            return 409, [(error["OpIndex"], error["What"]) for error in answer.json["Errors"]]
+        return 200, [(each["KV"]["Key"], base64.b64decode(each["KV"]["Value"] or "").decode()) for each in answer.json["Results"]]
+
+    absent = "key \"{}\" doesn't exist".format
+    check_equal(transact("get-tree t/", "get-or-empty a"), (200, [("a", "")]), "reads before the table exists")
+    check_equal(transact("set a 1", "get b"), (409, [(1, absent("b"))]), "a failure before the table exists")
+    check_equal(transact("set t/b 2", "set t/a 1", "set t0 3", "get t/a"), (200, [("t/b", ""), ("t/a", ""), ("t0", ""), ("t/a", "1")]),
+                "a read after writes")
+    check_equal(transact("get t0", "get-tree t/", "get-or-empty t"), (200, [("t0", "3"), ("t/a", "1"), ("t/b", "2"), ("t", "")]), "reads")
+    check_equal(transact("get t0", "get t"), (409, [(1, absent("t"))]), "a missing key")
+    check_equal(transact("get t/a", "delete-tree t/", "set t/b 9", "get t/a", "get t/b", "delete t0", "get t0", "get x"),
+                (409, [(3, absent("t/a")), (6, absent("t0")), (7, absent("x"))]), "missing keys among writes")
+    status, errors = transact("set t/a 9", "put a", "get ", "set /a")
+    check_equal((status, [position for position, _ in errors]), (409, [1, 2, 3]), "invalid operations")
+    change = {"KV": {"Verb": "delete", "Key": "t/a"}}
+    refused: list[tuple[object, int]] = [
+        (change, 400), ([change, {}], 400), ([change] * 129, 413), ([change, {"Node": {"Verb": "get"}}], 501),
+        *(([change, {"KV": {"Verb": verb, "Key": "a"}}], 501) for verb in ("cas", "check-not-exists", "lock")),
+        *(([change, {"KV": {"Verb": "delete-tree", "Key": "t", **field}}], 400)
+          for field in ({"Key": 1}, {"Value": "?"}, {"Flags": -1}, {"Namespace": "other"}))]
+    for body, status in refused:
+        check_equal(send(body).status, status, f"{body}"[:200])
+    check_equal([raw(agent, key) for key in ("a", "t/a", "t/b", "t0")], [None, b"1", b"2", b"3"], "failed transactions change nothing")
+    check_equal(transact(*["get t0"] * 128), (200, [("t0", "3")] * 128), "the most operations")
+
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        watcher = pool.submit(call, agent, "GET", f"t/?keys&index={index(agent, 't/?keys')}&wait=30s")
+        check_equal(transact("get t/a", "delete-tree t/", "set t/b 4", "set t/c 5", "get-tree t/"),
+                    (200, [("t/a", "1"), ("t/b", ""), ("t/c", ""), ("t/b", "4"), ("t/c", "5")]), "replacing a tree")
+        check_equal(watcher.result(30).json, ["t/b", "t/c"], "a watcher sees the new tree as a whole")
+    answer = send([{"kv": {"verb": "set", "key": "f", "flags": 2**64 - 1}}])
+    check_equal(answer.json, {"Results": [{"KV": call(agent, "GET", "f").json[0]}], "Errors": None}, "flags and indexes")
+
+    write(agent, "big", bytes(512 << 10))
+    for first in ({"KV": {"Verb": "get", "Key": "f"}}, {"KV": {"Verb": "delete", "Key": "f"}}):
+        answer = send([first, *[{"KV": {"Verb": "get", "Key": "big"}}] * 33])
+        check(answer.status == 500 and "16 MiB" in answer.text and raw(agent, "f") == b"", f"reading too much: {answer.text[:200]}")
 
 
 def test_blocking_queries(workspace: Workspace) -> None:

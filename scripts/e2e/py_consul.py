@@ -74,6 +74,7 @@ OFFERED = {
     "kv.put": lambda: c.kv.put("colour", "blue", flags=3),
     "kv.get": lambda: c.kv.get("colour")[1]["Value"] == b"blue",
     "kv.delete": lambda: c.kv.delete("colour") and c.kv.get("colour")[1] is None,
+    "txn.put": lambda: c.txn.put([{"KV": {"Verb": "set", "Key": "size", "Value": "MQ=="}}])["Results"][0]["KV"]["Key"] == "size",
     "query.create": lambda: c.query.create("web", name="nearest")["ID"],
     "query.list": lambda: [query["Name"] for query in c.query.list()] == ["nearest"],
     "query.update": lambda: c.query.update(c.query.list()[0]["ID"], service="web", name="nearest", tags=["blue"]),

@@ -27,7 +27,7 @@ def test_py_consul(workspace: Workspace) -> None:
     agent = Finder(workspace, "hub").start().find()
     print("    " + run([workspace.root / ".venv" / "bin" / "python3", "-P",
                         workspace.root / "scripts" / "e2e" / "py_consul.py", agent.consul_port]).stdout.strip())
-    for method, path in (("PUT", "kv/x?cas=0"), ("PUT", "kv/x?acquire=s"), ("PUT", "session/create"), ("PUT", "txn")):
+    for method, path in (("PUT", "kv/x?cas=0"), ("PUT", "kv/x?acquire=s"), ("PUT", "session/create")):
         status, _, content, _ = recorded.ask(agent.consul_port, {"method": method, "path": f"/v1/{path}"}, {})
         check(status == 501 and "Patina has no" in content, f"{method} {path}: {status} {content}")
     # A key that is not there is waited for, or consul-template would ask again and again.

@@ -281,6 +281,10 @@ def test_consul(workspace: Workspace) -> None:
         for token in (None, bad, reader, writer):
             check_equal(ask(token, request)[0], 403, request)
         check_equal(ask(good, request)[0], 200, request)
+    for verbs, statuses in ((["get-or-empty"], [200, 403]), (["set"], [403, 200]), (["set", "get"], [403, 403])):
+        operations = [{"KV": {"Verb": verb, "Key": "a"}} for verb in verbs]
+        found = [ask(token, "PUT /v1/txn", operations)[0] for token in (key_reader, key_writer, writer, None)]
+        check_equal(found, [*statuses, 403, 403], f"a transaction with {verbs}")
     check_equal(ask(key_reader, "GET /v1/catalog/services")[0], 403, "a token for keys reads no services")
     check_equal(curl.ask(f"GET /v1/catalog/services?token={reader}")[0], 200, "a token in the query")
     check_equal(curl.ask("GET /v1/catalog/services", None, [f"authorization: Bearer {reader}"])[0], 200, "a bearer token")

@@ -40,7 +40,7 @@ struct ConsulHandler: WebHandler {
             return .refuse(Self.text(Refusal(403, "cross-site browser requests may not use this API")))
         }
         if KeyValueRequest.covers(path) { return acceptKeyRequest(head, path: path) }
-        if ConsulAction(path) != nil { return checkMethod(head, "PUT", isWanted: head.method == .put) }
+        if ConsulAction(path) != nil || path == TransactionRequest.path { return checkMethod(head, "PUT", isWanted: head.method == .put) }
         if let methods = QueryRoute(path)?.methods {
             return checkMethod(head, methods.joined(separator: ","), isWanted: methods.contains(head.methodName))
         }
@@ -101,6 +101,8 @@ struct ConsulHandler: WebHandler {
         guard case .named(let bearer) = principal else { return nil }
         let caller = ServiceCaller(bearer)
         let path = QueryPairs.decoded(head.path[...])
+        // The rights that a transaction needs depend on its operations.
+        if path == TransactionRequest.path { return caller }
         let table: BuiltInTable? = KeyValueRequest.covers(path) ? .keyValues : QueryRoute(path)?.isExecution == false ? .queries : nil
         var reason = caller.refusal(isWriting: head.method != .get, tables: table.map { [$0.name] })
         if head.method == .put, case .forceLeave? = ConsulAction(path) { reason = caller.refusalToAdminister }
@@ -119,6 +121,7 @@ struct ConsulHandler: WebHandler {
         }
         if mustAwaitSync(path) { return exchange.respond(noLeaderResponse) }
         if KeyValueRequest.covers(path) { return answerKeyRequest(request, path: path, exchange, for: caller) }
+        if path == TransactionRequest.path { return answerTransaction(request, exchange, for: caller) }
         if let action = ConsulAction(path) { return perform(action, request, exchange, for: caller) }
         if let route = QueryRoute(path) { return answer(route, request, exchange, for: caller) }
         let exchange = caller.map { exchange.relayed(revokedBy: $0.watch) } ?? exchange
@@ -193,7 +196,7 @@ struct ConsulHandler: WebHandler {
     }
 
     /// Returns when the client has read nearly all of the body, or has disconnected.
-    private static func send(_ body: [UInt8], _ fields: [HeaderField], _ exchange: Exchange) async {
+    static func send(_ body: [UInt8], _ fields: [HeaderField], _ exchange: Exchange) async {
         guard body.count > pieceBytes else {
             return exchange.respond(status: 200, contentType: "application/json", fields: fields, body: body)
         }

@@ -3,7 +3,6 @@
 enum UnsupportedConsulRoutes {
     /// Paths below `/v1/` with their messages. A path that ends in a slash is a prefix.
     private static let parts: [(path: String, reason: String)] = [
-        ("txn", "Patina has no key-value transactions, because they need consensus: see docs/guides/key-value-store.md"),
         ("session/", sessions),
         ("event/", "Patina has no events"), ("acl/", accessRules), ("agent/token/", accessRules),
         ("connect/", mesh), ("agent/connect/", mesh), ("catalog/gateway-services/", mesh), ("config", mesh), ("config/", mesh),

@@ -14,15 +14,15 @@ package struct KeyValueError: Error, Hashable {
 
 /// The key-value store behind Consul's API. Writes go to `KeyValueTable`, and reads come from a `KeyValueMirror` of it.
 package final class KeyValueStore: Sendable {
-    private static let timeout = Duration.seconds(30)
+    static let timeout = Duration.seconds(30)
     /// How long a request waits for the mirror.
     private static let mirrorTimeout = Duration.seconds(10)
     /// The pause before the table is loaded again after a failure.
     private static let retryPause = Duration.seconds(5)
 
     package let mirror: KeyValueMirror
-    private let node: any SQLProvider
-    private let wallClock: @Sendable () -> Int64
+    let node: any SQLProvider
+    let wallClock: @Sendable () -> Int64
     /// False while reads must first wait for the mirror, because it may lack commits that clients expect to see.
     private let isPrompt = Atomic(false)
 
@@ -72,7 +72,7 @@ package final class KeyValueStore: Sendable {
 
     /// Stores a value, or deletes the key if `cell` is nil.
     package func write(_ cell: KeyValueCell?, to key: [UInt8]) async throws(KeyValueError) {
-        guard cell == nil || mirror.hasRoom(for: key) else { throw KeyValueError("the key-value store is full: delete some keys") }
+        if cell != nil { try checkRoom(for: key) }
         try await commit(KeyValueTable.write(cell, to: key, now: wallClock()))
     }
 
@@ -80,12 +80,21 @@ package final class KeyValueStore: Sendable {
         try await commit([KeyValueTable.deletion(ofPrefix: prefix, now: wallClock())])
     }
 
-    /// Returns when reads at this agent see the transaction. The caller is already authorized, so only its name is passed on.
+    func checkRoom(for key: [UInt8]) throws(KeyValueError) {
+        guard mirror.hasRoom(for: key) else { throw KeyValueError("the key-value store is full: delete some keys") }
+    }
+
     private func commit(_ statements: [Statement]) async throws(KeyValueError) {
+        do throws(StoreError) { _ = try await transact(statements) } catch { throw KeyValueError("\(error)") }
+    }
+
+    /// Returns when reads at this agent see the transaction. The caller is already authorized, so only its name is passed on.
+    func transact(_ statements: [Statement]) async throws(StoreError) -> TransactionOutcome {
         let sql = node.sql(for: ServiceCaller.writer.map { .unrestricted(name: $0) } ?? .anonymous)
-        do throws(StoreError) { _ = try await sql.transact(statements, timeout: Self.timeout) } catch { throw KeyValueError("\(error)") }
+        let outcome = try await sql.transact(statements, timeout: Self.timeout)
         // After a timeout the next read has to wait instead.
         if await !waitForMirror() { catchUpBeforeNextRead() }
+        return outcome
     }
 
     // MARK: Following the table

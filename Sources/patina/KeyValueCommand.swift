@@ -12,7 +12,7 @@ struct KeyValueCommand: ParsableCommand {
         commandName: "kv", abstract: "Read and write the key-value store.",
         discussion: "These are the keys of Consul's KV API. The commands use the HTTP API, so they also work if the Consul API is off. "
             + "See docs/guides/key-value-store.md.",
-        subcommands: [KeyValueGet.self, KeyValuePut.self, KeyValueDelete.self, KeyValueList.self])
+        subcommands: [KeyValueGet.self, KeyValuePut.self, KeyValueDelete.self, KeyValueList.self, KeyValueExport.self, KeyValueImport.self])
 }
 
 /// The command `patina kv get`.
@@ -90,15 +90,7 @@ struct KeyValuePut: ParsableCommand {
     func validate() throws {
         guard (value == nil) != (file == nil) else { throw ValidationError("Give either a value or --file.") }
         guard UInt64(flags ?? "0") != nil else { throw ValidationError("--flags must be a number from 0 to \(UInt64.max).") }
-        // Consul's API could not address such a key.
-        var segments = key.utf8.split(separator: UInt8(ascii: "/"), omittingEmptySubsequences: false).map { Array($0) }
-        if segments.count > 1, segments.last == [] { segments.removeLast() }
-        guard !segments.contains(where: { [[], [0x2E], [0x2E, 0x2E]].contains($0) }),
-            !key.unicodeScalars.contains(where: { $0.value < 0x20 || $0.value == 0x7F || $0 == "\u{FFFD}" })
-        else {
-            throw ValidationError(
-                "A key must be UTF-8 without control characters, and have no leading slash and no empty, '.' or '..' part.")
-        }
+        guard KeyValuePair.isValid(key: key) else { throw ValidationError("A key \(KeyValuePair.keyRule).") }
     }
 
     func run() throws {
@@ -136,6 +128,93 @@ struct KeyValueDelete: ParsableCommand {
         let (key, now) = (Array(key.utf8), unixMilliseconds())
         try global.syncedClient(authentication)
             .commit(recurse ? [KeyValueTable.deletion(ofPrefix: key, now: now)] : KeyValueTable.write(nil, to: key, now: now))
+    }
+}
+
+/// The command `patina kv export`.
+struct KeyValueExport: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "export", abstract: "Print keys with their flags and values as JSON.",
+        discussion: "The format is that of `consul kv export`, with values in Base64.")
+
+    @OptionGroup(title: "Global options") var global: GlobalOptions
+    @OptionGroup(title: "Authentication options", isInUsage: false) var authentication: BearerTokenOptions
+
+    @Argument(help: ArgumentHelp("Export only the keys that start with this text.", valueName: "prefix"))
+    var prefix: String?
+
+    func run() throws {
+        // No key starts with a slash, and Consul's command ignores one.
+        let prefix = Array((prefix ?? "").utf8.trimmingPrefix("/".utf8))
+        var isEmpty = true
+        try global.syncedClient(authentication).forEachKey(of: KeyValueTable.query(prefix: prefix)) { key, cell in
+            guard let cell else { return }
+            var writer = JSONWriter()
+            writer.raw(isEmpty ? "[" : ",")
+            writer.raw("\n\t{\n\t\t\"key\": ")
+            writer.text(key)
+            writer.plain(",\n\t\t\"flags\": \(cell.flags),\n\t\t\"value\": \"\(Base64.text(cell.value))\"\n\t}")
+            Output.bytes(writer.take())
+            isEmpty = false
+        }
+        Output.line(isEmpty ? "[]" : "\n]")
+    }
+}
+
+/// The command `patina kv import`.
+struct KeyValueImport: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "import", abstract: "Set the keys of a file from `patina kv export` or `consul kv export`.",
+        discussion: "Nothing is written unless the whole file is valid. Other keys stay as they are. A large file takes several "
+            + "transactions, and an interrupted import can be repeated.")
+
+    private static let fileBytes = 256 << 20
+    /// The limits of one transaction, which keep its request small. A larger value has a transaction of its own.
+    private static let batchKeys = 500
+    private static let batchBytes = 256 << 10
+
+    @OptionGroup(title: "Global options") var global: GlobalOptions
+    @OptionGroup(title: "Authentication options", isInUsage: false) var authentication: BearerTokenOptions
+
+    @Argument(help: ArgumentHelp("The file; '-' for standard input.", valueName: "path"))
+    var file: String
+
+    func run() throws {
+        let pairs = try read()
+        let client = try global.syncedClient(authentication)
+        var rest = pairs[...]
+        while !rest.isEmpty {
+            var bytes = 0
+            let fitting = rest.prefix(Self.batchKeys).prefix { pair in
+                bytes += pair.key.utf8.count + pair.cell.value.count
+                return bytes <= Self.batchBytes
+            }
+            let (batch, now) = (rest.prefix(max(1, fitting.count)), unixMilliseconds())
+            do { try client.commit(batch.flatMap { KeyValueTable.write($0.cell, to: Array($0.key.utf8), now: now) }) } catch {
+                throw Failure("the import stopped after \(pairs.count - rest.count) of \(pairs.count) keys: \(error)")
+            }
+            rest = rest.dropFirst(batch.count)
+        }
+        Output.line("imported \(pairs.count) \(pairs.count == 1 ? "key" : "keys")")
+    }
+
+    private func read() throws -> [KeyValuePair] {
+        func failure(_ reason: String) -> Failure { Failure("cannot import \(file == "-" ? "standard input" : file): \(reason)") }
+        let bytes: [UInt8]
+        do throws(SystemError) { bytes = try Files.read(file == "-" ? "/dev/stdin" : file, limit: Self.fileBytes) } catch {
+            throw failure(error.reason)
+        }
+        let document: JSONValue
+        do throws(JSONError) { document = try JSONValue(json: bytes) } catch { throw failure("\(error)") }
+        guard let entries = document.array else { throw failure("expected a JSON array, as `consul kv export` writes it") }
+        return try entries.enumerated().map { index, entry in
+            let pair: KeyValuePair
+            do throws(KeyValueError) { pair = try KeyValuePair(json: entry) } catch { throw failure("entry \(index + 1): \(error.reason)") }
+            guard KeyValuePair.isValid(key: pair.key) else {
+                throw failure("entry \(index + 1): the key \(pair.key.debugDescription) \(KeyValuePair.keyRule)")
+            }
+            return pair
+        }
     }
 }
 

@@ -268,3 +268,25 @@ def test_command(workspace: Workspace) -> None:
     agent.cli("kv", "delete", "app", "--recurse")
     agent.cli("kv", "delete", "other")
     check_equal(agent.cli("kv", "list").stdout, "", "after deleting them")
+
+
+def test_import_and_export(workspace: Workspace) -> None:
+    """An export has the format of `consul kv export`, and an import restores it or, if it is invalid, changes nothing."""
+    agent = Agent(workspace, "plain").start()
+    check_equal(agent.cli("kv", "export").stdout, "[]\n", "no keys")
+    values = {"app/": b"", 'app/"é"': bytes(range(256)), "big": b"x" * (300 << 10), **{f"many/{n:03}": b"%d" % n for n in range(501)}}
+    entries = [{"key": key, "flags": 2**64 - 1 if key == "app/" else 0, "value": base64.b64encode(value).decode()}
+               for key, value in values.items()]
+    file = workspace.directory / "keys.json"
+    for wrong, words in (({"key": "a", "value": "?"}, "Base64"), ({"key": "/a"}, "leading slash"), ({}, "the key"), (1, "an object")):
+        file.write_text(json.dumps([entries[0], wrong]))
+        message = agent.cli("kv", "import", file, expect=1).stderr
+        check("entry 2" in message and words in message, message)
+    check_equal(agent.cli("kv", "list").stdout, "", "after invalid files")
+    agent.cli("kv", "put", "many/000", "replaced")
+    agent.cli("kv", "put", "other", "kept")
+    command = [workspace.patina, "--config", agent.configuration, "kv", "import", "-"]
+    done = subprocess.run(command, input=json.dumps(entries).encode(), capture_output=True, check=True, timeout=60)
+    check_equal(done.stdout, b"imported 504 keys\n", "an import from standard input")
+    check(json.loads(agent.cli("kv", "export").stdout) == [*entries, {"key": "other", "flags": 0, "value": "a2VwdA=="}], "all keys")
+    check_equal(agent.cli("kv", "export", "/app/").stdout, json.dumps(entries[:2], indent="\t", ensure_ascii=False) + "\n", "a prefix")

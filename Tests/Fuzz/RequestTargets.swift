@@ -62,7 +62,7 @@ private func requestKeys(_ bytes: [UInt8]) {
     guard let request = try? KeyValueRequest(.get, path: path, query) else { return }
     guard case .read(let topic, let form) = request else { preconditionFailure("a GET only reads") }
     let key = Array(path.utf8.dropFirst("/v1/kv/".utf8.count))
-    var index = KeyValueIndex(KeyValueIndex.Limits(valueBytes: 1 << 20), now: 1)
+    var index = KeyValueIndex(KeyValueIndex.Limits(valueBytes: 1 << 20), index: 1)
     for name in [key, key + bytes] { _ = index.set(name, to: cell) }
     var document = KeyValueDocument(topic, form, isPretty: query["pretty"] != nil)
     for entry in index.listing(of: topic).entries { document.add(entry, entry.cell) }

@@ -16,7 +16,7 @@ struct KeyValueMirrorTests {
     }
 
     private func loaded(_ keys: String..., limits: KeyValueIndex.Limits = .init(valueBytes: 1_000), now: Int64 = 1) -> KeyValueMirror {
-        let mirror = KeyValueMirror(limits) { now }
+        let mirror = KeyValueMirror(limits, now: now)
         mirror.beginLoading()
         mirror.load(keys.map { change($0, "1") })
         mirror.finishLoading()

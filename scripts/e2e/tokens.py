@@ -14,6 +14,7 @@ import stat
 import subprocess
 import tomllib
 
+import recorded
 from doors import Curl, Lines
 from harness import Agent, Workspace, check, check_equal, free_ports, run, wait_until
 from support import needs_root
@@ -291,7 +292,8 @@ def test_consul(workspace: Workspace) -> None:
     logged = host.curl("ops").ask("POST /v1/queries", "SELECT * FROM __patina_writes")[1]
     check(all(word in logged for word in ('"writer"', "consul_services", '"key-writer"')), f"the log of writes: {logged}")
 
-    waiting = curl.follow(f"GET /v1/health/service/web?index={2**62}&wait=10m&token={reader}")
+    index = recorded.ask(port, {"path": f"/v1/health/service/web?token={reader}"}, {})[1]["x-consul-index"]
+    waiting = curl.follow(f"GET /v1/health/service/web?index={index}&wait=10m&token={reader}")
     ask(reader, "GET /v1/catalog/services")
     host.agent.cli("token", "revoke", "reader")
     check("Service" not in rest_of(waiting), "a blocking query has outlived its token")

@@ -6,8 +6,9 @@ import Synchronization
 
 /// Data in memory whose parts have indexes, so that a client can wait for a part to change.
 protocol BlockingQuerySource: Sendable {
-    associatedtype Topic: Sendable
+    associatedtype Topic: Hashable, Sendable
 
+    func index(of topic: Topic) -> UInt64
     /// Calls `wake` once when the topic changes. Returns a handle for `forget`, or nil if the topic's index already exceeds `index`.
     func wait(for topic: Topic, beyond index: UInt64, _ wake: @escaping @Sendable () -> Void) -> UInt64?
     @discardableResult func forget(_ number: UInt64, of topic: Topic) -> Bool
@@ -33,11 +34,18 @@ final class BlockingQuery: @unchecked Sendable {
 
     /// Call once, on the event loop.
     ///
-    /// - Returns: false if the topic has already changed, in which case `answer` is not called.
+    /// - Returns: false if the client may lack the topic's present state, in which case `answer` is not called.
     func wait<Source: BlockingQuerySource>(
-        for topic: Source.Topic, beyond index: UInt64, in source: Source, atMost duration: Duration, on loop: EventLoop
+        for topic: Source.Topic, beyond index: UInt64, in source: Source, atMost duration: Duration, on loop: EventLoop,
+        foreign: ForeignIndexes
     ) -> Bool {
-        let number = source.wait(for: topic, beyond: index) { [self] in
+        let present = source.index(of: topic)
+        var duration = duration
+        if index > present {
+            guard let delay = foreign.delay(for: index, of: topic, now: .now) else { return false }
+            duration = min(duration, delay)
+        }
+        let number = source.wait(for: topic, beyond: min(index, present)) { [self] in
             end(isWoken: true)
             // Otherwise the timer would retain the request until it fires.
             loop.execute { [self] in deadline?.cancel() }

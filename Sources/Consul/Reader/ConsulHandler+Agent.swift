@@ -32,7 +32,7 @@ extension ConsulHandler {
         guard try agentService(id, request).hash == known else { return false }
         return BlockingQuery(exchange) { _ in
             do throws(Refusal) { exchange.respond(try agentService(id, request).response) } catch { exchange.respond(Self.text(error)) }
-        }.wait(for: topic, beyond: index, in: reader.catalogue, atMost: request.wait, on: loop)
+        }.wait(for: topic, beyond: index, in: reader.catalogue, atMost: request.wait, on: loop, foreign: foreignIndexes)
     }
 
     private func agentService(_ id: String, _ request: ConsulRequest) throws(Refusal) -> (hash: String, response: Response) {

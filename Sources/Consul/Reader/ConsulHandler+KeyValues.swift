@@ -44,7 +44,7 @@ extension ConsulHandler {
                 let read = KeyRead(topic: topic, form: form, isPretty: isPretty)
                 let isWaiting = options.index.map { index in
                     BlockingQuery(exchange) { _ in respond(to: read, exchange) }
-                        .wait(for: topic, beyond: index, in: keys.mirror, atMost: options.wait, on: loop)
+                        .wait(for: topic, beyond: index, in: keys.mirror, atMost: options.wait, on: loop, foreign: foreignIndexes)
                 }
                 if isWaiting != true { respond(to: read, exchange) }
             case .put(let key, let flags):

@@ -58,7 +58,7 @@ extension ConsulHandler {
                 let respond = { @Sendable in exchange.respond(definitions(route, wanted)) }
                 guard let index = wanted.index else { return respond() }
                 let hasWaited = BlockingQuery(exchange) { _ in respond() }
-                    .wait(for: .queries, beyond: index, in: reader.catalogue, atMost: wanted.wait, on: loop)
+                    .wait(for: .queries, beyond: index, in: reader.catalogue, atMost: wanted.wait, on: loop, foreign: foreignIndexes)
                 if !hasWaited { respond() }
             }
         } catch {

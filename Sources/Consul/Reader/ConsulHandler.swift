@@ -18,6 +18,7 @@ struct ConsulHandler: WebHandler {
     let authenticator: Authenticator
     let bodies: ResponseCache
     let budget: ResponseBudget
+    let foreignIndexes = ForeignIndexes()
 
     /// The maximum size of a request body.
     private static let bodyLimit = KeyValueTable.valueBytes
@@ -138,7 +139,7 @@ struct ConsulHandler: WebHandler {
             let wasKnown = wanted.isCached || wanted.index != nil ? bodies.notice(path) : false
             guard let index = wanted.index else { return respond(call, exchange, isKnown: wasKnown) }
             let hasWaited = BlockingQuery(exchange) { isWoken in respond(call, exchange, isKnown: wasKnown && !isWoken) }
-                .wait(for: topic, beyond: index, in: reader.catalogue, atMost: wanted.wait, on: loop)
+                .wait(for: topic, beyond: index, in: reader.catalogue, atMost: wanted.wait, on: loop, foreign: foreignIndexes)
             if !hasWaited { respond(call, exchange, isKnown: wasKnown) }
         } catch {
             exchange.respond(refusal(error, route))

@@ -1,5 +1,13 @@
 import PatinaCore
 
+/// The first index of blocking queries in a process; changes count up from it.
+///
+/// It is the time in microseconds, so a restart raises all indexes, and two agents practically never report the same index for different
+/// states. The random part separates agents that start in the same millisecond.
+///
+/// - Parameter now: milliseconds since 1970.
+func initialIndex(at now: Int64) -> UInt64 { UInt64(max(1, now)) * 1_000 + .random(in: 0..<900) }
+
 extension Array where Element: Comparable {
     /// Inserts an element in sorted position unless it is already present.
     mutating func insertInOrder(_ element: Element) {

@@ -53,7 +53,7 @@ public final class ServiceCatalogue: Sendable {
     private var snapshot: CatalogueState { contents.withLock { $0.state } }
 
     /// - Parameters:
-    ///   - now: milliseconds since 1970. Indexes start there, so that they keep increasing across restarts.
+    ///   - now: milliseconds since 1970. The first index follows from it, so that indexes keep increasing across restarts.
     ///   - changed: called after every update. It must be fast.
     public convenience init(now: Int64, changed: @escaping @Sendable () -> Void = {}) {
         self.init(now: now, availability: AvailabilityBoard(), changed: changed)
@@ -62,7 +62,7 @@ public final class ServiceCatalogue: Sendable {
     package init(now: Int64, availability: AvailabilityBoard, changed: @escaping @Sendable () -> Void) {
         self.availability = availability
         self.changed = changed
-        contents = Mutex(Contents(state: CatalogueState(index: UInt64(max(1, now)))))
+        contents = Mutex(Contents(state: CatalogueState(index: initialIndex(at: now))))
     }
 
     /// Whether the catalog can answer for the whole cluster: it is loaded, and the node has synced.

@@ -51,15 +51,10 @@ struct KeyValueIndex: Sendable {
     private var current: UInt64
     private var (keyBytes, valueBytes, deletedKeys) = (0, 0, 0)
 
-    /// - Parameter now: milliseconds since 1970.
-    init(_ limits: Limits, now: Int64) {
+    init(_ limits: Limits, index: UInt64) {
         self.limits = limits
-        floor = Self.index(at: now)
-        current = floor
+        (floor, current) = (index, index)
     }
-
-    /// Indexes follow the time in microseconds, so they keep increasing across restarts however many changes there were.
-    private static func index(at now: Int64) -> UInt64 { UInt64(max(1, now)) * 1_000 }
 
     var isFull: Bool { keyBytes >= limits.keyBytes }
     var isOverflowing: Bool { keyBytes > 2 * limits.keyBytes }
@@ -96,7 +91,7 @@ struct KeyValueIndex: Sendable {
     // MARK: Changing
 
     /// Takes a new index for the changes that follow.
-    mutating func advance(now: Int64) { current = max(current + 1, Self.index(at: now)) }
+    mutating func advance() { current += 1 }
 
     /// Stores a key's cell, or its deletion. Returns false if that changes nothing.
     mutating func set(_ key: [UInt8], to cell: KeyValueCell?) -> Bool {

@@ -53,12 +53,10 @@ package final class KeyValueMirror: Sendable {
     private static let directWaiters = 8
 
     private let state: Mutex<State>
-    private let wallClock: @Sendable () -> Int64
 
-    /// - Parameter wallClock: milliseconds since 1970.
-    init(_ limits: KeyValueIndex.Limits, wallClock: @escaping @Sendable () -> Int64) {
-        self.wallClock = wallClock
-        state = Mutex(State(index: KeyValueIndex(limits, now: wallClock())))
+    /// - Parameter now: milliseconds since 1970.
+    init(_ limits: KeyValueIndex.Limits, now: Int64) {
+        state = Mutex(State(index: KeyValueIndex(limits, index: initialIndex(at: now))))
     }
 
     // MARK: Reading
@@ -80,6 +78,8 @@ package final class KeyValueMirror: Sendable {
     func hasRoom(for key: [UInt8]) -> Bool { state.withLock { !$0.index.isFull || !$0.index.listing(of: .key(key)).entries.isEmpty } }
 
     // MARK: Waiting
+
+    package func index(of topic: KeyValueTopic) -> UInt64 { state.withLock { $0.index.index(of: topic) } }
 
     /// Calls `wake` once, on any thread, when the topic changes.
     ///
@@ -157,9 +157,8 @@ package final class KeyValueMirror: Sendable {
 
     /// Applies the changes that `select` returns as one step, and wakes their waiters.
     private func update(_ select: (inout State) -> [Change]) {
-        let now = wallClock()
         let woken = state.withLock { state -> [Waiter] in
-            state.index.advance(now: now)
+            state.index.advance()
             var woken: [Waiter] = []
             let changed = select(&state).filter { state.index.set($0.key, to: $0.cell) }.map(\.key)
             for key in changed where !state.keyWaiters.isEmpty { woken += state.keyWaiters.removeValue(forKey: key) ?? [] }

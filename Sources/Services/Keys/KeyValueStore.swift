@@ -32,7 +32,7 @@ package final class KeyValueStore: Sendable {
     package init(_ node: any SQLProvider, valueBytes: Int, wallClock: @escaping @Sendable () -> Int64) {
         self.node = node
         self.wallClock = wallClock
-        mirror = KeyValueMirror(KeyValueIndex.Limits(valueBytes: valueBytes), wallClock: wallClock)
+        mirror = KeyValueMirror(KeyValueIndex.Limits(valueBytes: valueBytes), now: wallClock())
     }
 
     // MARK: Reading

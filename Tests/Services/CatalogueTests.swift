@@ -15,7 +15,7 @@ import Testing
     }
 
     private func check(_ node: String, _ id: String, of service: String = "", _ status: String, _ output: String = "") {
-        let cells = CatalogueTable.cells([.text(""), .text(id), .text(status), .text(output)])
+        let cells = CatalogueTable.cells([.text(service), .text(id), .text(status), .text(output)])
         catalogue.update { $0.setCheck(.init(node: node, id: id), .init(serviceID: service, cells: cells)) }
     }
 
@@ -166,5 +166,45 @@ import Testing
                 (catalogue.service("web")?.instances ?? []).map { "\($0.node.name) \($0.health) \($0.checks.map(\.id)) \($0.address)" })
         }
         #expect(answers.count == 1)
+    }
+
+    @Test("topics: a change moves the indexes and wakes the waiters of its own service and host only")
+    func topics() {
+        members([("A", "alive"), ("b", "alive")])
+        for (node, name) in [("A", "web"), ("b", "db")] {
+            service(node, name, name)
+            check(node, "c", of: name, "passing")
+        }
+        let topics: [CatalogueTopic] =
+            ["web", "db", "none"].flatMap { [.serviceChecks($0), .health($0)] } + ["a", "b", "none"].flatMap { [.nodeChecks($0), .node($0)] }
+        func affected(by change: () -> Void) -> Set<CatalogueTopic> {
+            let before = topics.map(catalogue.index(of:))
+            let numbers = zip(topics, before).map { catalogue.wait(for: $0, beyond: $1) {} ?? 0 }
+            change()
+            let moved = Set(zip(topics, before).filter { catalogue.index(of: $0) > $1 }.map(\.0))
+            #expect(Set(zip(topics, numbers).filter { !catalogue.forget($1, of: $0) }.map(\.0)) == moved)
+            return moved
+        }
+        let (web, db): (Set<CatalogueTopic>, Set<CatalogueTopic>) = (
+            [.serviceChecks("web"), .health("web"), .nodeChecks("a")], [.serviceChecks("db"), .health("db"), .nodeChecks("b")]
+        )
+        #expect(affected { check("A", "c", of: "web", "critical") } == web)
+        #expect(affected { service("A", "web", "web", tags: "[\"v2\"]") } == web.union([.node("a")]))
+        #expect(catalogue.checks(ofService: "WEB").map { [$0.node, $0.status] + $0.serviceTags } == [["A", "critical", "v2"]])
+        #expect(affected { members([("A", "alive"), ("b", "down")]) } == [.health("db"), .nodeChecks("b"), .node("b")])
+        #expect(affected { catalogue.update { $0.setCheck(.init(node: "b", id: "c"), nil) } } == db)
+        #expect(affected { catalogue.update { $0.setService(.init(node: "b", id: "db"), nil) } } == [.health("db"), .node("b")])
+        #expect(affected { members([("A", "alive")]) } == [.nodeChecks("b"), .node("b")])
+    }
+
+    @Test("topics: no index falls when extinct topics are forgotten")
+    func extinctTopics() {
+        var topics = TopicIndexes(index: 1)
+        topics.touch(.health("kept"), at: 2)
+        for index in 3...UInt64(TopicIndexes.extinctLimit + 3) {
+            topics.touch(.health("\(index)"), at: index)
+            topics.retire(.health("\(index)"), at: index)
+        }
+        #expect(topics[.health("3")] == TopicIndexes.extinctLimit + 3 && topics[.health("kept")] == 2)
     }
 }

@@ -27,7 +27,7 @@ extension ConsulHandler {
     /// - Returns: false if there is nothing to wait for.
     func waitForService(_ route: ConsulRoute, _ request: ConsulRequest, _ exchange: Exchange) throws(Refusal) -> Bool {
         guard case .agentService(let id) = route, let known = request.query["hash"], !known.isEmpty else { return false }
-        let topic = CatalogueTopic.node(reader.host)
+        let topic = CatalogueTopic.node(reader.host.lowercased())
         let index = reader.catalogue.index(of: topic)
         guard try agentService(id, request).hash == known else { return false }
         return BlockingQuery(exchange) { _ in

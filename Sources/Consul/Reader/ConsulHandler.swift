@@ -192,6 +192,7 @@ struct ConsulHandler: WebHandler {
         switch call.topic {
         case .instances(let name), .health(let name):
             call.isShort && (reader.catalogue.service(name)?.instances.count ?? 0) <= Self.fewInstances
+        case .serviceChecks(let name): call.isShort && reader.catalogue.checkCount(ofService: name) <= Self.fewInstances
         default: false
         }
     }
@@ -267,7 +268,7 @@ struct ConsulCall: Sendable {
     /// Whether the response concerns a single service and is therefore quick to build.
     var isShort: Bool {
         switch route {
-        case .health, .service: request.query["filter"] == nil
+        case .health, .service, .checks: request.query["filter"] == nil
         default: false
         }
     }

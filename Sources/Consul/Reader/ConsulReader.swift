@@ -25,9 +25,11 @@ struct ConsulReader: Sendable {
         case .services, .mesh: .services
         case .nodes: .nodes
         case .service(let name): .instances(name.lowercased())
-        case .node(let name), .nodeServices(let name): .node(catalogue.node(name)?.name ?? name)
+        case .node(let name), .nodeServices(let name): .node(name.lowercased())
         case .health(let name): .health(name.lowercased())
-        case .checks, .nodeChecks, .state, .tallies: .checks
+        case .checks(let name): .serviceChecks(name.lowercased())
+        case .nodeChecks(let name): .nodeChecks(name.lowercased())
+        case .state, .tallies: .checks
         case .events, .others: .nothing
         case .datacenters, .leader, .peers, .members, .agent, .agentServices, .agentChecks, .agentService,
             .serviceHealth, .serviceHealthByName:
@@ -106,8 +108,7 @@ struct ConsulReader: Sendable {
         case .health(let name):
             let wanted = sorted(try health(of: name, request), by: request) { $0.node }
             return .array(try passed(wanted.map(documents.healthEntry)))
-        case .checks(let name):
-            return try checks(catalogue.checks().filter { $0.serviceName.lowercased() == name.lowercased() })
+        case .checks(let name): return try checks(catalogue.checks(ofService: name))
         case .nodeChecks(let name): return try checks(catalogue.checks(on: name))
         case .state(let state): return try checks(catalogue.checks().filter { state == "any" || $0.status == state })
         case .tallies: return .object(catalogue.services().map { .init($0.name, tally(of: $0.name)) })

@@ -12,7 +12,18 @@ extension CatalogueState {
     }
 
     func checks(on name: String, of serviceID: String) -> [HealthCheck] {
-        checks(on: name, of: serviceID, tags: serviceID.isEmpty ? [] : instance(Place(node: name, id: serviceID))?.tags ?? [])
+        checks(on: name, of: serviceID, tags: tags(of: serviceID, on: name))
+    }
+
+    /// - Parameter name: in lower case.
+    func checks(ofService name: String) -> [HealthCheck] {
+        (namedChecks[name] ?? []).compactMap { place in
+            check(place.id, on: place.node, tags(of: hosts[place.node]?.checks[place.id]?.serviceID ?? "", on: place.node))
+        }
+    }
+
+    private func tags(of serviceID: String, on name: String) -> [String] {
+        serviceID.isEmpty ? [] : instance(Place(node: name, id: serviceID))?.tags ?? []
     }
 
     private func checks(on name: String, of serviceID: String, tags: [String]) -> [HealthCheck] {

@@ -32,8 +32,6 @@ struct CatalogueState {
         var member: ServiceNode.MemberFacts?
         /// The host's row in `consul_nodes`.
         var record: NodeRecord?
-        /// The index of the last change to the host or one of its services.
-        var index: UInt64 = 0
         /// The indexes of the host itself, and of its `serfHealth` check.
         var indexes: RecordIndexes?
         var presenceIndexes: RecordIndexes?
@@ -58,9 +56,6 @@ struct CatalogueState {
     struct Service {
         /// In ascending order.
         var places: [Place] = []
-        /// The index of the last change to an instance, and of the last change to an instance or one of its checks.
-        var instancesIndex: UInt64
-        var healthIndex: UInt64
         /// The view and the tags of all instances are computed on demand.
         var view: ServiceView?
         var tags: [String]?
@@ -73,6 +68,8 @@ struct CatalogueState {
     var details: [RecordDetails.Key: RecordDetails] = [:]
     /// Keyed by lower-case name.
     private(set) var services: [String: Service] = [:]
+    /// The sorted checks of services, keyed by the lower-case service name in their rows.
+    private(set) var namedChecks: [String: [Place]] = [:]
     /// Maps lower-case host names to their actual spelling.
     private var folded: [String: String] = [:]
     /// Sorted instances that have their own address, keyed by that address.
@@ -82,14 +79,7 @@ struct CatalogueState {
     private var viewCount = 0
     /// The index of the latest change.
     private(set) var index: UInt64
-    private(set) var servicesIndex: UInt64
-    private(set) var nodesIndex: UInt64
-    private(set) var checksIndex: UInt64
-    private var queriesIndex: UInt64
-    /// The index at which a service last lost its final instance. A client that waits for a missing service is woken only when it appears.
-    private(set) var extinctionIndex: UInt64
-    /// The topics that have changed since the last `takeChanged`.
-    private var changed: Set<CatalogueTopic> = []
+    private var topics: TopicIndexes
     /// While this is false, a host without a member may simply not have been discovered yet.
     private(set) var knowsMembers = false
     /// Until then, instances that need such a host's address are not served.
@@ -99,19 +89,14 @@ struct CatalogueState {
     static let viewLimit = 8_192
 
     init(index: UInt64) {
-        (self.index, queriesIndex) = (index, index)
-        (servicesIndex, nodesIndex, checksIndex, extinctionIndex) = (index, index, index, index)
+        self.index = index
+        topics = TopicIndexes(index: index)
     }
 
-    mutating func takeChanged() -> Set<CatalogueTopic> {
-        defer { changed = [] }
-        return changed
-    }
+    /// The topics that have changed since the last call.
+    mutating func takeChanged() -> Set<CatalogueTopic> { topics.takeChanged() }
 
-    mutating func queriesChanged() {
-        queriesIndex += 1
-        changed.insert(.queries)
-    }
+    mutating func queriesChanged() { topics.touch(.queries, at: topics[.queries] + 1) }
 
     // MARK: Rows
 
@@ -124,15 +109,17 @@ struct CatalogueState {
             return
         }
         index += 1
-        servicesIndex = index
-        changed.insert(.services)
-        changed.insert(.node(place.node))
+        touch(.services)
+        touch(.node(place.node.lowercased()))
+        // Checks are listed with the tags of their service.
+        if !place.id.isEmpty, old.map({ Self.cell(1, of: $0) }) != cells.map({ Self.cell(1, of: $0) }) {
+            touchChecks(hosts[place.node]?.checksOfServices[place.id] ?? [], on: place.node)
+        }
         let oldName = old.map(Self.serviceKey)
         let newName = cells.map(Self.serviceKey)
         hosts[place.node, default: Host()].services[place.id] = cells.map { [index] in
             ServiceRow(cells: $0, updatedAt: updatedAt, details: attached, indexes: RecordIndexes(changing: row?.indexes, at: index))
         }
-        hosts[place.node]?.index = index
         setOwnAddress(of: place, old.flatMap(Self.ownAddress), cells.flatMap(Self.ownAddress))
         if let oldName, oldName != newName { remove(place, from: oldName) }
         if let newName {
@@ -155,8 +142,8 @@ struct CatalogueState {
         }
         index += 1
         check?.indexes = RecordIndexes(changing: old?.indexes, at: index)
-        checksIndex = index
-        changed.insert(.checks)
+        touchChecks(on: place.node)
+        setServiceName(ofCheck: place, old.map { Self.serviceKey($0.cells) }, check.map { Self.serviceKey($0.cells) })
         hosts[place.node, default: Host()].checks[place.id] = check
         if let old, old.serviceID != check?.serviceID {
             hosts[place.node]?.checksOfServices[old.serviceID]?.removeAll { $0 == place.id }
@@ -203,18 +190,17 @@ struct CatalogueState {
                 hosts[name]?.indexes = RecordIndexes(changing: old?.indexes, at: index)
                 // The lists of instances include the host's address.
                 for service in Set(new.services.values.map { Self.serviceKey($0.cells) }) { touchInstances(service, on: name) }
+                // Checks can be selected by their host's metadata.
+                touchChecks(Array(new.checks.keys), on: name)
             }
             if Self.isChange(old?.member, new.member) {
                 hosts[name]?.presenceIndexes = RecordIndexes(changing: old?.presenceIndexes, at: index)
             }
             hostAddresses = nil
-            nodesIndex = index
-            hosts[name]?.index = index
-            changed.insert(.nodes)
-            changed.insert(.node(name))
+            touch(.nodes)
+            touch(.node(name.lowercased()))
             // A host's liveness is reported as a check.
-            checksIndex = index
-            changed.insert(.checks)
+            touchChecks(on: name)
         }
         touchHealth(of: "", on: name, isChange: isChange)
         forgetIfEmpty(name)
@@ -231,7 +217,10 @@ struct CatalogueState {
         guard !knowsMembers else { return }
         knowsMembers = true
         index += 1
-        for (name, host) in hosts where !host.isNode { touchHealth(of: "", on: name) }
+        for (name, host) in hosts where !host.isNode {
+            touchHealth(of: "", on: name)
+            touchChecks(on: name)
+        }
     }
 
     private mutating func forgetIfEmpty(_ name: String) {
@@ -241,6 +230,7 @@ struct CatalogueState {
         } else {
             hosts[name] = nil
             if folded[key] == name { folded[key] = hosts.keys.filter { $0.lowercased() == key }.min() }
+            if folded[key] == nil { for topic in [CatalogueTopic.node(key), .nodeChecks(key)] { topics.retire(topic, at: index) } }
         }
     }
 
@@ -252,6 +242,7 @@ struct CatalogueState {
         return (try? ValueCodec.read(from: &reader)) ?? .null
     }
 
+    /// The lower-case service name of an instance or a check.
     private static func serviceKey(_ cells: Cells) -> String { cell(0, of: cells).name.lowercased() }
 
     private static func ownAddress(_ cells: Cells) -> Address? {
@@ -262,37 +253,63 @@ struct CatalogueState {
     private mutating func setOwnAddress(of place: Place, _ old: Address?, _ new: Address?) {
         guard old != new else { return }
         if let old {
-            ownAddresses[old]?.removeAll { $0 == place }
+            ownAddresses[old]?.removeInOrder(place)
             if ownAddresses[old]?.isEmpty == true { ownAddresses[old] = nil }
         }
         if let new { ownAddresses[new, default: []].insertInOrder(place) }
     }
 
     private mutating func add(_ place: Place, to service: String) {
-        services[service, default: Service(instancesIndex: index, healthIndex: index)].places.insertInOrder(place)
+        services[service, default: Service()].places.insertInOrder(place)
     }
 
     private mutating func remove(_ place: Place, from service: String) {
-        services[service]?.places.removeAll { $0 == place }
+        services[service]?.places.removeInOrder(place)
         touchInstances(service, on: place.node)
         guard services[service]?.places.isEmpty == true else { return }
         if services[service]?.view != nil { viewCount -= 1 }
         services[service] = nil
-        extinctionIndex = index
+        for topic in [CatalogueTopic.instances(service), .health(service)] { topics.retire(topic, at: index) }
+    }
+
+    private mutating func setServiceName(ofCheck place: Place, _ old: String?, _ new: String?) {
+        if let new, !new.isEmpty {
+            namedChecks[new, default: []].insertInOrder(place)
+            touch(.serviceChecks(new))
+        }
+        guard let old, !old.isEmpty, old != new else { return }
+        namedChecks[old]?.removeInOrder(place)
+        touch(.serviceChecks(old))
+        guard namedChecks[old]?.isEmpty == true else { return }
+        namedChecks[old] = nil
+        topics.retire(.serviceChecks(old), at: index)
+    }
+
+    private mutating func touch(_ topic: CatalogueTopic) { topics.touch(topic, at: index) }
+
+    private mutating func touchChecks(on host: String) {
+        touch(.checks)
+        touch(.nodeChecks(host.lowercased()))
+    }
+
+    /// For checks that are shown differently although their rows are unchanged.
+    private mutating func touchChecks(_ ids: [String], on host: String) {
+        guard !ids.isEmpty else { return }
+        touchChecks(on: host)
+        for id in ids {
+            if let name = hosts[host]?.checks[id].map({ Self.serviceKey($0.cells) }), !name.isEmpty { touch(.serviceChecks(name)) }
+        }
     }
 
     private mutating func touchInstances(_ service: String, on host: String) {
-        services[service]?.instancesIndex = index
         services[service]?.tags = nil
-        changed.insert(.instances(service))
+        touch(.instances(service))
         touchHealth(service, on: host)
     }
 
     private mutating func touchHealth(_ service: String, on host: String, isChange: Bool = true) {
         if services[service]?.view != nil { services[service]?.changedHosts.insert(host) }
-        guard isChange else { return }
-        services[service]?.healthIndex = index
-        changed.insert(.health(service))
+        if isChange { touch(.health(service)) }
     }
 
     /// - Parameter id: a service ID, or empty for all services of the host.
@@ -309,18 +326,7 @@ struct CatalogueState {
 
     // MARK: Answers
 
-    func index(of topic: CatalogueTopic) -> UInt64 {
-        switch topic {
-        case .health(let name): services[name]?.healthIndex ?? extinctionIndex
-        case .instances(let name): services[name]?.instancesIndex ?? extinctionIndex
-        case .services: servicesIndex
-        case .nodes: nodesIndex
-        case .node(let name): hosts[name]?.index ?? max(servicesIndex, nodesIndex)
-        case .checks: checksIndex
-        case .queries: queriesIndex
-        case .nothing: 1
-        }
-    }
+    func index(of topic: CatalogueTopic) -> UInt64 { topics[topic] }
 
     /// - Parameter name: in lower case.
     mutating func view(of name: String) -> ServiceView? {
@@ -371,7 +377,7 @@ struct CatalogueState {
 
     /// Caches a service's tags, unless the service has changed since they were computed.
     mutating func keep(_ tags: [String], of name: String, asOf index: UInt64) {
-        if services[name]?.instancesIndex == index { services[name]?.tags = tags }
+        if topics[.instances(name)] == index { services[name]?.tags = tags }
     }
 
     static func tags(_ column: Value) -> [String] {

@@ -12,12 +12,23 @@ extension Array where Element: Comparable {
     /// Inserts an element in sorted position unless it is already present.
     mutating func insertInOrder(_ element: Element) {
         if let last, last < element { return append(element) }
+        let place = position(of: element)
+        if place == count || self[place] != element { insert(element, at: place) }
+    }
+
+    /// Removes an element from a sorted array.
+    mutating func removeInOrder(_ element: Element) {
+        let place = position(of: element)
+        if place < count, self[place] == element { remove(at: place) }
+    }
+
+    private func position(of element: Element) -> Int {
         var (low, high) = (0, count)
         while low < high {
             let middle = (low + high) / 2
             if self[middle] < element { low = middle + 1 } else { high = middle }
         }
-        if low == count || self[low] != element { insert(element, at: low) }
+        return low
     }
 }
 

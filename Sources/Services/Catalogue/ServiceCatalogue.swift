@@ -2,7 +2,7 @@ import PatinaAccess
 import PatinaCore
 import Synchronization
 
-/// A part of the service catalog that a blocking query can wait on. Service names are in lower case.
+/// A part of the service catalog that a blocking query can wait on. Names are in lower case.
 public enum CatalogueTopic: Hashable, Sendable {
     /// The instances of a service with their checks.
     case health(String)
@@ -16,6 +16,10 @@ public enum CatalogueTopic: Hashable, Sendable {
     case node(String)
     /// All checks.
     case checks
+    /// The checks that name a service.
+    case serviceChecks(String)
+    /// The checks of a host and of its services.
+    case nodeChecks(String)
     /// The prepared queries.
     case queries
     /// A topic that never changes.
@@ -107,7 +111,7 @@ public final class ServiceCatalogue: Sendable {
             }
             guard let summary = state.summary(of: service) else { continue }
             found.append(summary)
-            if isWanted == nil { made.append((key, summary.tags, service.instancesIndex)) }
+            if isWanted == nil { made.append((key, summary.tags, state.index(of: .instances(key)))) }
         }
         return (found, made)
     }
@@ -138,6 +142,12 @@ public final class ServiceCatalogue: Sendable {
         let state = snapshot
         return state.hostName(node).map { Self.checks(on: $0, state) } ?? []
     }
+
+    /// The checks that name a service, in any case, by host and id.
+    public func checks(ofService name: String) -> [HealthCheck] { snapshot.checks(ofService: name.lowercased()) }
+
+    /// The number of `checks(ofService:)`.
+    public func checkCount(ofService name: String) -> Int { contents.withLock { $0.state.namedChecks[name.lowercased()]?.count ?? 0 } }
 
     /// All checks, by host and id.
     public func checks() -> [HealthCheck] {

@@ -8,6 +8,7 @@ final class TableClient {
     let sink: any TableSink
     /// `sink`, if it wants rows.
     let rowSink: (any RowTableSink)?
+    let batchSink: (any BatchTableSink)?
     /// A turn has started with no older transaction still running. That turn takes the last commit that may not have recorded this table's
     /// rows.
     var isSettled = false
@@ -21,6 +22,7 @@ final class TableClient {
         self.table = table
         self.sink = sink
         rowSink = sink as? any RowTableSink
+        batchSink = sink as? any BatchTableSink
     }
 
     func end(_ reason: SubscriptionEnd) { if isOpen { sink.end(reason) } else { sink.refuse(reason.refusal) } }
@@ -69,6 +71,7 @@ extension Subscriptions {
             return true
         }
         for client in tables where client.isOpen { notify(client, changed) }
+        for client in tables where client.isOpen { client.batchSink?.endBatch(changesSchema: changed.changesSchema) }
         for client in tables where client.isSettled && !client.isOpen {
             guard admits(client.table, client.sink) else {
                 tables.removeAll { $0 === client }
@@ -89,7 +92,7 @@ extension Subscriptions {
         if changed.missesRows(of: client.table) { return end(client, "too many rows changed to list them: read the table again") }
         if let sink = client.rowSink {
             // A commit that changes the schema does not record its rows.
-            if changed.changesSchema { return end(client, "the schema has changed: read the table again") }
+            if changed.changesSchema, client.batchSink == nil { return end(client, "the schema has changed: read the table again") }
             for table in changed.tables where table.table.name === client.table { sink.take(table.rows, columns: table.table.columns) }
             return
         }

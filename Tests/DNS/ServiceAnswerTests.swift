@@ -261,3 +261,10 @@ import Testing
         #expect(DNSZone.quoted(" a `=b\t ") == "` a ```=b`\t` ")
     }
 }
+
+extension CatalogueState {
+    /// Replaces all rows of `consul_nodes`.
+    mutating func setRecords(_ records: [String: NodeRecord]) {
+        for name in Set(hosts.keys).union(records.keys) { setRecord(name, records[name]) }
+    }
+}

@@ -208,3 +208,10 @@ import Testing
         #expect(topics[.health("3")] == TopicIndexes.extinctLimit + 3 && topics[.health("kept")] == 2)
     }
 }
+
+extension CatalogueState {
+    /// Replaces all rows of `consul_nodes`.
+    mutating func setRecords(_ records: [String: NodeRecord]) {
+        for name in Set(hosts.keys).union(records.keys) { setRecord(name, records[name]) }
+    }
+}

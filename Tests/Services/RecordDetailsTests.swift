@@ -23,12 +23,7 @@ import Testing
 
     /// Loads the tables into a catalogue, as the feed does.
     private static func load(_ tables: RegisteredHost.Tables, into catalogue: ServiceCatalogue = .init(now: 1)) throws -> ServiceCatalogue {
-        let records = CatalogueTable.records(try tables.rows(Statement(CatalogueTable.nodes.query)))
-        catalogue.update { $0.setRecords(records) }
-        for table in [CatalogueTable.checks, .services] {
-            for row in try tables.rows(Statement(table.query)) { catalogue.update { table.put(row, into: &$0) } }
-        }
-        DetailsMirror(catalogue: catalogue).replace(nil, with: (try? tables.rows(Statement("SELECT * FROM consul_details"))) ?? [])
+        catalogue.apply(try tables.catalogueUpdate())
         return catalogue
     }
 

@@ -68,6 +68,18 @@ struct RegisteredHost {
             }
         }
 
+        /// All rows, as the feed loads them.
+        func catalogueUpdate() throws -> CatalogueUpdate {
+            var update = CatalogueUpdate(isComplete: true)
+            for table in [CatalogueTable.nodes, .checks, .services] {
+                let query = "SELECT \(table.columns.joined(separator: ", ")) FROM \(table.rawValue)"
+                for row in try rows(Statement(query)) { update.set(row, of: table) }
+            }
+            for row in (try? rows(Statement("SELECT * FROM consul_details"))) ?? [] { update.setDetails(row) }
+            update.members = CatalogueTable.members(try rows(Statement(CatalogueTable.members.query)))
+            return update
+        }
+
         /// As texts.
         func texts(_ sql: String) throws -> [[String]] {
             try rows(Statement(sql)).map { $0.map(\.name) }

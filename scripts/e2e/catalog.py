@@ -1,10 +1,11 @@
 """The catalog stays right when hosts are removed, instances are deregistered, and clients move between agents."""
 
+import concurrent.futures
 import time
 
 import recorded
 from services import Finder
-from support import Workspace, check, check_equal
+from support import Workspace, check, check_equal, wait_until
 
 
 def put(agent: Finder, path: str, body: object = None) -> None:
@@ -23,3 +24,27 @@ def test_foreign_index(workspace: Workspace) -> None:
         for agent in agents * 3:
             _, index = agent.ask(f"{path}?index={index}&wait=10m")
         check(time.monotonic() - began >= 1, f"{path}: no request was delayed")
+
+
+def test_deregistration(workspace: Workspace) -> None:
+    """A critical instance is never listed as passing while it comes and goes, at its own host or at a peer."""
+    one = Finder(workspace, "one").start()
+    two = Finder(workspace, "two", [one]).start()
+    workspace.wait_for_members([one, two])
+
+    def watch(agent: Finder) -> list[str]:
+        """Returns the first instances that pass."""
+        index, entries, deadline = "0", [], time.monotonic() + 120
+        while not entries and time.monotonic() < deadline:
+            entries, index = agent.ask(f"health/service/web?passing&index={index}&wait=5s")
+        return [entry["Service"]["ID"] for entry in entries]
+
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        watchers = [pool.submit(watch, agent.find()) for agent in (one, two)]
+        for _ in range(15):
+            put(one, "agent/service/register", {"Name": "web", "Check": {"TTL": "10m"}})
+            wait_until(lambda: two.ask("health/service/web")[0], 30, "the peer has the instance")
+            put(one, "agent/service/deregister/web")
+            wait_until(lambda: not two.ask("health/service/web")[0], 30, "the peer has dropped the instance")
+        put(one, "agent/service/register", {"Name": "web", "ID": "last"})
+        check_equal([watcher.result() for watcher in watchers], [["last"], ["last"]], "the first instances that passed")

@@ -10,12 +10,13 @@ extension ConsulHandler {
         switch route {
         case .agentService(let id): return try agentService(id, request).response
         case .serviceHealth(let id):
-            let services = reader.catalogue.instances(on: reader.host).filter { $0.id == id }
-            guard let service = services.first else { return unknownHealth("ServiceId \(id) not found", isList: false, request) }
-            let (status, value) = health(of: service)
+            let (services, checks) = reader.catalogue.instancesAndChecks(on: reader.host)
+            guard let service = services.first(where: { $0.id == id }) else { return unknownHealth("ServiceId \(id) not found", isList: false, request) }
+            let (status, value) = health(of: service, checks)
             return healthAnswer(status, value, request)
         case .serviceHealthByName(let name):
-            let all = reader.catalogue.instances(on: reader.host).filter { $0.name == name }.map { health(of: $0) }
+            let (services, checks) = reader.catalogue.instancesAndChecks(on: reader.host)
+            let all = services.filter { $0.name == name }.map { health(of: $0, checks) }
             guard let worst = all.map(\.0).max() else { return unknownHealth("ServiceName \(name) Not Found", isList: true, request) }
             return healthAnswer(worst, .array(all.map(\.1)), request)
         default: return nil
@@ -56,9 +57,9 @@ extension ConsulHandler {
 
     // MARK: Health
 
-    private func health(of service: ServiceInstance) -> (ServiceHealth, JSONValue) {
+    private func health(of service: ServiceInstance, _ checksOfHost: [HealthCheck]) -> (ServiceHealth, JSONValue) {
         let documents = reader.ownDocuments
-        let checks = reader.catalogue.checks(on: reader.host).filter { ["", service.id].contains($0.serviceID) && $0.id != "serfHealth" }
+        let checks = checksOfHost.filter { ["", service.id].contains($0.serviceID) && $0.id != "serfHealth" }
         let health = checks.map(\.health).max() ?? .passing
         return (
             health,

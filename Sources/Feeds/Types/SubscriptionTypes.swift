@@ -199,6 +199,14 @@ package protocol RowTableSink: TableSink {
     func take(_ rows: [CommittedChanges.Row], columns: [String])
 }
 
+/// A `RowTableSink` of a subscriber that follows several tables, and must see each commit in all of them at once.
+package protocol BatchTableSink: RowTableSink {
+    /// Called when the sinks of all tables have received the rows of some whole commits, or have ended.
+    ///
+    /// - Parameter changesSchema: rows may be missing. Unlike other streams of rows, this one continues.
+    func endBatch(changesSchema: Bool)
+}
+
 extension RowTableSink {
     package func send(_ changes: [ChangedKey], resume: @escaping @Sendable () -> Void) -> RowSinkState {
         preconditionFailure("a sink for rows is never sent keys")

@@ -11,14 +11,16 @@ struct CatalogueState {
     struct ServiceRow {
         var cells: Cells
         var updatedAt: Int64
+        var source: RowSource
         var details: RecordDetails?
-        var indexes: RecordIndexes
+        var indexes = RecordIndexes()
     }
 
     struct Check {
         var serviceID: String
         var cells: Cells
         var updatedAt: Int64 = 0
+        var source = RowSource.other
         var details: RecordDetails?
         var indexes = RecordIndexes()
     }
@@ -64,6 +66,7 @@ struct CatalogueState {
     }
 
     private(set) var hosts: [String: Host] = [:]
+    var withheld: [String: WithheldRows] = [:]
     /// All rows of `consul_details`, including those that belong to no record.
     var details: [RecordDetails.Key: RecordDetails] = [:]
     /// Keyed by lower-case name.
@@ -101,11 +104,12 @@ struct CatalogueState {
     // MARK: Rows
 
     /// - Parameter cells: nil when the row is gone.
-    mutating func setService(_ place: Place, _ cells: Cells?, updatedAt: Int64 = 0) {
+    mutating func setService(_ place: Place, _ cells: Cells?, updatedAt: Int64 = 0, source: RowSource = .other) {
         let row = hosts[place.node]?.services[place.id]
         let (old, attached) = (row?.cells, cells == nil ? nil : attachedDetails(of: .service, at: place, [.integer(updatedAt)]))
         guard old != cells || row?.details != attached else {
             hosts[place.node]?.services[place.id]?.updatedAt = updatedAt
+            hosts[place.node]?.services[place.id]?.source = source
             return
         }
         index += 1
@@ -118,7 +122,7 @@ struct CatalogueState {
         let oldName = old.map(Self.serviceKey)
         let newName = cells.map(Self.serviceKey)
         hosts[place.node, default: Host()].services[place.id] = cells.map { [index] in
-            ServiceRow(cells: $0, updatedAt: updatedAt, details: attached, indexes: RecordIndexes(changing: row?.indexes, at: index))
+            ServiceRow(cells: $0, updatedAt: updatedAt, source: source, details: attached, indexes: RecordIndexes(changing: row?.indexes, at: index))
         }
         setOwnAddress(of: place, old.flatMap(Self.ownAddress), cells.flatMap(Self.ownAddress))
         if let oldName, oldName != newName { remove(place, from: oldName) }
@@ -137,7 +141,9 @@ struct CatalogueState {
             check?.details = attachedDetails(of: .check, at: place, [.integer(new.updatedAt), .string(Self.cell(1, of: new.cells).name)])
         }
         guard old?.cells != check?.cells || old?.serviceID != check?.serviceID || old?.details != check?.details else {
-            if let check { hosts[place.node]?.checks[place.id]?.updatedAt = check.updatedAt }
+            guard let check else { return }
+            hosts[place.node]?.checks[place.id]?.updatedAt = check.updatedAt
+            hosts[place.node]?.checks[place.id]?.source = check.source
             return
         }
         index += 1
@@ -167,13 +173,9 @@ struct CatalogueState {
         for (name, member) in members { setNode(name) { $0.member = member } }
     }
 
-    /// Replaces all known rows of `consul_nodes`.
-    mutating func setRecords(_ records: [String: NodeRecord]) {
-        for (name, host) in hosts where host.record != nil && records[name] == nil { setNode(name) { $0.record = nil } }
-        for (name, record) in records { setRecord(name, record) }
-    }
-
-    mutating func setRecord(_ name: String, _ record: NodeRecord) {
+    /// - Parameter record: the host's row of `consul_nodes`; nil when it is gone.
+    mutating func setRecord(_ name: String, _ record: NodeRecord?) {
+        guard let record else { return setNode(name) { $0.record = nil } }
         let attached = attachedDetails(of: .node, at: Place(node: name, id: ""), [.string(record.address)])
         setNode(name) { $0.record = NodeRecord(address: record.address, meta: record.meta, details: attached) }
     }

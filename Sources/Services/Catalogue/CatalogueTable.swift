@@ -2,39 +2,28 @@ import PatinaCore
 
 /// The tables from which the service catalog is built. The raw values are the table names.
 enum CatalogueTable: String, CaseIterable, Hashable, Sendable {
-    // In loading order: a service on a host that is not loaded yet would appear to be down.
     case members = "__patina_members"
     case nodes = "consul_nodes"
     case checks = "consul_checks"
     case services = "consul_services"
 
-    /// Changed rows can be read individually, by `(node, id)`.
-    var isKeyed: Bool { self == .services || self == .checks }
-
-    var query: String {
+    /// The columns that the catalog reads. A table of a user's own schema files may lack `source`.
+    var columns: [String] {
         switch self {
-        case .members: "SELECT host, actor, address, region, state, rtt_class FROM __patina_members WHERE host IS NOT NULL ORDER BY since"
-        case .nodes: "SELECT node, address, meta FROM consul_nodes"
-        case .checks: "SELECT node, id, service_id, service_name, name, status, output, updated_at FROM consul_checks"
-        case .services: "SELECT node, id, name, tags, meta, port, address, updated_at FROM consul_services"
+        case .members: ["host", "actor", "address", "region", "state", "rtt_class"]
+        case .nodes: ["node", "address", "meta"]
+        case .checks: ["node", "id", "service_id", "service_name", "name", "status", "output", "updated_at", "source"]
+        case .services: ["node", "id", "name", "tags", "meta", "port", "address", "updated_at", "source"]
         }
+    }
+
+    /// Selects the columns other than `source`.
+    var query: String {
+        let query = "SELECT \(columns.filter { $0 != "source" }.joined(separator: ", ")) FROM \(rawValue)"
+        return self == .members ? query + " WHERE host IS NOT NULL ORDER BY since" : query
     }
 
     // MARK: Rows
-
-    /// Only for keyed tables.
-    func put(_ row: [Value], into state: inout CatalogueState) {
-        let place = Self.place(row)
-        if self == .services {
-            state.setService(place, Self.cells(row[2..<7]), updatedAt: row[7].number)
-        } else {
-            state.setCheck(place, .init(serviceID: row[2].name, cells: Self.cells(row[3..<7]), updatedAt: row[7].number))
-        }
-    }
-
-    func remove(_ place: CatalogueState.Place, from state: inout CatalogueState) {
-        if self == .services { state.setService(place, nil) } else { state.setCheck(place, nil) }
-    }
 
     static func place(_ row: [Value]) -> CatalogueState.Place { CatalogueState.Place(node: row[0].name, id: row[1].name) }
 
@@ -59,12 +48,6 @@ enum CatalogueTable: String, CaseIterable, Hashable, Sendable {
             if let other = found[name], other.isPresent, !facts.isPresent || other.actor < facts.actor { continue }
             found[name] = facts
         }
-        return found
-    }
-
-    static func records(_ rows: [[Value]]) -> [String: CatalogueState.NodeRecord] {
-        var found: [String: CatalogueState.NodeRecord] = [:]
-        for row in rows { found[row[0].name] = .init(address: row[1].name, meta: MetaEntry.list(json: row[2].bytes)) }
         return found
     }
 }

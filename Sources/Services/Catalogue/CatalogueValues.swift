@@ -46,3 +46,10 @@ extension Value {
     var bytes: [UInt8] { if case .text(let bytes) = self { bytes } else { [] } }
     var number: Int64 { if case .integer(let number) = self { number } else { 0 } }
 }
+
+extension Array {
+    /// Splits the array into consecutive slices of at most `count` elements.
+    func parts(of count: Int) -> [ArraySlice<Element>] {
+        stride(from: 0, to: self.count, by: count).map { self[$0..<Swift.min($0 + count, self.count)] }
+    }
+}

@@ -26,6 +26,8 @@ package final class RecordDetails: Hashable, Sendable {
         package var values: [Value] { [.text(node), .text(kind.rawValue), .text(id)] }
     }
 
+    static let columns = ["node", "kind", "id", "details"]
+
     /// The fields that differ from their defaults, under Consul's names.
     package let fields: DetailFields
     private let marks: [JSONValue]

@@ -43,6 +43,9 @@ public final class ServiceCatalogue: Sendable {
         var nextWaiter: UInt64 = 0
     }
 
+    /// Larger updates are applied to a copy of the state.
+    static let rowsUnderLock = 200
+
     /// The state of the node whose database the catalog mirrors.
     package let availability: AvailabilityBoard
     private let contents: Mutex<Contents>
@@ -84,6 +87,16 @@ public final class ServiceCatalogue: Sendable {
     public func service(_ name: String) -> ServiceView? {
         let key = name.lowercased()
         return contents.withLock { $0.state.view(of: key) }
+    }
+
+    /// All services as of one moment, by name.
+    func views() -> [ServiceView] {
+        let before = version
+        let views = services().compactMap { service($0.name) }
+        guard version != before else { return views }
+        // The first pass has cached the views of the unchanged services.
+        var state = snapshot
+        return Array(state.services.keys).compactMap { state.view(of: $0) }.sorted { $0.name.utf8.lexicographicallyPrecedes($1.name.utf8) }
     }
 
     /// The names of all services, as their instances spell them, each with all of its tags.
@@ -131,10 +144,17 @@ public final class ServiceCatalogue: Sendable {
     }
 
     /// The services of a host, by id.
-    public func instances(on node: String) -> [ServiceInstance] {
-        let state = snapshot
+    public func instances(on node: String) -> [ServiceInstance] { Self.instances(on: node, snapshot) }
+
+    private static func instances(on node: String, _ state: CatalogueState) -> [ServiceInstance] {
         guard let name = state.hostName(node), let host = state.hosts[name] else { return [] }
         return host.services.keys.sorted().compactMap { state.instance(.init(node: name, id: $0)) }
+    }
+
+    /// The services and checks of a host as of one moment. Read separately, a service could lack its checks and look healthy.
+    public func instancesAndChecks(on node: String) -> (instances: [ServiceInstance], checks: [HealthCheck]) {
+        let state = snapshot
+        return (Self.instances(on: node, state), state.hostName(node).map { Self.checks(on: $0, state) } ?? [])
     }
 
     /// The checks of a host and of its services, by id.
@@ -201,28 +221,28 @@ public final class ServiceCatalogue: Sendable {
 
     // MARK: Changes
 
+    /// Applies whole commits in one step. Only one task may change the catalog.
+    func apply(_ update: CatalogueUpdate) {
+        guard contents.withLock({ $0.state.cost(of: update) }) > Self.rowsUnderLock else { return self.update { $0.apply(update) } }
+        // Lookups continue meanwhile. What they add to the old state is only cached, and can be lost.
+        var state = snapshot
+        state.apply(update)
+        self.update { swap(&$0, &state) }
+    }
+
     /// Applies changes and wakes the affected waiters. `body` must be fast, because it blocks all lookups.
     func update(_ body: (inout CatalogueState) -> Void) {
         let woken = contents.withLock { contents -> [Waiter] in
             body(&contents.state)
+            changes.wrappingAdd(1, ordering: .releasing)
             guard !contents.waiters.isEmpty else {
                 _ = contents.state.takeChanged()
                 return []
             }
             return contents.state.takeChanged().flatMap { contents.waiters.removeValue(forKey: $0) ?? [] }
         }
-        changes.wrappingAdd(1, ordering: .releasing)
         for waiter in woken { waiter.wake() }
         changed()
-    }
-
-    var detailKeys: [RecordDetails.Key] { Array(snapshot.details.keys) }
-
-    /// The keys of all known services or checks.
-    func places(of table: CatalogueTable) -> [CatalogueState.Place] {
-        snapshot.hosts.flatMap { name, host in
-            (table == .services ? Array(host.services.keys) : Array(host.checks.keys)).map { .init(node: name, id: $0) }
-        }
     }
 
     func loaded() { contents.withLock { $0.isLoaded = true } }

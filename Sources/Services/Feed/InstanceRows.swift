@@ -37,8 +37,7 @@ package struct InstanceRows: ServiceInstanceSource {
         guard catalogue.isLoaded else { throw .rowsUnavailable("the service catalog is not ready on this node: try again later") }
         let tag = tag?.lowercased()
         var rows: [[Value]] = []
-        for name in service.map({ [$0] }) ?? catalogue.services().map(\.name) {
-            guard let view = catalogue.service(name) else { continue }
+        for view in service.map({ catalogue.service($0).map { [$0] } ?? [] }) ?? catalogue.views() {
             let found = view.instances(upTo: worst) { tag == nil || $0.service.tags.contains { $0.lowercased() == tag } }
             guard let found else { throw .rowsUnavailable("this node cannot reach the hosts of a service, so its health is unknown") }
             rows += found.map(row)

@@ -10,7 +10,7 @@ package protocol TableMirror: Sendable {
     /// Replaces rows. All calls come from one task.
     ///
     /// - Parameters:
-    ///   - keys: the keys that were read again, or nil for the whole table. A key without a row has been deleted.
+    ///   - keys: the keys that changed, or nil for the whole table. A key without a row has been deleted.
     ///   - rows: the key columns, followed by the value columns.
     func replace(_ keys: [[Value]]?, with rows: [[Value]])
 }

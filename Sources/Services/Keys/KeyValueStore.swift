@@ -101,11 +101,7 @@ package final class KeyValueStore: Sendable {
 
     /// Waits until the mirror has all earlier commits, or has failed. Returns false on timeout.
     private func waitForMirror() async -> Bool {
-        // A subscription starts only after the earlier commits were delivered to the existing ones.
-        let barrier = SubscriptionBarrier()
-        let unsubscribe = node.sql(for: .anonymous).subscribe(toTable: KeyValueTable.name, into: barrier)
-        defer { unsubscribe() }
-        guard await barrier.passed.wait(atMost: Self.mirrorTimeout) != nil else { return false }
+        guard await node.sql(for: .anonymous).waitForSubscribers(atMost: Self.mirrorTimeout) else { return false }
         return await mirror.outcome.wait(atMost: Self.mirrorTimeout) != nil
     }
 
@@ -187,14 +183,4 @@ private final class KeyValueSink: RowTableSink, AwaitingTableSink {
         mirror.invalidate()
         ended.complete(())
     }
-}
-
-/// A subscriber that only waits for its subscription to start.
-private final class SubscriptionBarrier: RowTableSink {
-    let passed = OneShot<Void>()
-
-    func open(_ id: SubscriptionID) { passed.complete(()) }
-    func refuse(_ refusal: SubscriptionRefusal) { passed.complete(()) }
-    func take(_ rows: [CommittedChanges.Row], columns: [String]) {}
-    func end(_ reason: SubscriptionEnd) {}
 }

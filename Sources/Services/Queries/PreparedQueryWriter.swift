@@ -33,8 +33,7 @@ package struct PreparedQueryWriter: Sendable {
     }
 
     package func delete(_ id: String) async throws {
-        let keys = try keys(ofID: id)
-        try await registry.writeQueries(keys.map(Self.deletion), keys: keys)
+        try await registry.writeQueries(try keys(ofID: id).map(Self.deletion))
     }
 
     private func keys(ofID id: String) throws(PreparedQueryError) -> [String] {
@@ -62,7 +61,7 @@ package struct PreparedQueryWriter: Sendable {
         let put = Statement(
             "INSERT INTO consul_queries (name, definition) VALUES (?, ?)\(conflict)", .positional([.text(key), .text(json)]))
         do throws(StoreError) {
-            try await registry.writeQueries(old.filter { $0 != key }.map(Self.deletion) + [put], keys: old + [key])
+            try await registry.writeQueries(old.filter { $0 != key }.map(Self.deletion) + [put])
         } catch {
             guard error.code == .constraintFailed else { throw error }
             throw PreparedQueryError(
@@ -74,8 +73,8 @@ package struct PreparedQueryWriter: Sendable {
 
 extension ServiceRegistry {
     /// Returns when the catalog shows the change, so that the client can use the query at once.
-    fileprivate func writeQueries(_ statements: [Statement], keys: [String]) async throws(StoreError) {
+    fileprivate func writeQueries(_ statements: [Statement]) async throws(StoreError) {
         _ = try await writingAccess.transact(statements, timeout: .seconds(30))
-        await feed?.refresh(keys.map { [Value.text($0)] }, of: BuiltInTable.queries.name)
+        await feed?.refresh()
     }
 }

@@ -27,9 +27,7 @@ extension ServiceRegistry {
             // The main rows are committed, so the registration stands.
             if !isEnding { logger.warning("failed to write the details of a service or check", metadata: ["reason": "\(error)"]) }
         }
-        guard isShown else { return }
-        await feed?.refresh(details.map(\.key.values), of: BuiltInTable.details.name)
-        await feed?.refresh(changes.map { ($0.table, $0.place) })
+        if isShown { await feed?.refresh() }
     }
 
     private func write(details: [DetailsWrite]) async throws(RegistryError) {

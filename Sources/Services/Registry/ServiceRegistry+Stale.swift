@@ -7,6 +7,12 @@ extension ServiceRegistry {
     /// The prefix of the failing check of a service that has this host's name but is not registered here. The service's ID follows.
     private static let unregistered = "_unregistered:"
 
+    /// Selects the hosts that have rows of an agent, but are neither members nor external hosts.
+    private static let forgottenQuery = """
+        SELECT node FROM consul_services WHERE source = 'patina' UNION SELECT node FROM consul_checks WHERE source = 'patina'
+        EXCEPT SELECT host FROM __patina_members EXCEPT SELECT node FROM consul_nodes
+        """
+
     /// Settles this host's rows and loads the catalog. The node calls it when it has caught up, and is not ready before it returns.
     package func prepare() async {
         await open()
@@ -67,7 +73,7 @@ extension ServiceRegistry {
                 return
             }
             try await deleteRowsOfRemovedHosts()
-            let (names, now) = (try await all(Statement(DepartedHosts.forgottenQuery)).map { $0[0].name }, rounds.now())
+            let (names, now) = (try await all(Statement(Self.forgottenQuery)).map { $0[0].name }, rounds.now())
             forgottenSince = Dictionary(names.map { ($0, forgottenSince[$0] ?? now) }, uniquingKeysWith: min)
             for (name, since) in forgottenSince where now - since >= Limits.forgottenHostTime {
                 let isMaintenance = "id = '\(Self.maintenance(of: nil))' OR id GLOB '\(Self.maintenance(of: "*"))'"

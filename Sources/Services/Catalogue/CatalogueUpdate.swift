@@ -1,0 +1,60 @@
+import PatinaCore
+
+/// The net effect of whole commits on the catalog's tables, which `CatalogueState` applies in one step. A nil value is a deleted row.
+struct CatalogueUpdate: Sendable {
+    typealias Place = CatalogueState.Place
+
+    var services: [Place: CatalogueState.ServiceRow?] = [:]
+    var checks: [Place: CatalogueState.Check?] = [:]
+    var records: [String: CatalogueState.NodeRecord?] = [:]
+    var details: [RecordDetails.Key: RecordDetails?] = [:]
+    /// The update has all rows of the tables above, so any other row is deleted.
+    var isComplete = false
+    /// All members, or nil if they are unchanged.
+    var members: [String: ServiceNode.MemberFacts]?
+    /// From now on, a host that no member advertises counts as absent.
+    var knowsMembers = false
+
+    var count: Int { services.count + checks.count + records.count + details.count }
+
+    /// - Parameter row: the table's `columns`. Members are not set row by row.
+    mutating func set(_ row: [Value], of table: CatalogueTable, exists: Bool = true) {
+        switch table {
+        case .members: break
+        case .nodes:
+            records.updateValue(exists ? .init(address: row[1].name, meta: MetaEntry.list(json: row[2].bytes)) : nil, forKey: row[0].name)
+        case .checks:
+            let check = CatalogueState.Check(
+                serviceID: row[2].name, cells: CatalogueTable.cells(row[3..<7]), updatedAt: row[7].number, source: RowSource(row[8]))
+            checks.updateValue(exists ? check : nil, forKey: CatalogueTable.place(row))
+        case .services:
+            let service = CatalogueState.ServiceRow(
+                cells: CatalogueTable.cells(row[2..<7]), updatedAt: row[7].number, source: RowSource(row[8]))
+            services.updateValue(exists ? service : nil, forKey: CatalogueTable.place(row))
+        }
+    }
+
+    /// - Parameter row: the `RecordDetails.columns` of `consul_details`.
+    mutating func setDetails(_ row: [Value], exists: Bool = true) {
+        if let key = RecordDetails.Key(row) { details.updateValue(exists ? RecordDetails(row[3], of: key.kind) : nil, forKey: key) }
+    }
+
+    /// Adds the rows of later commits.
+    mutating func append(_ later: CatalogueUpdate) {
+        services.merge(later.services) { $1 }
+        checks.merge(later.checks) { $1 }
+        records.merge(later.records) { $1 }
+        details.merge(later.details) { $1 }
+    }
+}
+
+/// Who wrote a service or check, according to its column `source`.
+enum RowSource: Sendable {
+    /// An agent, for itself or for `catalog/register`.
+    case patina
+    /// The sync from a Consul agent, or SQL that names no source.
+    case unnamed
+    case other
+
+    init(_ column: Value) { self = column == .null ? .unnamed : column == .text("patina") ? .patina : .other }
+}

@@ -45,6 +45,7 @@ package final class IdentityController: Controller {
     private var watchesForLoss = true
     /// The ranges were retired at the start, so a loss matters only if an earlier process has already written without those versions.
     private var wasRestored = false
+    private var hasReportedRepetition = false
     private var isBusy = false
     private var isPublishing = false
     private var nextAttempt: Instant?
@@ -81,18 +82,24 @@ package final class IdentityController: Controller {
         guard facts != given || revision != givenRevision else { return publish(in: context) }
         let isFirst = given == nil
         (isBusy, given, givenRevision) = (true, facts, revision)
-        context.runBlocking { [allocator, past, opened, watchesForLoss] in
+        context.runBlocking { [allocator, past, opened, watchesForLoss, hasReportedRepetition] in
             allocator.update(otherNodes: facts.otherNodes)
             allocator.update(published: facts.published)
             var retirement: IdentityAllocator.Retirement?
             if isFirst, watchesForLoss { retirement = allocator.reviewSavedRanges(against: past) }
-            if let loss = facts.loss { retirement = allocator.retireRanges(after: loss, at: past.floor) }
+            // The report comes first, because the next process cannot make it once the ranges are retired.
+            let mustReport = !hasReportedRepetition && facts.loss.map(allocator.isTooLate) == true
+            if let loss = facts.loss, !mustReport { retirement = allocator.retireRanges(after: loss, at: past.floor) }
             // Even a node that knows of its restore waits, because a peer may have claims that it has lost.
             if facts.isUsable { allocator.isUsable.store(true, ordering: .releasing) }
             if isFirst { opened() }
-            return (own: allocator.ownRanges, retirement: retirement)
+            return (own: allocator.ownRanges, retirement: retirement, mustReport: mustReport)
         } then: { [self] result, context in
             (isBusy, ownRanges) = (false, result.own)
+            if result.mustReport {
+                reportRepetition(in: context)
+                given?.loss = nil
+            }
             if let retirement = result.retirement { retired(retirement, in: context) }
             reportOverlaps(with: facts.published, isFirst: isFirst, in: context)
             review(in: context)
@@ -122,12 +129,17 @@ package final class IdentityController: Controller {
         switch retirement {
         case .restored: wasRestored = true
         case .inTime: context.log(.notice, "this node's files were not the newest, so it takes its identity values from new ranges")
-        case .tooLate:
-            report(
-                "this node's files were rolled back or copied, and it used them before it heard from its peers, so it may have handed out "
-                    + "identity values twice, and rows with the same key have then been merged. It has moved to new ranges: check the "
-                    + "tables with such keys, then restart the agent to clear this problem", in: context)
+        case .tooLate: reportRepetition(in: context)
         }
+    }
+
+    private func reportRepetition(in context: any ControllerContext) {
+        guard !hasReportedRepetition else { return }
+        hasReportedRepetition = true
+        report(
+            "this node's files were rolled back or copied, and it used them before it heard from its peers, so it may have handed out "
+                + "identity values twice, and rows with the same key have then been merged. It has moved to new ranges: check the "
+                + "tables with such keys, then restart the agent to clear this problem", in: context)
     }
 
     /// An overlap that was settled before the start is not reported again, so a restart clears the problem.

@@ -178,6 +178,11 @@ package final class IdentityAllocator: Sendable {
         retireRanges(at: floor) || loss == .writtenOver && !ownRanges.isEmpty ? .tooLate : .inTime
     }
 
+    /// Whether `retireRanges(after:at:)` would be too late now.
+    func isTooLate(after loss: DatabasePast.Loss) -> Bool {
+        state.withLock { $0.mayHaveRepeated } || loss == .writtenOver && !ownRanges.isEmpty
+    }
+
     /// Saves what the next process needs to notice a loss that this one has no time to handle.
     package func keepRanges(with versions: VersionCount) {
         state.withLock { state in

@@ -176,7 +176,8 @@ import Testing
             check(node, "c", of: name, "passing")
         }
         let topics: [CatalogueTopic] =
-            ["web", "db", "none"].flatMap { [.serviceChecks($0), .health($0)] } + ["a", "b", "none"].flatMap { [.nodeChecks($0), .node($0)] }
+            ["web", "db", "none"].flatMap { [.serviceChecks($0), .health($0)] }
+            + ["a", "b", "none"].flatMap { [.nodeChecks($0), .node($0)] }
         func affected(by change: () -> Void) -> Set<CatalogueTopic> {
             let before = topics.map(catalogue.index(of:))
             let numbers = zip(topics, before).map { catalogue.wait(for: $0, beyond: $1) {} ?? 0 }

@@ -57,10 +57,11 @@ import Testing
             for _ in 0...random.below(2) {
                 let (node, id, exists) = (["a", "b"][random.below(2)], ["x", "y"][random.below(2)], random.below(3) > 0)
                 let source = [Value.text("patina"), .null, .text("own")][random.below(3)]
-                switch random.below(4) {
+                switch random.below(5) {
                 case 0: update.set(service(node, id, source: source), of: .services, exists: exists)
                 case 1: update.set(check(node, id, "warning", source: source), of: .checks, exists: exists)
                 case 2: update.set([.text(node), .text("10.0.0.1"), .text("{}")], of: .nodes, exists: exists)
+                case 3: update.setDetails([.text(node), .text(AgentClaim.kind), .text(""), .text("{}")], exists: exists)
                 default:
                     all.members?[node] = random.below(2) == 0 ? member(hasLeft: !exists) : nil
                     update.members = all.members
@@ -69,7 +70,7 @@ import Testing
             all.append(update)
             // A load does not name the deleted rows.
             (all.services, all.checks) = (all.services.filter { $1 != nil }, all.checks.filter { $1 != nil })
-            all.records = all.records.filter { $1 != nil }
+            (all.records, all.claims) = (all.records.filter { $1 != nil }, all.claims.filter { $1 })
             followed.apply(update)
             reloaded.apply(all)
             let fresh = ServiceCatalogue(now: 1)

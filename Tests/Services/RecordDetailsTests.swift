@@ -35,7 +35,7 @@ import Testing
     func weights() async throws {
         try await withHost { host in
             try await host.register(#"{"Name":"plain","Weights":{"Passing":1,"Warning":1}}"#)
-            #expect(try host.tables.texts("SELECT name FROM sqlite_schema WHERE name = 'consul_details'").isEmpty)
+            #expect(try host.tables.texts("SELECT kind FROM consul_details") == [[AgentClaim.kind]])
             host.tables.before = { [tables = host.tables] statements in
                 #expect(Set(statements.map { $0.sql.contains("consul_details") }).count == 1)
                 #expect(((try? Self.load(tables))?.service("web")?.instances ?? []).allSatisfy { $0.service.weights.passing == 9 })
@@ -55,7 +55,7 @@ import Testing
             try await host.register(#"{"Name":"web","Port":82}"#)
             #expect(try web(host).service.weights == ServiceWeights())
             try await host.registry.deregister("web")
-            #expect(try host.tables.texts("SELECT id FROM consul_details").isEmpty)
+            #expect(try host.tables.texts("SELECT id FROM consul_details WHERE kind <> 'agent'").isEmpty)
         }
     }
 
@@ -73,7 +73,7 @@ import Testing
             await host.registry.reconcileDetails(knowsMembers: true)
             let service = try web(host).service
             #expect(service.tags == ["primary"] && service.port == 80 && service.weights.passing == 9)
-            #expect(try host.tables.texts("SELECT id FROM consul_details") == [["web"]])
+            #expect(try host.tables.texts("SELECT id FROM consul_details WHERE kind <> 'agent'") == [["web"]])
         }
     }
 

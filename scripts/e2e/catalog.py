@@ -48,3 +48,23 @@ def test_deregistration(workspace: Workspace) -> None:
             wait_until(lambda: not two.ask("health/service/web")[0], 30, "the peer has dropped the instance")
         put(one, "agent/service/register", {"Name": "web", "ID": "last"})
         check_equal([watcher.result() for watcher in watchers], [["last"], ["last"]], "the first instances that passed")
+
+
+def test_removed_host(workspace: Workspace) -> None:
+    """A row in consul_nodes does not bring back the services of a removed host, and its name can become an external host."""
+    one = Finder(workspace, "one").start()
+    two = Finder(workspace, "two", [one]).start()
+    workspace.wait_for_members([one, two])
+
+    def passing() -> list[str]:
+        return [entry["Service"]["ID"] for entry in one.ask("health/service/web?passing")[0]]
+
+    put(two.find(), "agent/service/register", {"Name": "web"})
+    put(one.find(), "catalog/register", {"Node": "two", "Address": "10.0.0.2", "NodeMeta": {"rack": "r1"}})
+    wait_until(lambda: passing() == ["web"], 30, "the instance passes")
+    two.kill()
+    one.cli("cluster", "remove", "two", "--force")
+    wait_until(lambda: not one.ask("health/service/web")[0], 30, "the instance is gone")
+    check_equal(one.dig("web.service.consul"), [], "its addresses")
+    put(one, "catalog/register", {"Node": "two", "Address": "10.0.0.2", "Service": {"Service": "web", "ID": "external"}})
+    check_equal(passing(), ["external"], "the instances of the external host")

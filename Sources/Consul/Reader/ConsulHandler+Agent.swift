@@ -11,7 +11,9 @@ extension ConsulHandler {
         case .agentService(let id): return try agentService(id, request).response
         case .serviceHealth(let id):
             let (services, checks) = reader.catalogue.instancesAndChecks(on: reader.host)
-            guard let service = services.first(where: { $0.id == id }) else { return unknownHealth("ServiceId \(id) not found", isList: false, request) }
+            guard let service = services.first(where: { $0.id == id }) else {
+                return unknownHealth("ServiceId \(id) not found", isList: false, request)
+            }
             let (status, value) = health(of: service, checks)
             return healthAnswer(status, value, request)
         case .serviceHealthByName(let name):

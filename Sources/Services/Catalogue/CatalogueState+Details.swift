@@ -7,7 +7,8 @@ extension CatalogueState {
         details[key] = new
         let place = Place(node: key.node, id: key.id)
         switch key.kind {
-        case .service: if let row = hosts[key.node]?.services[key.id] { setService(place, row.cells, updatedAt: row.updatedAt, source: row.source) }
+        case .service:
+            if let row = hosts[key.node]?.services[key.id] { setService(place, row.cells, updatedAt: row.updatedAt, source: row.source) }
         case .check: if let check = hosts[key.node]?.checks[key.id] { setCheck(place, check) }
         case .node: if let record = hosts[key.node]?.record { setRecord(key.node, record) }
         }

@@ -11,6 +11,8 @@ extension CatalogueState {
         case nothing
         /// The host is neither a member nor external.
         case registered
+        /// The host's agent is no longer a member.
+        case claimed
         /// The host has left the cluster.
         case everything
 
@@ -18,6 +20,7 @@ extension CatalogueState {
             switch self {
             case .nothing: false
             case .registered: source == .patina
+            case .claimed: source.mayBeAgent
             case .everything: true
             }
         }
@@ -26,6 +29,7 @@ extension CatalogueState {
     private func withholding(on name: String) -> Withholding {
         if let member = hosts[name]?.member { return member.hasLeft ? .everything : .nothing }
         guard knowsMembers else { return .nothing }
+        if claims.contains(name) { return .claimed }
         return hosts[name]?.record == nil ? .registered : .nothing
     }
 
@@ -42,13 +46,16 @@ extension CatalogueState {
 
     mutating func apply(_ update: CatalogueUpdate) {
         var update = update
-        let concernsHosts = update.isComplete || update.members != nil || update.knowsMembers || !update.records.isEmpty
+        let concernsHosts =
+            update.isComplete || update.members != nil || update.knowsMembers || !update.records.isEmpty || !update.claims.isEmpty
         let before = concernsHosts ? namesWithRows.map { (name: $0, withholding: withholding(on: $0)) } : []
         if update.isComplete {
+            for name in claims { update.claims.addIfAbsent(false, for: name) }
             for key in details.keys { update.details.addIfAbsent(nil, for: key) }
             for (name, host) in hosts where host.record != nil { update.records.addIfAbsent(nil, for: name) }
         }
         for (key, new) in update.details { setDetails(key, new) }
+        for (name, isClaimed) in update.claims { setClaim(name, isClaimed) }
         for (name, record) in update.records { setRecord(name, record) }
         if let members = update.members { setMembers(members) }
         if update.knowsMembers { membersAreKnown() }

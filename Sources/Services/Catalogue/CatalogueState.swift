@@ -67,6 +67,8 @@ struct CatalogueState {
 
     private(set) var hosts: [String: Host] = [:]
     var withheld: [String: WithheldRows] = [:]
+    /// The host names with an `AgentClaim`.
+    private(set) var claims: Set<String> = []
     /// All rows of `consul_details`, including those that belong to no record.
     var details: [RecordDetails.Key: RecordDetails] = [:]
     /// Keyed by lower-case name.
@@ -122,7 +124,9 @@ struct CatalogueState {
         let oldName = old.map(Self.serviceKey)
         let newName = cells.map(Self.serviceKey)
         hosts[place.node, default: Host()].services[place.id] = cells.map { [index] in
-            ServiceRow(cells: $0, updatedAt: updatedAt, source: source, details: attached, indexes: RecordIndexes(changing: row?.indexes, at: index))
+            ServiceRow(
+                cells: $0, updatedAt: updatedAt, source: source, details: attached,
+                indexes: RecordIndexes(changing: row?.indexes, at: index))
         }
         setOwnAddress(of: place, old.flatMap(Self.ownAddress), cells.flatMap(Self.ownAddress))
         if let oldName, oldName != newName { remove(place, from: oldName) }
@@ -180,6 +184,13 @@ struct CatalogueState {
         setNode(name) { $0.record = NodeRecord(address: record.address, meta: record.meta, details: attached) }
     }
 
+    mutating func setClaim(_ name: String, _ isClaimed: Bool) {
+        guard isClaimed ? claims.insert(name).inserted : claims.remove(name) != nil, !knowsMembers else { return }
+        // See `ServiceNode.awaitsAgent`.
+        index += 1
+        touchHealth(of: "", on: name)
+    }
+
     private mutating func setNode(_ name: String, _ change: (inout Host) -> Void) {
         let old = hosts[name]
         change(&hosts[name, default: Host()])
@@ -219,7 +230,7 @@ struct CatalogueState {
         guard !knowsMembers else { return }
         knowsMembers = true
         index += 1
-        for (name, host) in hosts where !host.isNode {
+        for (name, host) in hosts where !host.isNode || host.member == nil && claims.contains(name) {
             touchHealth(of: "", on: name)
             touchChecks(on: name)
         }
@@ -423,6 +434,7 @@ struct CatalogueState {
             meta: ServiceNode.meta(host?.record?.meta ?? [], region: host?.member?.region), member: host?.member
         ).with(host?.record?.details, host?.indexes)
         node.isAwaited = awaitsMembers && !knowsMembers && host?.isNode != true
+        node.awaitsAgent = awaitsMembers && !knowsMembers && host?.member == nil && host?.record != nil && claims.contains(name)
         return node
     }
 }

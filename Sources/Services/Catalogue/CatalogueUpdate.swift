@@ -8,6 +8,8 @@ struct CatalogueUpdate: Sendable {
     var checks: [Place: CatalogueState.Check?] = [:]
     var records: [String: CatalogueState.NodeRecord?] = [:]
     var details: [RecordDetails.Key: RecordDetails?] = [:]
+    /// Whether a host name has an `AgentClaim`.
+    var claims: [String: Bool] = [:]
     /// The update has all rows of the tables above, so any other row is deleted.
     var isComplete = false
     /// All members, or nil if they are unchanged.
@@ -15,7 +17,7 @@ struct CatalogueUpdate: Sendable {
     /// From now on, a host that no member advertises counts as absent.
     var knowsMembers = false
 
-    var count: Int { services.count + checks.count + records.count + details.count }
+    var count: Int { services.count + checks.count + records.count + details.count + claims.count }
 
     /// - Parameter row: the table's `columns`. Members are not set row by row.
     mutating func set(_ row: [Value], of table: CatalogueTable, exists: Bool = true) {
@@ -36,6 +38,7 @@ struct CatalogueUpdate: Sendable {
 
     /// - Parameter row: the `RecordDetails.columns` of `consul_details`.
     mutating func setDetails(_ row: [Value], exists: Bool = true) {
+        if row[1] == .text(AgentClaim.kind) { claims[row[0].name] = exists }
         if let key = RecordDetails.Key(row) { details.updateValue(exists ? RecordDetails(row[3], of: key.kind) : nil, forKey: key) }
     }
 
@@ -45,6 +48,7 @@ struct CatalogueUpdate: Sendable {
         checks.merge(later.checks) { $1 }
         records.merge(later.records) { $1 }
         details.merge(later.details) { $1 }
+        claims.merge(later.claims) { $1 }
     }
 }
 
@@ -55,6 +59,9 @@ enum RowSource: Sendable {
     /// The sync from a Consul agent, or SQL that names no source.
     case unnamed
     case other
+
+    /// Under a name with an `AgentClaim`, these rows are the agent's.
+    var mayBeAgent: Bool { self != .other }
 
     init(_ column: Value) { self = column == .null ? .unnamed : column == .text("patina") ? .patina : .other }
 }

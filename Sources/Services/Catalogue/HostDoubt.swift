@@ -32,8 +32,8 @@ extension ServiceView {
 }
 
 extension ServiceView.Instance {
-    /// The instance needs its host's address, and the node has not learned its members yet.
-    package var lacksHost: Bool { node.isAwaited && address == .unknown }
+    /// The instance needs its host's address or agent, and the node has not learned its members yet.
+    package var lacksHost: Bool { node.awaitsAgent || node.isAwaited && address == .unknown }
 
     /// The instance as it was before its host was lost.
     fileprivate var lastKnown: Self {

@@ -110,6 +110,8 @@ public struct ServiceNode: Hashable, Sendable {
     public var member: MemberFacts?
     /// The host may be a member that the node has not learned of yet.
     var isAwaited = false
+    /// The host looks external, but has an agent, and the node has not learned yet whether that is a member.
+    var awaitsAgent = false
     package var details: RecordDetails?
     package var indexes = RecordIndexes()
 

@@ -40,7 +40,9 @@ package struct QueryExecutor: Sendable {
         }
         guard var outcome = found else { return nil }
         // The region of a host is unknown until the node has learned its members.
-        if outcome.instances.isEmpty, matching.contains(where: { $0.node.isAwaited && $0.health <= worst }) { return nil }
+        if outcome.instances.isEmpty, matching.contains(where: { ($0.node.isAwaited || $0.node.awaitsAgent) && $0.health <= worst }) {
+            return nil
+        }
         random.shuffle(&outcome.instances)
         if let order = order(near ?? query.near, client) { outcome.instances = order.sorted(outcome.instances) { $0.node } }
         return outcome

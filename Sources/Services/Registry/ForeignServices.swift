@@ -20,6 +20,7 @@ extension ServiceRegistry {
         for check in (document["Checks"]?.array ?? []) + [document["Check"]].compactMap(\.self) where !check.isUnset {
             changes.append(try await checkChange(check, on: node, beside: service))
         }
+        try await settleClaim(of: node, writesHost: changes.first?.table == .nodes)
         try await write(changes)
     }
 
@@ -54,7 +55,7 @@ extension ServiceRegistry {
     /// The changes to one external host are serialized like those to one local service.
     private static func lock(of node: String) -> String { "\u{0}\(node)" }
 
-    private func isMember(_ node: String) async throws(RegistryError) -> Bool {
+    func isMember(_ node: String) async throws(RegistryError) -> Bool {
         try await !select("SELECT 1 FROM __patina_members WHERE host = ? LIMIT 1", [.text(node)]).isEmpty
     }
 

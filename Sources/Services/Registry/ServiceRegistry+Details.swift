@@ -15,6 +15,9 @@ extension ServiceRegistry {
     /// Writes rows with their details, and waits until the local catalog has them if `isShown`.
     func write(_ changes: [ServiceRowChange], isShown: Bool = true) async throws(RegistryError) {
         guard !changes.isEmpty else { return }
+        if !hasClaimedName, changes.contains(where: { $0.table == .services && $0.place.node == rows.host && $0.mark != .null }) {
+            await claim([rows.host])
+        }
         let details = try await detailsWrites(for: changes)
         // One transaction is enough for all details that can go first.
         let goFirst = details.contains(where: \.isUrgent)
@@ -156,15 +159,18 @@ extension ServiceRegistry {
         try await write(details: try await detailsWrites(for: changes, isPending: false))
     }
 
-    /// Deletes the details of a host's services and checks that no longer exist.
+    /// Deletes the details of a host, and of its services and checks, if they no longer exist.
     func removeOrphanedDetails(on node: String) async throws(RegistryError) {
         let orphans = """
-            FROM consul_details AS d WHERE node = ? AND CASE kind
+            FROM consul_details AS d WHERE node = ?1 AND CASE kind
+                WHEN 'node' THEN ?2 AND NOT EXISTS (SELECT 1 FROM consul_nodes WHERE node = d.node)
                 WHEN 'service' THEN NOT EXISTS (SELECT 1 FROM consul_services WHERE node = d.node AND id = d.id)
                 WHEN 'check' THEN NOT EXISTS (SELECT 1 FROM consul_checks WHERE node = d.node AND id = d.id) END
             """
+        // Another agent may be registering this host right now, and writes its details first.
+        let values: [Value] = [.text(node), .integer(node == rows.host ? 0 : 1)]
         // A write would create the table.
-        guard try await !select("SELECT 1 \(orphans) LIMIT 1", [.text(node)]).isEmpty else { return }
-        try await write([Statement("DELETE \(orphans)", .positional([.text(node)]))])
+        guard try await !select("SELECT 1 \(orphans) LIMIT 1", values).isEmpty else { return }
+        try await write([Statement("DELETE \(orphans)", .positional(values))])
     }
 }

@@ -32,6 +32,7 @@ extension ServiceRegistry {
         await reconcileRows()
         await markUnregistered(isDue: hasNamesakes == true)
         await reconcileDetails(knowsMembers: backend.availability.current.isCurrent)
+        await claimAgentNames()
         await removeForgottenHosts()
         // After a quick rebuild, the member with this host's name is a predecessor that is about to be declared down.
         let isEarly = firstCheck.map { rounds.now() - $0 < rounds.pause } ?? false

@@ -41,6 +41,7 @@ extension ServiceRegistry {
         // Right after this agent has restarted, a live member is listed as down until it is heard from.
         let departed = members.filter { !$0.member.state.isPresent && $0.standing != .unheard }.map(\.member)
         guard members.isEmpty || !departed.isEmpty else { return false }
+        await claimAgentNames()
         let author = (actor: backend.actor, name: rows.host)
         let changes = departed.map { member -> ClusterRecordChange in
             let removal = HostRemoval(
@@ -57,7 +58,7 @@ extension ServiceRegistry {
         } catch {
             throw RegistryError("\(error)", .failed)
         }
-        if prunes { try await deleteRows(of: name, unlessHeldByOtherThan: departed.map(\.record.actor)) }
+        if prunes { try await deleteRows(of: name, where: "true", unlessHeldByOtherThan: departed.map(\.record.actor)) }
         return true
     }
 
@@ -66,29 +67,36 @@ extension ServiceRegistry {
         let removals = try await backend.clusterRecords(of: .removal).compactMap { HostRemoval($0) }.filter(\.isPermanent)
         guard !removals.isEmpty else { return }
         let times = Dictionary(removals.map { ($0.name, Int64(clamping: $0.time)) }, uniquingKeysWith: max)
-        let query = Statement(
-            """
-            SELECT node, max(updated_at)
-            FROM (SELECT node, updated_at FROM consul_services UNION ALL SELECT node, updated_at FROM consul_checks)
-            GROUP BY node HAVING node NOT IN (SELECT node FROM consul_nodes)
-            """)
-        let names = try await all(query).filter { row in times[row[0].name].map { row[1].number <= $0 } == true }.map { $0[0].name }
+        let claimed = try await claimedNames()
+        let listed = Set(try await select("SELECT node FROM consul_nodes", []).map { $0[0].name })
+        /// Under a name in `consul_nodes`, other writers may have registered services too.
+        func condition(_ name: String) -> String {
+            !listed.contains(name) ? "true" : claimed.contains(name) ? AgentClaim.rows : "source = 'patina'"
+        }
+        let withRows = try await all(Statement("SELECT node FROM consul_services UNION SELECT node FROM consul_checks")).map { $0[0].name }
+        let names = claimed.union(withRows).filter { times[$0] != nil }
         guard !names.isEmpty, let hosts = await backend.snapshot(including: .hosts)?.hosts else { return }
-        let unused = Set(names).subtracting(hosts.compactMap(\.member.member.attributes.host))
-        for name in unused.sorted() { try await deleteRows(of: name, unlessHeldByOtherThan: []) }
+        for name in names.subtracting(hosts.compactMap(\.member.member.attributes.host)).sorted() {
+            let writes = ["consul_services", "consul_checks"].map { "SELECT updated_at FROM \($0) WHERE node = ?1 AND \(condition(name))" }
+            let query = "SELECT max(updated_at) FROM (\(writes.joined(separator: " UNION ALL ")))"
+            let latest = try await select(query, [.text(name)]).first?[0] ?? .null
+            guard latest == .null ? claimed.contains(name) : latest.number <= times[name] ?? 0 else { continue }
+            try await deleteRows(of: name, where: condition(name), unlessHeldByOtherThan: [])
+        }
     }
 
     /// Does nothing if another member has the name, or may have it because its attributes have not arrived yet.
-    private func deleteRows(of name: String, unlessHeldByOtherThan gone: [ActorID]) async throws(RegistryError) {
+    private func deleteRows(of name: String, where condition: String, unlessHeldByOtherThan gone: [ActorID]) async throws(RegistryError) {
         // A write would create the tables.
-        let existing = "SELECT 1 FROM consul_services WHERE node = ?1 UNION ALL SELECT 1 FROM consul_checks WHERE node = ?1 LIMIT 1"
-        guard try await !select(existing, [.text(name)]).isEmpty else { return }
+        var hasRows = false
+        for table in ["consul_services", "consul_checks", "consul_nodes", "consul_details"] where !hasRows {
+            hasRows = try await !select("SELECT 1 FROM \(table) WHERE node = ? LIMIT 1", [.text(name)]).isEmpty
+        }
+        guard hasRows else { return }
         // The protocol's view is asked, because `__patina_members` withholds the name of a successor at first.
         guard let members = await backend.snapshot(including: .hosts)?.hosts.map(\.member.member) else { return }
         let others = members.filter { $0.state.isPresent || !gone.contains($0.record.actor) }
         guard !others.contains(where: { $0.attributes.host == name || $0.state.isPresent && $0.attributes.isEmpty }) else { return }
-        try await write(deletions(under: name, "true"))
-        try await removeOrphanedDetails(on: name)
-        logger.notice("removed the services of a host that is no longer a member", metadata: ["host": name])
+        try await deleteRows(ofFormerMember: name, where: condition)
     }
 }

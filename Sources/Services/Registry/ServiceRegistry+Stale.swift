@@ -19,6 +19,7 @@ extension ServiceRegistry {
         await checkHostNames()
         await reconcileRows()
         await markUnregistered(isDue: true)
+        await claimAgentNames()
         await feed?.reload()
     }
 
@@ -73,14 +74,14 @@ extension ServiceRegistry {
                 return
             }
             try await deleteRowsOfRemovedHosts()
-            let (names, now) = (try await all(Statement(Self.forgottenQuery)).map { $0[0].name }, rounds.now())
+            let members = try await all(Statement("SELECT host FROM __patina_members WHERE host IS NOT NULL")).map { $0[0].name }
+            let unclaimed = try await all(Statement(Self.forgottenQuery)).map { $0[0].name }
+            let (names, now) = (try await claimedNames().subtracting(members).union(unclaimed), rounds.now())
             forgottenSince = Dictionary(names.map { ($0, forgottenSince[$0] ?? now) }, uniquingKeysWith: min)
             for (name, since) in forgottenSince where now - since >= Limits.forgottenHostTime {
                 let isMaintenance = "id = '\(Self.maintenance(of: nil))' OR id GLOB '\(Self.maintenance(of: "*"))'"
-                try await write(deletions(under: name, "source = 'patina' AND NOT (\(isMaintenance))"))
-                try await removeOrphanedDetails(on: name)
+                try await deleteRows(ofFormerMember: name, where: "source = 'patina' AND NOT (\(isMaintenance))")
                 forgottenSince[name] = nil
-                logger.notice("removed the services of a host that is no longer a member", metadata: ["host": name])
             }
         } catch {
             if isEnding || (error as? StoreError).map(ServiceTables.isMissing) == true { return }

@@ -83,6 +83,8 @@ public actor ServiceRegistry {
     var checkIDs: [String: Set<String>] = [:]
     /// Updates the local catalog. Nil unless DNS or the Consul API is enabled.
     private(set) var feed: CatalogueFeed?
+    /// This host has its `AgentClaim`, as far as this process knows.
+    var hasClaimedName = false
     var isEnding = false
     var reaper: Task<Void, Never>?
     /// Loads the stored registrations. All operations wait for it.

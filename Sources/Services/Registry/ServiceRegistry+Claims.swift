@@ -1,0 +1,72 @@
+import PatinaAccess
+import PatinaCore
+import PatinaStore
+
+/// Writes and deletes the `AgentClaim`s, which tell the services of a former member from those of an external host.
+extension ServiceRegistry {
+    /// Claims this host's name if it has services, and those of all members with a row in `consul_nodes`. Such a member may run an
+    /// earlier release, or only sync from Consul.
+    func claimAgentNames() async {
+        let members = "SELECT node FROM consul_nodes WHERE node IN (SELECT host FROM __patina_members)"
+        let names = ((try? await select(members, [])) ?? []).map { $0[0].name }
+        await claim(names + (services.isEmpty ? [] : [rows.host]))
+    }
+
+    /// A failure is not the caller's, because each round tries again.
+    func claim(_ names: [String]) async {
+        // Before the node has caught up, it may know neither the older members nor the existing claims.
+        guard !names.isEmpty, !isEnding, backend.availability.current.isCurrent, await !hasOlderMembers() else { return }
+        do throws(RegistryError) {
+            let missing = Set(names).subtracting(try await claimedNames()).sorted()
+            for part in missing.parts(of: Limits.statements) { try await write(part.map(AgentClaim.insertion)) }
+            if names.contains(rows.host) { hasClaimedName = true }
+        } catch {
+            if !isEnding { logger.warning("failed to record which hosts run an agent", metadata: ["reason": "\(error)"]) }
+        }
+    }
+
+    func claimedNames() async throws(RegistryError) -> Set<String> { Set(try await select(AgentClaim.query, []).map { $0[0].name }) }
+
+    private func isClaimed(_ name: String) async throws(RegistryError) -> Bool {
+        try await !select(AgentClaim.query + " AND node = ?", [.text(name)]).isEmpty
+    }
+
+    /// Call before `catalog/register` writes under a name. A member's name is claimed. That of a former member becomes an external host,
+    /// without the services that its agent left behind.
+    ///
+    /// - Parameter writesHost: the registration includes the host's row.
+    func settleClaim(of name: String, writesHost: Bool) async throws(RegistryError) {
+        guard try await isClaimed(name) else {
+            if writesHost, try await isMember(name) { await claim([name]) }
+            return
+        }
+        // The protocol's view is asked too, because `__patina_members` withholds the name of a successor at first.
+        guard name != rows.host, try await !isMember(name), let hosts = await backend.snapshot(including: .hosts)?.hosts,
+            !hosts.contains(where: { $0.member.member.attributes.host == name })
+        else { return }
+        try await write(deletions(under: name, AgentClaim.rows) + [AgentClaim.deletion(name)])
+        try await removeOrphanedDetails(on: name)
+    }
+
+    /// Deletes the services and checks of a former member that meet a condition, and then its row and its claim unless others need them.
+    func deleteRows(ofFormerMember name: String, where condition: String) async throws(RegistryError) {
+        func lacks(_ table: String, _ condition: String = "true") -> String {
+            "NOT EXISTS (SELECT 1 FROM \(table) WHERE node = ?1 AND \(condition))"
+        }
+        let isClaimed = try await isClaimed(name)
+        var statements = deletions(under: name, condition)
+        if try await !select("SELECT 1 FROM consul_nodes WHERE node = ?", [.text(name)]).isEmpty {
+            let isExternal = isClaimed ? "NOT \(AgentClaim.rows)" : "true"
+            let isUnused = lacks("consul_services", isExternal) + " AND " + lacks("consul_checks", isExternal)
+            statements.append(Statement("DELETE FROM consul_nodes WHERE node = ?1 AND \(isUnused)", .positional([.text(name)])))
+        }
+        // In the same transaction, so that no host sees the agent's services without their claim.
+        if isClaimed {
+            statements.append(
+                AgentClaim.deletion(name, where: "(\(lacks("consul_nodes")) OR \(lacks("consul_services", AgentClaim.rows)))"))
+        }
+        try await write(statements)
+        try await removeOrphanedDetails(on: name)
+        logger.notice("removed the services of a host that is no longer a member", metadata: ["host": name])
+    }
+}

@@ -1,0 +1,103 @@
+// Goal: the services of a former member never pass for external ones, whatever `consul_nodes` holds, and external ones are unaffected.
+
+import PatinaAccess
+import PatinaCore
+import PatinaIO
+import PatinaJSON
+import PatinaStore
+import TestSupport
+import Testing
+
+@testable import PatinaServices
+
+@Suite struct AgentClaimTests {
+    private let peer = ActorID(high: 1, low: 1)
+
+    /// The healthy instances of `web` at a node that has no members.
+    private func healthy(_ host: RegisteredHost, knowsMembers: Bool = true) throws -> [String]? {
+        var update = try host.tables.catalogueUpdate()
+        (update.members, update.knowsMembers) = ([:], knowsMembers)
+        let catalogue = ServiceCatalogue(now: 1)
+        catalogue.update { $0.awaitsMembers = true }
+        catalogue.apply(update)
+        guard let view = catalogue.service("web") else { return [] }
+        return view.instances { _ in true }?.filter { $0.health == .passing }.map { "\($0.node.name)/\($0.service.id)" }
+    }
+
+    private func run(_ host: RegisteredHost, _ statements: String...) throws {
+        _ = try host.tables.transact(statements.map { Statement($0) })
+    }
+
+    private func registerExternal(_ host: RegisteredHost, _ node: String, service: String? = nil) async throws {
+        let service = service.map { #", "Service": {"Service": "web", "ID": "\#($0)"}"# } ?? ""
+        try await host.registry.registerForeign(try JSONValue(json: Array(#"{"Node": "\#(node)", "Address": "10.0.0.9"\#(service)}"#.utf8)))
+    }
+
+    private func names(_ host: RegisteredHost, _ query: String) throws -> [String] { try host.tables.texts(query).map { $0[0] }.sorted() }
+
+    @Test("claims: an agent's service does not outlive its member, even if the host's row is written later")
+    func ownServices() async throws {
+        try await withDefinitions { path in
+            let host = try RegisteredHost(path: path)
+            try await host.register(#"{"Name": "web"}"#)
+            try run(host, "INSERT INTO consul_nodes (node, address) VALUES ('h', '10.0.0.1')")
+            #expect(try healthy(host) == [] && healthy(host, knowsMembers: false) == nil)
+            try await registerExternal(host, "far", service: "external")
+            try run(host, "INSERT INTO consul_services (node, id, name, source) VALUES ('h', 'sql', 'web', 'own')")
+            #expect(try healthy(host) == ["far/external", "h/sql"])
+        }
+    }
+
+    @Test("claims: peers claim the name of a member that does not, and a registration can take over that of a former member")
+    func otherMembers() async throws {
+        try await withDefinitions { path in
+            let host = try RegisteredHost(path: path)
+            try host.tables.show(peer, host: "old", address: "10.0.0.2:1")
+            try host.tables.show(ActorID(high: 1, low: 2), host: "synced", address: "10.0.0.3:1")
+            try run(
+                host,
+                "INSERT INTO consul_services (node, id, name, source) VALUES ('old', 'a', 'web', 'patina'), ('synced', 'a', 'web', NULL)",
+                "INSERT INTO consul_nodes (node, address) VALUES ('synced', '10.0.0.3')")
+            try await registerExternal(host, "old")
+            #expect(try healthy(host) == ["synced/a"])
+            await host.registry.claimAgentNames()
+            #expect(try healthy(host) == [])
+            try await registerExternal(host, "old")
+            #expect(try names(host, "SELECT node FROM consul_services") == ["old", "synced"])
+            try host.tables.show(peer, host: "renamed", address: "10.0.0.2:1")
+            try await registerExternal(host, "old", service: "b")
+            #expect(try healthy(host) == ["old/b"])
+        }
+    }
+
+    @Test("claims: the row of a forgotten or removed host is deleted, unless external services need it", arguments: [false, true])
+    func cleanup(isRemoved: Bool) async throws {
+        try await withDefinitions { path in
+            let time = Monitor(Instant.zero)
+            let host = try RegisteredHost(path: path, rounds: .init(now: { time.withLock { $0 } }), wallClock: { 20 })
+            try host.tables.show(ScriptedBackend().actor, host: "h", address: "10.0.0.1:1")
+            let former = ["empty", "gone", "shared", "unclaimed"]
+            await host.registry.claim(Array(former.dropLast()))
+            try await registerExternal(host, "reused", service: "external")
+            try run(
+                host, "INSERT INTO consul_nodes (node) VALUES ('empty'), ('gone'), ('shared'), ('unclaimed')",
+                """
+                INSERT INTO consul_services (node, id, name, source)
+                VALUES ('gone', 'a', 'web', 'patina'), ('shared', 'a', 'web', 'patina'),
+                    ('shared', 'sql', 'web', 'own'), ('unclaimed', 'a', 'web', 'patina')
+                """)
+            let removals = zip(UInt64(1)..., former + ["reused"]).map { number, name -> ClusterRecordChange in
+                .put(HostRemoval(actor: ActorID(high: 1, low: number), name: name, scope: .permanent, author: .unmet, time: 10).record)
+            }
+            if isRemoved { _ = try await host.registry.backend.changeClusterRecords(removals) }
+            for _ in 0..<(isRemoved ? 1 : 2) {
+                await host.registry.removeForgottenHosts()
+                time.withLock { $0 = $0 + ServiceRegistry.Limits.forgottenHostTime }
+            }
+            // Only a removal shows that an unclaimed name was an agent's.
+            #expect(try names(host, "SELECT node FROM consul_nodes") == ["reused", "shared"] + (isRemoved ? [] : ["unclaimed"]))
+            #expect(try healthy(host) == ["reused/external", "shared/sql"] + (isRemoved ? [] : ["unclaimed/a"]))
+            #expect(try names(host, AgentClaim.query) == [])
+        }
+    }
+}

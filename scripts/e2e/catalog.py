@@ -68,3 +68,18 @@ def test_removed_host(workspace: Workspace) -> None:
     check_equal(one.dig("web.service.consul"), [], "its addresses")
     put(one, "catalog/register", {"Node": "two", "Address": "10.0.0.2", "Service": {"Service": "web", "ID": "external"}})
     check_equal(passing(), ["external"], "the instances of the external host")
+
+
+def test_reload(workspace: Workspace) -> None:
+    """The catalog follows a transaction that is too large to be reported row by row, and goes on after a schema change."""
+    agent = Finder(workspace, "one").start().find()
+    numbers = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 300)"
+    agent.client().execute(
+        f"{numbers} INSERT INTO consul_services (node, id, name, source) SELECT 'one', i, 'web', 'test' FROM n",
+        f"{numbers} INSERT INTO consul_checks (node, id, status, output, source) SELECT 'far', i, '', hex(zeroblob(30000)), 'test' FROM n",
+    )
+    wait_until(lambda: len(agent.ask("catalog/service/web")[0]) == 300, 60, "the instances are listed")
+    # The first key creates its table.
+    put(agent, "kv/key", "value")
+    agent.client().execute("DELETE FROM consul_services")
+    wait_until(lambda: not agent.ask("catalog/service/web")[0], 60, "the instances are gone")

@@ -89,7 +89,11 @@ import Testing
             let removals = zip(UInt64(1)..., former + ["reused"]).map { number, name -> ClusterRecordChange in
                 .put(HostRemoval(actor: ActorID(high: 1, low: number), name: name, scope: .permanent, author: .unmet, time: 10).record)
             }
-            if isRemoved { _ = try await host.registry.backend.changeClusterRecords(removals) }
+            if isRemoved {
+                _ = try await host.registry.backend.changeClusterRecords(removals)
+                // This member would do the cleanup, but may run an earlier release.
+                try host.tables.show(ActorID(high: 0, low: 1), host: "least", address: "10.0.0.2:1")
+            }
             for _ in 0..<(isRemoved ? 1 : 2) {
                 await host.registry.removeForgottenHosts()
                 time.withLock { $0 = $0 + ServiceRegistry.Limits.forgottenHostTime }

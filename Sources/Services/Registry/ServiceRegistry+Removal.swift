@@ -63,7 +63,9 @@ extension ServiceRegistry {
     }
 
     /// Deletes the rows of the hosts that were removed for good, unless a successor has their name or has written under it.
-    func deleteRowsOfRemovedHosts() async throws {
+    ///
+    /// - Parameter onlyListed: only the hosts in `consul_nodes`, which need no scan to find.
+    func deleteRowsOfRemovedHosts(onlyListed: Bool = false) async throws {
         let removals = try await backend.clusterRecords(of: .removal).compactMap { HostRemoval($0) }.filter(\.isPermanent)
         guard !removals.isEmpty else { return }
         let times = Dictionary(removals.map { ($0.name, Int64(clamping: $0.time)) }, uniquingKeysWith: max)
@@ -73,8 +75,8 @@ extension ServiceRegistry {
         func condition(_ name: String) -> String {
             !listed.contains(name) ? "true" : claimed.contains(name) ? AgentClaim.rows : "source = 'patina'"
         }
-        let withRows = try await all(Statement("SELECT node FROM consul_services UNION SELECT node FROM consul_checks")).map { $0[0].name }
-        let names = claimed.union(withRows).filter { times[$0] != nil }
+        let scan = Statement("SELECT node FROM consul_services UNION SELECT node FROM consul_checks")
+        let names = (onlyListed ? listed : claimed.union(try await all(scan).map { $0[0].name })).filter { times[$0] != nil }
         guard !names.isEmpty, let hosts = await backend.snapshot(including: .hosts)?.hosts else { return }
         for name in names.subtracting(hosts.compactMap(\.member.member.attributes.host)).sorted() {
             let writes = ["consul_services", "consul_checks"].map { "SELECT updated_at FROM \($0) WHERE node = ?1 AND \(condition(name))" }

@@ -67,10 +67,11 @@ extension ServiceRegistry {
         do {
             let least = Statement("SELECT min(actor) FROM __patina_members WHERE state IN ('alive', 'suspect')")
             // To a node that is cut off, everyone else looks forgotten in the end.
-            guard availability.isCurrent, availability.lastContact == nil, !availability.isInMinority, !isEnding,
-                try await all(least).first?.first == .blob(backend.actor.bytes)
-            else {
+            let isInContact = availability.isCurrent && availability.lastContact == nil && !availability.isInMinority && !isEnding
+            guard isInContact, try await all(least).first?.first == .blob(backend.actor.bytes) else {
                 forgottenSince = [:]
+                // That member may run an earlier release, which takes every host in `consul_nodes` for an external one.
+                if isInContact { try await deleteRowsOfRemovedHosts(onlyListed: true) }
                 return
             }
             try await deleteRowsOfRemovedHosts()

@@ -85,6 +85,27 @@ import Testing
         #expect(seen.count > 20)
     }
 
+    @Test("tables: only the services and the checks must have the expected columns")
+    func otherColumns() throws {
+        for table in [FollowedTable.catalogue(.nodes), .details, .mirrored(PreparedQueryMirror(ServiceCatalogue(now: 1)))] {
+            let isIgnored = try table.projection(from: ["id"]) == nil
+            #expect(isIgnored)
+        }
+        #expect(throws: CatalogueError.self) { _ = try FollowedTable.catalogue(.checks).projection(from: ["id"]) }
+    }
+
+    @Test("inbox: the first sink of a missing table announces its creation to later generations")
+    func missingTable() throws {
+        let inbox = TableInbox()
+        let generation = try #require(inbox.takeGap()).generation
+        let sink = TableInboxSink(.details, inbox, generation: generation)
+        sink.refuse(.query("no table", code: .noSuchTable))
+        inbox.interrupt()
+        #expect(inbox.takeGap()?.generation == generation + 1 && inbox.awaits(.details))
+        sink.tableWasCreated()
+        #expect(inbox.takeGap()?.generation == generation + 2 && !inbox.awaits(.details))
+    }
+
     @Test("inbox: it hands out whole commits only, and none after a table has missed rows")
     func inbox() throws {
         let inbox = TableInbox()

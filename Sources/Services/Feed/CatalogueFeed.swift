@@ -59,15 +59,18 @@ public struct CatalogueFeed: Sendable {
 
     private func follow() async {
         var subscriptions: [@Sendable () -> Void] = []
+        var ignored: Set<String> = []
         var logged: String?
         for await _ in inbox.wakeup {
             do throws(CatalogueError) {
-                try await step(&subscriptions)
+                try await step(&subscriptions, ignored: &ignored)
             } catch {
                 if logged != error.reason, !Task.isCancelled {
                     logger.warning("failed to load the service catalog; retrying", metadata: ["reason": error.reason])
                 }
                 logged = error.reason
+                // The last rows are still served, so a host that dies must still fail its instances. The retry repeats this too.
+                try? await perform(inbox.takeWithoutRows())
                 try? await Task.sleep(for: Self.pause)
                 if Task.isCancelled { break }
                 inbox.interrupt()
@@ -76,7 +79,7 @@ public struct CatalogueFeed: Sendable {
         for unsubscribe in subscriptions { unsubscribe() }
     }
 
-    private func step(_ subscriptions: inout [@Sendable () -> Void]) async throws(CatalogueError) {
+    private func step(_ subscriptions: inout [@Sendable () -> Void], ignored: inout Set<String>) async throws(CatalogueError) {
         var loaded: TableChanges?
         if let (gap, generation) = inbox.takeGap() {
             switch gap {
@@ -85,18 +88,25 @@ public struct CatalogueFeed: Sendable {
             case .interrupted:
                 // Subscribing first keeps the store recording the tables.
                 let old = subscriptions
-                subscriptions = tables.map { sql.subscribe(toTable: $0.name, into: TableInboxSink($0, inbox, generation: generation)) }
+                subscriptions = tables.filter { !inbox.awaits($0) }.map {
+                    sql.subscribe(toTable: $0.name, into: TableInboxSink($0, inbox, generation: generation))
+                }
                 for unsubscribe in old { unsubscribe() }
                 try await waitForSubscriptions()
             }
-            loaded = try await load()
+            loaded = try await load(ignored: &ignored)
             // Each table was read at another moment. With the commits up to now on top, they all show the same one.
             try await waitForSubscriptions()
         }
-        guard let work = inbox.take(hasLoaded: loaded != nil) else { return }
-        defer { for waiter in work.waiters { waiter.complete(()) } }
+        guard var work = inbox.take(hasLoaded: loaded != nil) else { return }
         loaded?.append(work.changes)
-        var changes = loaded.take() ?? work.changes
+        if let all = loaded.take() { work.changes = all }
+        try await perform(work)
+    }
+
+    private func perform(_ work: TableInbox.Work) async throws(CatalogueError) {
+        defer { for waiter in work.waiters { waiter.complete(()) } }
+        var changes = work.changes
         if changes.concernsMembers {
             changes.catalogue.knowsMembers = work.knowsMembers || catalogue.availability.current.knowsMembers
             changes.catalogue.members = try await members()
@@ -120,11 +130,18 @@ public struct CatalogueFeed: Sendable {
 
     // MARK: Reading
 
-    private func load() async throws(CatalogueError) -> TableChanges {
+    /// - Parameter ignored: the tables that have been logged as ignored.
+    private func load(ignored: inout Set<String>) async throws(CatalogueError) -> TableChanges {
         var all = TableChanges(catalogue: CatalogueUpdate(isComplete: true), concernsMembers: true)
         for table in tables where table.name != CatalogueTable.members.rawValue {
-            guard let batches = try await query("SELECT * FROM \(table.name)"), let project = try table.projection(from: batches.columns)
-            else { continue }
+            guard let batches = try await query("SELECT * FROM \(table.name)") else { continue }
+            guard let project = try table.projection(from: batches.columns) else {
+                if ignored.insert(table.name).inserted {
+                    logger.warning("the service catalog ignores a table that lacks the expected columns", metadata: ["table": table.name])
+                }
+                continue
+            }
+            ignored.remove(table.name)
             try await forEachRow(of: batches) { all.set(project($0), of: table) }
         }
         return all

@@ -23,13 +23,20 @@ enum FollowedTable: Sendable {
         }
     }
 
+    /// A user's own table of this name may have other columns, and the catalog works without it.
+    private var isOptional: Bool {
+        switch self {
+        case .catalogue(let table): table == .nodes
+        case .details, .mirrored: true
+        }
+    }
+
     /// A function that picks the needed values from a row with these columns. Nil if the table is to be ignored.
     func projection(from present: [String]) throws(CatalogueError) -> (([Value]) -> [Value])? {
         let present = present.map { $0.lowercased() }
         let places = columns.map { present.firstIndex(of: $0) }
         if let (missing, _) = zip(columns, places).first(where: { $1 == nil && $0 != "source" }) {
-            // A user's own table of this name may have other columns, and the catalog works without it.
-            if case .catalogue(.nodes) = self { return nil }
+            if isOptional { return nil }
             throw CatalogueError("the table \(name) has no column \(missing)")
         }
         return { row in places.map { $0.map { row[$0] } ?? .null } }

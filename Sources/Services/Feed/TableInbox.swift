@@ -31,6 +31,8 @@ final class TableInbox: Sendable {
         /// The rows of a batch that some tables have yet to deliver.
         var partial: TableChanges?
         var work = Work()
+        /// The missing tables whose creation some sink will announce. Such a sink cannot be unsubscribed, so it serves all generations.
+        var awaited: Set<String> = []
 
         var isFollowing: Bool {
             switch gap {
@@ -81,6 +83,17 @@ final class TableInbox: Sendable {
         }
     }
 
+    /// For when the tables cannot be loaded, and the members are applied without them.
+    func takeWithoutRows() -> Work {
+        state.withLock { state in
+            defer { state.work = Work() }
+            return Work(changes: TableChanges(concernsMembers: true), knowsMembers: state.work.knowsMembers, waiters: state.work.waiters)
+        }
+    }
+
+    /// Whether the table is missing and needs no further subscription until it is created.
+    func awaits(_ table: FollowedTable) -> Bool { state.withLock { $0.awaited.contains(table.name) } }
+
     func interrupt() {
         state.withLock { $0.gap = .interrupted }
         ring.yield()
@@ -118,6 +131,13 @@ final class TableInbox: Sendable {
         }
     }
 
+    fileprivate func tableIsMissing(_ table: FollowedTable) { state.withLock { _ = $0.awaited.insert(table.name) } }
+
+    fileprivate func tableWasCreated(_ table: FollowedTable) {
+        state.withLock { _ = $0.awaited.remove(table.name) }
+        interrupt()
+    }
+
     fileprivate func stop(_ gap: Gap, _ generation: Int) {
         update(generation) { state in
             state.gap = gap
@@ -147,10 +167,11 @@ final class TableInboxSink: BatchTableSink, AwaitingTableSink {
 
     func refuse(_ refusal: SubscriptionRefusal) {
         // A table that does not exist has no rows, and `tableWasCreated` announces it.
-        if refusal.code != .noSuchTable { inbox.stop(.failed(CatalogueError(refusal.description)), generation) }
+        if refusal.code == .noSuchTable { return inbox.tableIsMissing(table) }
+        inbox.stop(.failed(CatalogueError(refusal.description)), generation)
     }
 
-    func tableWasCreated() { inbox.stop(.interrupted, generation) }
+    func tableWasCreated() { inbox.tableWasCreated(table) }
 
     func take(_ rows: [CommittedChanges.Row], columns: [String]) {
         do throws(CatalogueError) {

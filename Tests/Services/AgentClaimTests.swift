@@ -4,6 +4,7 @@ import PatinaAccess
 import PatinaCore
 import PatinaIO
 import PatinaJSON
+import PatinaProtocol
 import PatinaStore
 import TestSupport
 import Testing
@@ -67,6 +68,47 @@ import Testing
             try host.tables.show(peer, host: "renamed", address: "10.0.0.2:1")
             try await registerExternal(host, "old", service: "b")
             #expect(try healthy(host) == ["old/b"])
+        }
+    }
+
+    @Test("claims: a registration deletes nothing if it has only the host, or if an unnamed member may be that host")
+    func keptRows() async throws {
+        try await withDefinitions { path in
+            let record = MemberRecord(actor: peer, address: Address(ipv4: 1, port: 1), generation: 1)
+            let unnamed = Member(record: record, incarnation: 0, state: .alive, attributes: MemberAttributes())
+            for members in [[], [unnamed]] {
+                let host = try RegisteredHost(path: path, members: members)
+                await host.registry.claim(["old"])
+                try run(host, "INSERT INTO consul_checks (node, id, source) VALUES ('old', '_node_maintenance', 'patina')")
+                try await registerExternal(host, "old")
+                if !members.isEmpty {
+                    await #expect(throws: RegistryError.self) { try await registerExternal(host, "old", service: "a") }
+                }
+                #expect(try names(host, "SELECT id FROM consul_checks") == ["_node_maintenance"])
+                #expect(try names(host, AgentClaim.query) == ["old"])
+            }
+        }
+    }
+
+    @Test("claims: a service that stays keeps its checks and those of its host", arguments: ["sql", ""], [false, true])
+    func keptChecks(serviceID: String, isConverted: Bool) async throws {
+        try await withDefinitions { path in
+            let host = try RegisteredHost(path: path)
+            await host.registry.claim(["old"])
+            try run(
+                host, "INSERT INTO consul_nodes (node, address) VALUES ('old', '10.0.0.1')",
+                "INSERT INTO consul_services (node, id, name, source) VALUES ('old', 'sql', 'web', 'own'), ('old', 'a', 'web', 'patina')",
+                """
+                INSERT INTO consul_checks (node, id, service_id, status)
+                VALUES ('old', 'kept', '\(serviceID)', 'critical'), ('old', 'gone', 'a', 'passing')
+                """)
+            #expect(try healthy(host) == [])
+            if isConverted {
+                try await registerExternal(host, "old", service: "b")
+            } else {
+                try await host.registry.deleteRows(ofFormerMember: "old", where: AgentClaim.rows)
+            }
+            #expect(try names(host, "SELECT id FROM consul_checks") == ["kept"] && healthy(host)?.contains("old/sql") == false)
         }
     }
 

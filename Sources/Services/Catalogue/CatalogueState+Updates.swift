@@ -60,16 +60,32 @@ extension CatalogueState {
         if let members = update.members { setMembers(members) }
         if update.knowsMembers { membersAreKnown() }
         for (name, old) in before where update.isComplete || withholding(on: name) != old { addRows(of: name, to: &update) }
+        for name in Set(update.services.keys.lazy.map(\.node)) { addDependentChecks(of: name, to: &update) }
         // In ascending order, most rows are appended to their lists.
-        for (place, row) in update.checks.sorted(by: { $0.key < $1.key }) {
-            let isWithheld = row.map { withholding(on: place.node).covers($0.source) } ?? false
-            withhold(on: place.node, isWithheld) { $0.checks[place.id] = isWithheld ? row : nil }
-            setCheck(place, isWithheld ? nil : row)
-        }
         for (place, row) in update.services.sorted(by: { $0.key < $1.key }) {
             let isWithheld = row.map { withholding(on: place.node).covers($0.source) } ?? false
             withhold(on: place.node, isWithheld) { $0.services[place.id] = isWithheld ? row : nil }
             setService(place, isWithheld ? nil : row?.cells, updatedAt: row?.updatedAt ?? 0, source: row?.source ?? .other)
+        }
+        for (place, row) in update.checks.sorted(by: { $0.key < $1.key }) {
+            let isWithheld = row.map { withholds($0, on: place.node) } ?? false
+            withhold(on: place.node, isWithheld) { $0.checks[place.id] = isWithheld ? row : nil }
+            setCheck(place, isWithheld ? nil : row)
+        }
+    }
+
+    /// A check stays while a service that it applies to is served, which would otherwise look healthy.
+    private func withholds(_ check: Check, on name: String) -> Bool {
+        guard withholding(on: name).covers(check.source) else { return false }
+        return check.serviceID.isEmpty ? hosts[name]?.services.isEmpty != false : hosts[name]?.services[check.serviceID] == nil
+    }
+
+    /// Adds the checks of a host for which the update's services may change the result of `withholds`.
+    private func addDependentChecks(of name: String, to update: inout CatalogueUpdate) {
+        let rule = withholding(on: name)
+        guard rule != .nothing else { return }
+        for (id, row) in [hosts[name]?.checks ?? [:], withheld[name]?.checks ?? [:]].joined() where rule.covers(row.source) {
+            update.checks.addIfAbsent(row, for: Place(node: name, id: id))
         }
     }
 

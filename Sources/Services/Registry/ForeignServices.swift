@@ -20,7 +20,7 @@ extension ServiceRegistry {
         for check in (document["Checks"]?.array ?? []) + [document["Check"]].compactMap(\.self) where !check.isUnset {
             changes.append(try await checkChange(check, on: node, beside: service))
         }
-        try await settleClaim(of: node, writesHost: changes.first?.table == .nodes)
+        try await settleClaim(of: node, before: changes)
         try await write(changes)
     }
 

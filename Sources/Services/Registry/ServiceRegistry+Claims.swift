@@ -31,21 +31,42 @@ extension ServiceRegistry {
         try await !select(AgentClaim.query + " AND node = ?", [.text(name)]).isEmpty
     }
 
-    /// Call before `catalog/register` writes under a name. A member's name is claimed. That of a former member becomes an external host,
-    /// without the services that its agent left behind.
-    ///
-    /// - Parameter writesHost: the registration includes the host's row.
-    func settleClaim(of name: String, writesHost: Bool) async throws(RegistryError) {
+    /// Call before `catalog/register` writes under a name. A member's name is claimed. With a service or check, that of a former member
+    /// becomes an external host, without the services that its agent left behind.
+    func settleClaim(of name: String, before changes: [ServiceRowChange]) async throws(RegistryError) {
         guard try await isClaimed(name) else {
-            if writesHost, try await isMember(name) { await claim([name]) }
+            if changes.contains(where: { $0.table == .nodes }), try await isMember(name) { await claim([name]) }
             return
         }
+        guard changes.contains(where: { $0.table != .nodes }), name != rows.host, try await !isMember(name) else { return }
         // The protocol's view is asked too, because `__patina_members` withholds the name of a successor at first.
-        guard name != rows.host, try await !isMember(name), let hosts = await backend.snapshot(including: .hosts)?.hosts,
-            !hosts.contains(where: { $0.member.member.attributes.host == name })
-        else { return }
-        try await write(deletions(under: name, AgentClaim.rows) + [AgentClaim.deletion(name)])
+        let members = await backend.snapshot(including: .hosts)?.hosts.map(\.member.member)
+        if members?.contains(where: { $0.attributes.host == name }) == true { return }
+        // Under the claim, the new rows would not be served, so the client has to know.
+        guard seesWholeCluster, members?.contains(where: { $0.state.isPresent && $0.attributes.isEmpty }) == false else {
+            throw RegistryError(
+                "the node \(name) ran an agent, and this host cannot tell whether it is still a member: retry later, or at another host",
+                .failed)
+        }
+        try await write(deletions(ofFormerMember: name, AgentClaim.rows) + [AgentClaim.deletion(name)])
         try await removeOrphanedDetails(on: name)
+    }
+
+    /// The `FROM` and `WHERE` clauses for the services and for the checks of the host `?1` that meet a condition. They omit the checks that
+    /// apply to any other service, which would look healthy without them.
+    static func leftovers(where condition: String) -> [String] {
+        let otherServices = """
+            SELECT 1 FROM consul_services AS s
+            WHERE s.node = ?1 AND coalesce(consul_checks.service_id, '') IN ('', s.id) AND NOT coalesce(\(condition), 0)
+            """
+        return [
+            "FROM consul_services WHERE node = ?1 AND \(condition)",
+            "FROM consul_checks WHERE node = ?1 AND \(condition) AND NOT EXISTS (\(otherServices))",
+        ]
+    }
+
+    private func deletions(ofFormerMember name: String, _ condition: String) -> [Statement] {
+        Self.leftovers(where: condition).map { Statement("DELETE \($0)", .positional([.text(name)])) }
     }
 
     /// Deletes the services and checks of a former member that meet a condition, and then its row and its claim unless others need them.
@@ -54,7 +75,7 @@ extension ServiceRegistry {
             "NOT EXISTS (SELECT 1 FROM \(table) WHERE node = ?1 AND \(condition))"
         }
         let isClaimed = try await isClaimed(name)
-        var statements = deletions(under: name, condition)
+        var statements = deletions(ofFormerMember: name, condition)
         if try await !select("SELECT 1 FROM consul_nodes WHERE node = ?", [.text(name)]).isEmpty {
             let isExternal = isClaimed ? "NOT \(AgentClaim.rows)" : "true"
             let isUnused = lacks("consul_services", isExternal) + " AND " + lacks("consul_checks", isExternal)

@@ -79,7 +79,7 @@ extension ServiceRegistry {
         let names = (onlyListed ? listed : claimed.union(try await all(scan).map { $0[0].name })).filter { times[$0] != nil }
         guard !names.isEmpty, let hosts = await backend.snapshot(including: .hosts)?.hosts else { return }
         for name in names.subtracting(hosts.compactMap(\.member.member.attributes.host)).sorted() {
-            let writes = ["consul_services", "consul_checks"].map { "SELECT updated_at FROM \($0) WHERE node = ?1 AND \(condition(name))" }
+            let writes = Self.leftovers(where: condition(name)).map { "SELECT updated_at \($0)" }
             let query = "SELECT max(updated_at) FROM (\(writes.joined(separator: " UNION ALL ")))"
             let latest = try await select(query, [.text(name)]).first?[0] ?? .null
             guard latest == .null ? claimed.contains(name) : latest.number <= times[name] ?? 0 else { continue }

@@ -60,14 +60,18 @@ extension ServiceRegistry {
         markedServices.remove(service)
     }
 
+    /// False if a host may only seem to be no member. To a node that is cut off, everyone else looks forgotten in the end.
+    var seesWholeCluster: Bool {
+        let availability = backend.availability.current
+        return availability.isCurrent && availability.lastContact == nil && !availability.isInMinority
+    }
+
     /// Deletes the rows of hosts that have been no member for `Limits.forgottenHostTime`. The member with the least actor ID does this
     /// for all. A host that returns after all writes its rows again, and finds its maintenance mode still there.
     func removeForgottenHosts() async {
-        let availability = backend.availability.current
         do {
             let least = Statement("SELECT min(actor) FROM __patina_members WHERE state IN ('alive', 'suspect')")
-            // To a node that is cut off, everyone else looks forgotten in the end.
-            let isInContact = availability.isCurrent && availability.lastContact == nil && !availability.isInMinority && !isEnding
+            let isInContact = seesWholeCluster && !isEnding
             guard isInContact, try await all(least).first?.first == .blob(backend.actor.bytes) else {
                 forgottenSince = [:]
                 // That member may run an earlier release, which takes every host in `consul_nodes` for an external one.

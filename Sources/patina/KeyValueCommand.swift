@@ -211,7 +211,7 @@ struct KeyValueImport: ParsableCommand {
             let pair: KeyValuePair
             do throws(KeyValueError) { pair = try KeyValuePair(json: entry) } catch { throw failure("entry \(index + 1): \(error.reason)") }
             guard KeyValuePair.isValid(key: pair.key) else {
-                throw failure("entry \(index + 1): the key \(pair.key.debugDescription) \(KeyValuePair.keyRule)")
+                throw failure("entry \(index + 1): the key \(pair.quotedKey) \(KeyValuePair.keyRule)")
             }
             return pair
         }

@@ -32,6 +32,12 @@ struct KeyValueMirrorTests {
         }
     }
 
+    @Test("keys: an entry recognizes its value although that is not in memory")
+    func digest() throws {
+        let entry = try #require(loaded("a", limits: .init(valueBytes: 0)).listing(of: key("a"))?.entries.first)
+        #expect(entry.cell == nil && entry.holds(KeyValueCell(Array("1".utf8))) && !entry.holds(KeyValueCell(Array("0".utf8))))
+    }
+
     @Test("keys: an index moves, and a waiter wakes, only if its own topic changes")
     func indexes() throws {
         let mirror = loaded("a/1", "a/2", "b")

@@ -35,8 +35,9 @@ enum TransactionRequest {
             }
             if pair.key.isEmpty, verb != .deleteTree {
                 failures.append(Failure(position: position, reason: "Must provide key"))
-            } else if verb == .set, !KeyValuePair.isValid(key: pair.key) {
-                failures.append(Failure(position: position, reason: "key \(pair.key.debugDescription) \(KeyValuePair.keyRule)"))
+            } else if verb == .set && !KeyValuePair.isValid(key: pair.key) || verb == .delete && KeyValuePair.isTooLong(key: pair.key) {
+                // A deletion stores its key too.
+                failures.append(Failure(position: position, reason: "key \(pair.quotedKey) \(KeyValuePair.keyRule)"))
             }
             operations.append(KeyValueTransaction.Operation(verb, pair))
         }

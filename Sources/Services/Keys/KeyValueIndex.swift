@@ -20,6 +20,9 @@ package final class KeyValueEntry: Sendable {
     fileprivate init(key: [UInt8], cell: KeyValueCell?, digest: Int?, createIndex: UInt64, modifyIndex: UInt64) {
         (self.key, self.cell, self.digest, self.createIndex, self.modifyIndex) = (key, cell, digest, createIndex, modifyIndex)
     }
+
+    /// Whether this is the entry's cell, even if that is not in memory.
+    func holds(_ cell: KeyValueCell) -> Bool { digest == KeyValueIndex.digest(of: cell) }
 }
 
 /// The existing keys of a topic in byte order, and the index of the topic's last change.
@@ -129,7 +132,7 @@ struct KeyValueIndex: Sendable {
         if entry.digest == nil { deletedKeys += sign }
     }
 
-    private static func digest(of cell: KeyValueCell) -> Int {
+    fileprivate static func digest(of cell: KeyValueCell) -> Int {
         var hasher = Hasher()
         hasher.combine(cell.flags)
         cell.value.withUnsafeBytes { hasher.combine(bytes: $0) }

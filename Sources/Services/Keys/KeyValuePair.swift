@@ -7,10 +7,31 @@ package struct KeyValuePair: Hashable, Sendable {
     package let cell: KeyValueCell
 
     /// The rule of `isValid(key:)`, for error messages.
-    package static let keyRule = "must be UTF-8 without control characters, and have no leading slash and no empty, '.' or '..' part"
+    package static let keyRule =
+        "must be UTF-8 without control characters, have no leading slash and no empty, '.' or '..' part, "
+        + "and take at most \(encodedKeyBytes >> 10) KiB in a URL"
+
+    /// The limit of a percent-encoded key. It leaves 4 KiB of a request's head for the rest of the URL and the headers.
+    private static let encodedKeyBytes = 60 << 10
+
+    /// The key for error messages, shortened if it is long.
+    package var quotedKey: String {
+        String(decoding: key.utf8.prefix(200), as: UTF8.self).debugDescription + (key.utf8.count > 200 ? "..." : "")
+    }
+
+    package static func isTooLong(key: String) -> Bool {
+        let size = key.utf8.reduce(0) { size, byte in
+            switch Unicode.Scalar(byte) {
+            case "a"..."z", "A"..."Z", "0"..."9", "-", ".", "_", "~", "/": size + 1
+            default: size + 3
+            }
+        }
+        return size > encodedKeyBytes
+    }
 
     /// Whether Consul's API could address the key in a URL.
     package static func isValid(key: String) -> Bool {
+        guard !isTooLong(key: key) else { return false }
         var segments = key.utf8.split(separator: UInt8(ascii: "/"), omittingEmptySubsequences: false).map { Array($0) }
         if segments.count > 1, segments.last == [] { segments.removeLast() }
         return !segments.contains { [[], [0x2E], [0x2E, 0x2E]].contains($0) }

@@ -34,8 +34,10 @@ extension KeyValueStore {
         }
         let rows = groups.map { group in
             defer { results = results.dropFirst(group.count) }
-            return results.prefix(group.count).last?.rows?.rows ?? []
+            return (results.prefix(group.count).last?.rows?.rows ?? []).map { Array($0.prefix(2)) }
         }
+        // This frees the padding of the rows before their entries take its place.
+        results = []
         return .committed(await entries(of: transaction, rows))
     }
 
@@ -48,7 +50,7 @@ extension KeyValueStore {
                 for row in batch {
                     guard case .integer(let position) = row[2] else { preconditionFailure("the query selects a literal position") }
                     rows[Int(position)].append(row)
-                    bytes += row.reduce(0) { $0 + 16 + $1.contentBytes }
+                    bytes += KeyValueTransaction.rowBytes + row[0].contentBytes + row[1].contentBytes
                 }
                 guard bytes <= KeyValueTransaction.readBytes else {
                     throw .tooLarge(message: "the transaction reads more than \(KeyValueTransaction.readBytes >> 20) MiB: read fewer keys")
@@ -66,7 +68,7 @@ extension KeyValueStore {
         _ = try? await listing(of: .key([]))
         func entry(_ key: [UInt8], _ cell: KeyValueCell?, withValue: Bool = true) -> KeyValueTransaction.Entry {
             // A client that blocked with the index of a newer value would miss that value.
-            let current = promptListing(of: .key(key))?.entries.first { cell != nil && ($0.cell ?? cell) == cell }
+            let current = cell.flatMap { cell in promptListing(of: .key(key))?.entries.first { $0.holds(cell) } }
             return KeyValueTransaction.Entry(
                 key: key, cell: KeyValueCell(withValue ? cell?.value ?? [] : [], flags: cell?.flags ?? 0),
                 createIndex: current?.createIndex ?? 0, modifyIndex: current?.modifyIndex ?? 0)

@@ -39,8 +39,10 @@ package struct KeyValueTransaction: Sendable {
         case missing([Int])
     }
 
-    /// The most bytes of keys and values that one transaction may read.
+    /// The most bytes that one transaction may read: keys, values, and `rowBytes` for each row.
     package static let readBytes = ReturnedRows.byteLimit
+    /// The memory that a row takes on its way into the response, beyond its key and value.
+    static let rowBytes = 400
 
     package let operations: [Operation]
 
@@ -49,18 +51,24 @@ package struct KeyValueTransaction: Sendable {
     package var reads: Bool { operations.contains(where: \.verb.isRead) }
     package var writes: Bool { operations.contains { !$0.verb.isRead } }
 
-    /// The statements of each operation. The last statement of a read returns its keys and cells.
+    /// The statements of each operation. The last statement of a read returns its keys and cells, and padding.
     func statements(now: Int64) -> [[Statement]] {
         operations.map { operation in
             switch operation.verb {
             case .set: KeyValueTable.write(operation.cell, to: operation.key, now: now)
             case .delete: KeyValueTable.write(nil, to: operation.key, now: now)
             case .deleteTree: [KeyValueTable.deletion(ofPrefix: operation.key, now: now)]
-            case .get: [Self.requirement(of: operation.key), KeyValueTable.query(key: operation.key)]
-            case .getOrEmpty: [KeyValueTable.query(key: operation.key)]
-            case .getTree: [KeyValueTable.query(prefix: operation.key)]
+            case .get: [Self.requirement(of: operation.key), Self.padded(KeyValueTable.query(key: operation.key))]
+            case .getOrEmpty: [Self.padded(KeyValueTable.query(key: operation.key))]
+            case .getTree: [Self.padded(KeyValueTable.query(prefix: operation.key))]
             }
         }
+    }
+
+    /// Makes the store count `rowBytes` for each row, because only its limit can still roll the transaction back. It counts 16 bytes for
+    /// each of the three values anyway.
+    private static func padded(_ query: Statement) -> Statement {
+        Statement("SELECT key, value, zeroblob(\(rowBytes - 3 * 16)) FROM (\(query.sql))", query.parameters)
     }
 
     /// Violates a constraint unless the key exists, which rolls the transaction back.

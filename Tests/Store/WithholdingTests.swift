@@ -110,6 +110,20 @@ import Testing
         #expect(try reader.text(Self.view) == ["50", seconds > 15 ? "7" : "50"] && reader.hasWaivedOverdue == (seconds > 15))
     }
 
+    @Test("withholding: with a retention, a reduced version of a paused table is not refused, so sync offers it again")
+    func pausedWithRetention() throws {
+        let harness = StoreHarness("withholding-paused-retention")
+        let (writer, reader) = try stores(harness, isPaused: true, retention: .seconds(60))
+        try writer.run("DELETE FROM accounts WHERE id = 2")
+        try writer.run("UPDATE accounts SET n = 7", "INSERT INTO x VALUES (1, 1)")
+        try writer.run("UPDATE accounts SET n = 8")
+        try sync(reader, from: writer)
+        #expect(try reader.text(Self.view) == ["50", "50"] && reader.replica.pauses.refused["x"] == nil)
+        harness.clock.nanoseconds += 16_000_000_000
+        try sync(reader, from: writer)
+        #expect(try reader.text(Self.view) == ["8"])
+    }
+
     @Test("position: a transaction that changes nothing has what the store had applied, also when its key is repeated")
     func position() throws {
         let (writer, reader) = try stores(StoreHarness("position"), isPaused: false)

@@ -59,6 +59,8 @@ def test_a_machine_that_is_lost_takes_along_only_what_it_had_alone(workspace):
     third = Agent(workspace, "node-3", [second], schema=PAIR).start()
     wait_until(lambda: count(third, "s") > 0, 20, "the third node begins to catch up", pause=0.002)
     second.kill()
+    # On a busy machine, the first node was declared down before the third joined, so neither knows the other.
+    first.write_configuration([third], None)
     first.start()
     wait_until(lambda: count(third, "c") == 1, 40, f"the third node has what the first one wrote\n{third.log_end()}")
     check_equal(third.client().query("SELECT id FROM s WHERE id = 1"), [[1]], "the other half of the transaction")

@@ -85,7 +85,7 @@ def test_rollout_taken_back(workspace: Workspace) -> None:
     second.start()
     wait_until(lambda: status(second)["waiting_for_schema"] == 1, 60, "the last transaction is deferred")
     check_equal(view(second), "none 50", "the rows while it waits")
-    (first.directory / "schema.sql").write_text(COMMON)
+    (first.directory / "schema.sql").write_text(COMMON + "DROP TABLE IF EXISTS x;")
     first.cli("reload", "--allow-destructive")
     wait_until(lambda: view(second) == "8081 40", 60, "the rows arrive")
 

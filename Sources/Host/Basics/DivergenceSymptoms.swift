@@ -45,7 +45,7 @@ extension Symptom {
             .unapplied,
             "this host withholds \(count), so rows of any table may be out of date here: a transaction that it cannot apply yet may have "
                 + "overwritten a part of them. Resume the paused table, or give this host the schema files of the others and run "
-                + "`patina reload`",
+                + "`patina reload`. To take a rollout back, drop its tables and columns on the hosts that have them",
             about: "withheld", age: now - writes.since)
     }
 

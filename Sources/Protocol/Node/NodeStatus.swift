@@ -41,7 +41,11 @@ extension Node {
     /// True if this node has the versions of a peer that reports having caught up itself, and no peer has offered more. That is usually
     /// seconds before `isLevel`, which waits to hear from several peers.
     package var isLevelWithCurrentPeer: Bool {
-        hasStoredFetchedVersions && sync.caughtUp.includes(among: membership.members, ledger) { health(of: $0)?.health.hasCaughtUp == true }
+        // A session with a wiped host's former identity reaches its empty successor. Only a probe shows who answers at an address.
+        hasStoredFetchedVersions
+            && sync.caughtUp.includes(among: membership.members, ledger) {
+                health(of: $0)?.health.hasCaughtUp == true && member($0)?.roundTrip != nil
+            }
     }
 
     @inline(__always)

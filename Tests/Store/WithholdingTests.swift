@@ -24,14 +24,16 @@ import Testing
     }
 
     /// Does what a sync session does.
-    private func sync(_ reader: Store, from writer: Store) throws {
+    @discardableResult
+    private func sync(_ reader: Store, from writer: Store) throws -> [RefusedChunk] {
         let required = reader.ledger.unapplied(among: writer.ledger.completeVersions)
         let wants = required.flatMap { actor, versions in
             reader.ledger.lacking(versions, of: actor).ranges.map { ReadRequest.Want.versions(actor, $0) }
         }
         let served = try writer.serve(wants)
         let group = VersionGroup(chunks: served.chunks, empties: served.empties, required: required)
-        guard case .applied = reader.perform(group.operation) else { throw StoreError.closed }
+        guard case .applied(_, let refused) = reader.perform(group.operation) else { throw StoreError.closed }
+        return refused
     }
 
     private func unblock(_ reader: Store, _ writer: Store, _ harness: StoreHarness, isPaused: Bool) throws {
@@ -83,10 +85,12 @@ import Testing
         #expect(try reader.text("SELECT port FROM svc") == ["8081"] && reader.waitingVersions == 0)
     }
 
-    @Test("withholding: a resumed table waits for a fix that was reduced, and never shows the value that it replaces")
-    func reducedFix() throws {
-        let harness = StoreHarness("withholding-fix")
-        let (writer, reader) = try stores(harness, isPaused: true)
+    @Test(
+        "withholding: a resumed table waits for a fix that was reduced, and never shows the value that it replaces (retention)",
+        arguments: [nil, 3_600])
+    func reducedFix(retention: Int?) throws {
+        let harness = StoreHarness("withholding-fix-\(retention ?? 0)")
+        let (writer, reader) = try stores(harness, isPaused: true, retention: retention.map { .seconds($0) })
         reader.take(try writer.run("INSERT INTO x VALUES (1, 'poison'), (2, 'poison')").chunks)
         try writer.run("UPDATE x SET v = 'fixed'")
         try writer.run("UPDATE x SET v = 'later' WHERE id = 2")
@@ -117,8 +121,8 @@ import Testing
         try writer.run("DELETE FROM accounts WHERE id = 2")
         try writer.run("UPDATE accounts SET n = 7", "INSERT INTO x VALUES (1, 1)")
         try writer.run("UPDATE accounts SET n = 8")
-        try sync(reader, from: writer)
-        #expect(try reader.text(Self.view) == ["50", "50"] && reader.replica.pauses.refused["x"] == nil)
+        #expect(try sync(reader, from: writer).isEmpty)
+        #expect(try reader.text(Self.view) == ["50", "50"])
         harness.clock.nanoseconds += 16_000_000_000
         try sync(reader, from: writer)
         #expect(try reader.text(Self.view) == ["8"])

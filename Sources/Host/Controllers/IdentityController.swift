@@ -91,7 +91,7 @@ package final class IdentityController: Controller {
             let mustReport = !hasReportedRepetition && facts.loss.map(allocator.isTooLate) == true
             if let loss = facts.loss, !mustReport { retirement = allocator.retireRanges(after: loss, at: past.floor) }
             // Even a node that knows of its restore waits, because a peer may have claims that it has lost.
-            if facts.isUsable, !mustReport { allocator.isUsable.store(true, ordering: .releasing) }
+            if facts.isUsable { allocator.isUsable.store(!mustReport, ordering: .releasing) }
             if isFirst { opened() }
             return (own: allocator.ownRanges, retirement: retirement, mustReport: mustReport)
         } then: { [self] result, context in

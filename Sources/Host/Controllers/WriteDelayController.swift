@@ -12,6 +12,8 @@ final class WriteDelayController: Controller {
     /// Nil unless writes are delayed.
     private var delay: WriteDelay?
     private var isChecking = false
+    /// Set for a restored host: until then, its peers may all be hosts that were restored from the same backup.
+    private var doubtsPeersUntil: Instant?
 
     init(_ database: OpenedDatabase, known: KnownHosts) { hadPeers = !known.hosts.isEmpty || database.ledger.actors.count > 1 }
 
@@ -39,6 +41,7 @@ final class WriteDelayController: Controller {
         delay = WriteDelay(
             limit: context.settings.availability.writeDelay, context.readiness, expectsOthers: context.expectsOthers, hadPeers: hadPeers,
             now: context.now)
+        if context.readiness.mark == .restored { doubtsPeersUntil = context.now + WriteDelay.aloneTimeout }
         if delay != nil { context.emit(.delayWrites(true)) }
     }
 
@@ -46,6 +49,9 @@ final class WriteDelayController: Controller {
     /// count, because only an operator can release them. Withheld versions do, because they may have rows of any table.
     private func checkStore(in context: any ControllerContext) {
         guard !isChecking, context.node.withheldWrites(at: context.now) == nil else { return }
+        if let doubtsPeersUntil, context.node.aliveMembers.count > 2 {
+            guard context.now >= doubtsPeersUntil, context.node.isLevelWithCurrentPeer else { return }
+        }
         isChecking = true
         context.write(.ordinary) { store, _ in
             store.isSchemaShared && store.waitingVersions > 0 && !store.isPausing

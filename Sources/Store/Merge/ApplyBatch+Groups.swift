@@ -48,12 +48,14 @@ extension ApplyBatch {
             // thin chunk is, since other peers complete it.
             if chunk.isIndependent || deferred.contains(chunk.id) && (chunk.ties != .reduced || thin.contains(chunk.id)) {
                 chunks.append(chunk)
-            } else if !replica.options.forgetsDeletions, deferred.contains(chunk.id), !named.contains(chunk.id),
-                let table = replica.pauses.heldTables(of: chunk).first
-            {
-                // A paused table is not expected to be current, and its resumption waits for what was refused. But sync does not request
-                // that again before the resumption, and with a tombstone retention, `waiveOverdue` has to see it again.
-                paused.append(RefusedChunk(id: chunk.id, reason: DeferralReason.pausedTable(table).description, cause: .deferralLimit))
+            } else if deferred.contains(chunk.id), !named.contains(chunk.id), let table = replica.pauses.heldTables(of: chunk).first {
+                // The table's resumption waits for this version. Sync does not request a refused one before that, but with a tombstone
+                // retention, `waiveOverdue` has to see it again.
+                if replica.options.forgetsDeletions {
+                    replica.pauses.noteRefused(chunk.id, of: table, actorLimit: replica.options.limits.members)
+                } else {
+                    paused.append(RefusedChunk(id: chunk.id, reason: DeferralReason.pausedTable(table).description, cause: .deferralLimit))
+                }
             }
         }
         let kept = Set(chunks.map(\.id))

@@ -23,7 +23,7 @@ def read_status(agent: Agent, after: str, timeout: int = 1) -> int:
     return agent.client().request("POST", f"/v1/queries?after={after}&timeout={timeout}", json.dumps("SELECT 1")).status
 
 
-def view(agent: Agent) -> Any:
+def view(agent: Agent) -> object:
     return agent.client().scalar(
         "SELECT coalesce((SELECT port FROM svc), 'none') || ' ' || (SELECT group_concat(n) FROM (SELECT n FROM accounts ORDER BY id))"
     )

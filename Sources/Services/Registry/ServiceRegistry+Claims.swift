@@ -8,7 +8,7 @@ extension ServiceRegistry {
     /// earlier release, or only sync from Consul.
     func claimAgentNames() async {
         let members = "SELECT node FROM consul_nodes WHERE node IN (SELECT host FROM __patina_members)"
-        let names = ((try? await select(members, [])) ?? []).map { $0[0].name }
+        let names = ((try? await select(members, [])) ?? []).compactMap(\.first?.name)
         await claim(names + (services.isEmpty ? [] : [rows.host]))
     }
 
@@ -25,7 +25,7 @@ extension ServiceRegistry {
         }
     }
 
-    func claimedNames() async throws(RegistryError) -> Set<String> { Set(try await select(AgentClaim.query, []).map { $0[0].name }) }
+    func claimedNames() async throws(RegistryError) -> Set<String> { Set(try await select(AgentClaim.query, []).compactMap(\.first?.name)) }
 
     private func isClaimed(_ name: String) async throws(RegistryError) -> Bool {
         try await !select(AgentClaim.query + " AND node = ?", [.text(name)]).isEmpty

@@ -70,13 +70,13 @@ extension ServiceRegistry {
         guard !removals.isEmpty else { return }
         let times = Dictionary(removals.map { ($0.name, Int64(clamping: $0.time)) }, uniquingKeysWith: max)
         let claimed = try await claimedNames()
-        let listed = Set(try await select("SELECT node FROM consul_nodes", []).map { $0[0].name })
+        let listed = Set(try await select("SELECT node FROM consul_nodes", []).compactMap(\.first?.name))
         /// Under a name in `consul_nodes`, other writers may have registered services too.
         func condition(_ name: String) -> String {
             !listed.contains(name) ? "true" : claimed.contains(name) ? AgentClaim.rows : "source = 'patina'"
         }
         let scan = Statement("SELECT node FROM consul_services UNION SELECT node FROM consul_checks")
-        let names = (onlyListed ? listed : claimed.union(try await all(scan).map { $0[0].name })).filter { times[$0] != nil }
+        let names = (onlyListed ? listed : claimed.union(try await all(scan).compactMap(\.first?.name))).filter { times[$0] != nil }
         guard !names.isEmpty, let hosts = await backend.snapshot(including: .hosts)?.hosts else { return }
         for name in names.subtracting(hosts.compactMap(\.member.member.attributes.host)).sorted() {
             let writes = Self.leftovers(where: condition(name)).map { "SELECT updated_at \($0)" }

@@ -37,8 +37,8 @@ extension ServiceRegistry {
         do {
             let found = try await all(query)
             let stray = found.filter { $0[1] == .integer(1) && !hasLiveNamesake && services[$0[0].name] == nil }
-            markedServices = Set(found.filter { $0[1] == .integer(0) }.map { $0[0].name })
-            for id in markedServices.subtracting(stray.map { $0[0].name }).sorted() { try await unmark(id) }
+            markedServices = Set(found.filter { $0[1] == .integer(0) }.compactMap(\.first?.name))
+            for id in markedServices.subtracting(stray.compactMap(\.first?.name)).sorted() { try await unmark(id) }
             for row in stray where isDue && !markedServices.contains(row[0].name) {
                 let id = row[0].name
                 await enter(id)
@@ -79,8 +79,8 @@ extension ServiceRegistry {
                 return
             }
             try await deleteRowsOfRemovedHosts()
-            let members = try await all(Statement("SELECT host FROM __patina_members WHERE host IS NOT NULL")).map { $0[0].name }
-            let unclaimed = try await all(Statement(Self.forgottenQuery)).map { $0[0].name }
+            let members = try await all(Statement("SELECT host FROM __patina_members WHERE host IS NOT NULL")).compactMap(\.first?.name)
+            let unclaimed = try await all(Statement(Self.forgottenQuery)).compactMap(\.first?.name)
             let (names, now) = (try await claimedNames().subtracting(members).union(unclaimed), rounds.now())
             forgottenSince = Dictionary(names.map { ($0, forgottenSince[$0] ?? now) }, uniquingKeysWith: min)
             for (name, since) in forgottenSince where now - since >= Limits.forgottenHostTime {

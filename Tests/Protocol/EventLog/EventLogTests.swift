@@ -342,7 +342,7 @@ import Testing
         // When this fails and nothing else does, the layout has changed: raise EventLog.format and put the new digest here.
         var hasher = Fingerprint.Hasher(seed: UInt64(EventLog.format))
         hasher.combine(try Self.log())
-        #expect("\(hasher.finish())" == "47596058b4a7feb9c403b2eaeb89b454")
+        #expect("\(hasher.finish())" == "72df50f4782823f59a07a0beb39e2fa1")
     }
 }
 

@@ -69,6 +69,10 @@ final class AvailabilityChecker {
         }
         for (actor, versions) in required {
             var missing = versions.subtracting(ledger[actor]?.complete ?? IntervalSet())
+            // A clone renumbers its versions, and a process that ends may forget those that lost every conflict.
+            for other in hosts where other !== host {
+                missing = missing.intersection((other.ledger ?? other.lastLedger)?[actor]?.complete ?? IntervalSet())
+            }
             // Readers miss nothing of a withheld version that is empty.
             if let node = host.process?.node, node.withheldWrites(at: findings.clock.now) == nil {
                 missing.remove(node.withheldVersions[actor] ?? IntervalSet())

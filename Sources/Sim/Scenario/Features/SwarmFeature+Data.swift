@@ -52,6 +52,8 @@ extension SwarmFeature {
         SwarmFeature(name: "table-pauses", faultKinds: ["table-pause"], bits: ["pauses"], metrics: ["host.withheld_groups"]) { draw in
             let time = draw.moment()
             draw.fault("table-pause", at: time, [("select", "node:0-1")])
+            // If refused versions are lost with a removed host, the resumption, the refusals and the withheld versions time out in turn.
+            if draw.has("removals") { draw.settle(within: .seconds(150)) }
             // A host catches up on what was written before and during the pause.
             if draw.pick(true, false) { draw.fault("crash", at: time - .seconds(2), [("for", "3s")]) }
         },

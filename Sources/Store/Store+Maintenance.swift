@@ -55,4 +55,6 @@ extension Store {
 
     /// How long the node was not running, if that was more than half of a retention and no audit has cleared it.
     package var longAbsence: Duration? { catchUp.current.flatMap { $0.absence > 0 ? .nanoseconds($0.absence) : nil } }
+    /// The writer of a deferred version that cannot be merged, because it changes a row whose tombstone has expired.
+    package var outdatedWriter: ActorID? { backlog.outdatedWriter }
 }

@@ -186,6 +186,12 @@ import Testing
         // After `force-leave`, a late packet of the running process may add it again.
         departures.forgot(alice, at: 1, processID: 1)
         #expect(returns(3) && !returns(4))
+        // So may a packet that was on its way when the process ended.
+        departures.ends(alice, generation: 4, at: .zero)
+        let late = [Duration.seconds(1), .seconds(60)].map {
+            departures.isResurrection(record(4), incarnation: 1, running: nil, at: 1, processID: 1, now: .zero + $0)
+        }
+        #expect(late == [false, true])
     }
 
     // MARK: The board

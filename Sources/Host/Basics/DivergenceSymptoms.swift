@@ -5,6 +5,17 @@ extension Symptom {
     /// An update that overtakes the insert of its row is refused for a second or two, which is not a problem.
     static let refusalDelay = Duration.seconds(5)
 
+    private static let expiredTombstone =
+        "that host changed a row whose tombstone has expired here, probably after being offline too long. Stop it, restore "
+        + "it from a backup of another host (`patina restore --self-actor-id`), and repeat the writes that only it had"
+
+    /// A deferred transaction fits the schema by now, and the store refuses it.
+    static func outdatedWrite(of writer: ActorID, age: Duration) -> Symptom? {
+        guard age >= refusalDelay else { return nil }
+        let text = "this host cannot merge a waiting transaction from \(writer), so its rows differ from that host's: \(expiredTombstone)"
+        return Symptom(.differingRows, text, about: "outdated \(writer)", age: age)
+    }
+
     /// One symptom for each writer whose transactions the store refuses.
     ///
     /// - Parameter isWaitingNamed: another problem already reports that transactions wait for a schema or a paused table.
@@ -26,9 +37,7 @@ extension Symptom {
 
     private static func explanation(_ refusal: RefusedChunk) -> String {
         switch refusal.cause {
-        case .forgottenDeletion:
-            "that host changed a row whose tombstone has expired here, probably after being offline too long. Stop it, restore "
-                + "it from a backup of another host (`patina restore --self-actor-id`), and repeat the writes that only it had"
+        case .forgottenDeletion: expiredTombstone
         case .deferralLimit:
             "\(refusal.reason). Give this host the schema files of the others and run `patina reload`, or resume the paused table"
         case .incomplete, .quarantined, .unknownPause, .other:

@@ -1,11 +1,14 @@
 import PatinaProtocol
 import PatinaStore
 
-/// Tells a store with a tombstone retention whether the node has caught up, and learns from it whether the node was offline too long.
+/// Tells a store with a tombstone retention whether the node has caught up, and learns from it whether this node or a writer was away
+/// too long.
 final class TombstoneController: Controller {
     private static let interval = Duration.seconds(3)
 
     private var longAbsence: Symptom?
+    /// The writer that the last report named, and since when.
+    private var outdated: (writer: ActorID, since: Instant)?
     private var isWriting = false
 
     func handle(_ input: ControllerInput, in context: any ControllerContext) {
@@ -25,14 +28,17 @@ final class TombstoneController: Controller {
         context.write(.ordinary) { store, _ in
             // The next report retries a failed write.
             try? store.noteProgress(hasFullHistory: hasFullHistory, isAudited: isAudited)
-            return store.longAbsence
+            return (store.longAbsence, store.outdatedWriter)
         } then: { [self] result, context in
             isWriting = false
-            guard case .success(let absence) = result else { return }
+            guard case .success(let (absence, writer)) = result else { return }
+            if writer != outdated?.writer { outdated = writer.map { ($0, context.now) } }
             if let absence, longAbsence == nil { context.log(.warning, Symptom.longAbsence(absence).text) }
             longAbsence = absence.map(Symptom.longAbsence)
         }
     }
 
-    func symptoms(in context: any ControllerContext) -> [Symptom] { longAbsence.map { [$0] } ?? [] }
+    func symptoms(in context: any ControllerContext) -> [Symptom] {
+        [longAbsence, outdated.flatMap { Symptom.outdatedWrite(of: $0.writer, age: context.now - $0.since) }].compactMap { $0 }
+    }
 }

@@ -101,6 +101,9 @@ struct RefusalTracker: Sendable {
 
     mutating func schemaChanged() { retry = (.zero, Self.retryPauses.lowerBound) }
 
+    /// A retry whose session broke says nothing about the store. The next session continues it with the chunks that have arrived.
+    mutating func retryWasInterrupted() { retry = (.zero, max(retry.pause / 2, Self.retryPauses.lowerBound)) }
+
     /// Forgets the versions that have reached the disk.
     mutating func prune(_ ledger: VersionLedger) {
         for (actor, entry) in entries { keep(ledger.lacking(entry.versions, of: actor), of: actor) }

@@ -50,7 +50,9 @@ extension Sync {
     /// Cleans up after a client session, and plans another round soon if some peer still differs.
     mutating func end(_ session: ClientSession, restFor rest: Duration, isComplete: Bool, now: Instant, into outputs: inout [Output]) {
         outputs.append(.measure(.synced(with: session.server.actor, chunks: session.chunks, bytes: session.bytes)))
-        if catchUp.suspend(session.id, progressAt: session.progressAt), session.wasProductive {
+        let isUnfinished = catchUp.suspend(session.id, progressAt: session.progressAt)
+        if isUnfinished, session.approach == .retry, session.progressAt != nil { refusals.retryWasInterrupted() }
+        if isUnfinished, session.wasProductive {
             // What the session delivered may be held back, so the ledger does not show that it was fruitful.
             (round.hasAdvanced, round.pause) = (true, configuration.minimumInterval)
             plan(at: max(now, earliestRound), into: &outputs)

@@ -173,6 +173,7 @@ extension ApplyBatch {
         } catch {
             // The version stays deferred. A failing constraint may be gone after the next schema change.
             if case .store(let error) = error { throw error }
+            if case .constraint(_, .forgottenDeletion) = error { backlog.outdated = (actor, version) }
             // The version may also update a row whose insertion is deferred later in the order.
             replica.schemaWork.hasFailed = true
             return .refused

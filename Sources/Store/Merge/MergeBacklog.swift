@@ -16,6 +16,8 @@ final class MergeBacklog {
     var courtesy = MergeCourtesy()
     /// A group has ever stopped waiting for deferred versions because of their age.
     var hasWaivedOverdue = false
+    /// The last deferred version that fitted the schema, but changed a row whose tombstone has expired.
+    var outdated: (actor: ActorID, version: UInt64)?
     private var lacked = MissingCellTimeouts()
 
     private var connection: Connection { replica.connection }
@@ -29,6 +31,9 @@ final class MergeBacklog {
     }
 
     // MARK: Deferred versions
+
+    /// The writer of `outdated`, while that version is still deferred.
+    var outdatedWriter: ActorID? { outdated.flatMap { replica.ledger.isComplete($0.actor, $0.version) ? nil : $0.actor } }
 
     /// The sequence numbers that a chunk accounts for; nil means its whole range. A chunk that may lack cells which this node needs
     /// accounts only for the cells that it has, so that sync still requests the others. A chunk that accounts for nothing is refused.

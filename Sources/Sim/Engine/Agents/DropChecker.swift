@@ -3,7 +3,8 @@ import PatinaStore
 
 /// Checks that no host purges a table whose drop another host has reverted within the retention.
 ///
-/// The manual allows it if the revert has not reached a majority after twice the retention. A status must report that.
+/// The manual allows it if the revert has not reached a majority after twice the retention, or if an operator has had every
+/// host that knows of it forgotten. A status must report that.
 final class DropChecker {
     private struct Revert {
         let table: String
@@ -67,8 +68,17 @@ final class DropChecker {
         else { return }
         let detail =
             "node:\(host.index) purged the table \(table) at \(findings.clock.now), whose drop node:\(revert.host) had reverted in time"
-        let isAllowed = hasWaited(host, since: droppedAt) && !(revert.hasSpread && isWithMajority(revert))
+        let isLate = hasWaited(host, since: droppedAt) && !(revert.hasSpread && isWithMajority(revert))
+        let isAllowed = isLate || isWrittenOff(revert, at: host)
         losses.append((revert, isAllowed, findings.clock.now, detail))
+    }
+
+    /// Whether `force-leave` or a removal has made a host forget all hosts that have the revert.
+    private func isWrittenOff(_ revert: Revert, at host: SimulatedHost) -> Bool {
+        guard let process = host.process, let records = try? process.store?.clusterRecords(of: .removal) else { return false }
+        let named = records.compactMap { HostRemoval($0)?.actor }
+        let holders = hosts.filter { $0.has(revert.version) }
+        return !holders.isEmpty && holders.allSatisfy { named.contains($0.identity) && process.node.member($0.identity) == nil }
     }
 
     /// The purging host may not have known of that drop, but no rows are missing that should be there.

@@ -38,7 +38,11 @@ package struct Departures {
         var incarnation: UInt64 = 0
         /// True if several processes may have used this identity.
         var isAmbiguous = false
+        var endedAt: Instant?
     }
+
+    /// How long the packets of a process that has ended may still be on their way.
+    private static let flightTime = Duration.seconds(10)
 
     private var gone: [Key: Gone] = [:]
     private var claimants: [Name: Claimant] = [:]
@@ -54,9 +58,13 @@ package struct Departures {
         let name = Name(actor: actor, generation: generation)
         var claimant = claimants[name] ?? Claimant(machine: machine, process: process)
         if claimant.machine != machine || claimant.process != process && hasLostData { claimant.isAmbiguous = true }
-        claimant.process = process
+        (claimant.process, claimant.endedAt) = (process, nil)
         claimant.incarnation = max(claimant.incarnation, incarnation)
         claimants[name] = claimant
+    }
+
+    package mutating func ends(_ actor: ActorID, generation: UInt64, at now: Instant) {
+        claimants[Name(actor: actor, generation: generation)]?.endedAt = now
     }
 
     /// - Parameter incarnation: the incarnation that was declared down, or nil if the observer has newer information.
@@ -86,14 +94,16 @@ package struct Departures {
     ///   - incarnation: the incarnation with which it comes up.
     ///   - running: the process that runs on its host, if any. Both are evaluated only when needed.
     package func isResurrection(
-        _ record: MemberRecord, incarnation: @autoclosure () -> UInt64?, running: @autoclosure () -> Int?, at observer: Int, processID: Int
+        _ record: MemberRecord, incarnation: @autoclosure () -> UInt64?, running: @autoclosure () -> Int?, at observer: Int, processID: Int,
+        now: Instant = .zero
     ) -> Bool {
         guard let gone = gone[Key(observer: observer, processID: processID, actor: record.actor)] else { return false }
         guard record.generation == gone.generation else { return record.generation < gone.generation }
         guard let claimant = claimants[Name(actor: record.actor, generation: record.generation)], !claimant.isAmbiguous else {
             return false
         }
-        if gone.isForgotten, running() == claimant.process { return false }
+        let isInFlight = claimant.endedAt.map { now - $0 <= Self.flightTime } ?? false
+        if gone.isForgotten, isInFlight || running() == claimant.process { return false }
         guard !gone.leftGracefully, claimant.process == gone.process else { return true }
         guard running() != claimant.process, let incarnation = incarnation() else { return false }
         return incarnation > claimant.incarnation || incarnation <= gone.incarnation ?? 0

@@ -74,6 +74,9 @@ package final class Referee {
     package func ends(_ machine: some ObservedNode, isPaused: Bool, at now: Instant) {
         let (node, lastStalled) = (machine.index, machine.lastStalled)
         speaks(machine)
+        if checks.watches(.noResurrection), let generation = generation(of: machine) {
+            departures.ends(machine.identity, generation: generation, at: now)
+        }
         live.remove(node)
         let isMissed = isPaused || lastStalled >= .zero && lastStalled > now - Self.aftermath
         metrics.crashed(node, at: isMissed ? nil : now)
@@ -169,7 +172,7 @@ package final class Referee {
         case .memberUp(let record):
             let isResurrection = departures.isResurrection(
                 record, incarnation: member(record, at: node)?.incarnation, running: process(of: record, in: cluster), at: node.index,
-                processID: node.processID)
+                processID: node.processID, now: now)
             if isResurrection {
                 checks.violated(
                     .noResurrection, at: now,

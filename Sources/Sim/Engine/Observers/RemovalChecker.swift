@@ -100,6 +100,10 @@ final class RemovalChecker {
                 guard let (actor, versions) = referee.acknowledged.versions[writer] else { continue }
                 heads[actor] = max(heads[actor] ?? 0, versions.max ?? 0)
             }
+            // Controllers write too, and nobody acknowledges that.
+            for ledger in hosts.compactMap(\.ledger) {
+                for actor in ledger.actors { heads[actor] = max(heads[actor] ?? 0, ledger[actor]?.head ?? 0) }
+            }
             sealedHeads = heads
         }
     }

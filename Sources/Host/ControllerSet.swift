@@ -18,6 +18,7 @@ package final class ControllerSet: ControllerContext {
     private var completions: [UInt64: () -> Void] = [:]
     private var lastJob: UInt64 = 0
     private var hasStarted = false
+    private var evidenceRevision: UInt64 = 0
     private let dropPurge: DropPurgeController
 
     init(of host: Host, _ database: OpenedDatabase, _ environment: HostEnvironment, now: Instant) {
@@ -37,6 +38,7 @@ package final class ControllerSet: ControllerContext {
         if settings.store.builtInTables.contains(BuiltInTable.keyValues.file) {
             controllers.append(KeyPurgeController(random: Random(seed: configuration.seed).fork("key purge")))
         }
+        if let standings = availability.standings { controllers.append(standings) }
         all = controllers.map { ($0, nil) }
     }
 
@@ -72,8 +74,13 @@ package final class ControllerSet: ControllerContext {
             case .showMembers(let changes): announce(.membersChanged(changes))
             case .measure(let measurement): register.history.observe(measurement)
             case .store(.apply(let chunks, _), _): noteAge(of: chunks)
+            case .notify(.storeFailed): if host.settings.runsServices, host.node.isMergeFailing { announce(.mergeFailed) }
             default: break
             }
+        }
+        if evidenceRevision != host.node.evidenceRevision {
+            evidenceRevision = host.node.evidenceRevision
+            announce(.evidenceChanged)
         }
         for notification in effects.notifications { announce(.notified(notification)) }
         if needsReview { announce(.review) }
@@ -143,6 +150,7 @@ package final class ControllerSet: ControllerContext {
     /// Fills in the parts of this host's health report that other hosts' controllers read.
     package func describe(in health: inout NodeHealth) {
         (health.hasCaughtUp, health.schema) = (readiness.hasReceivedAll, schema.summary?.health)
+        health.checks = availability.standings?.evidence
         health.schema?.lacksMajority = settings.store.sharedSchema.isEnabled && dropPurge.lacksMajority
     }
 

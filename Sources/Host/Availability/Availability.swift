@@ -14,6 +14,8 @@ package struct Availability: Hashable, Sendable {
     package var knowsMembers = true
     /// The states in `__patina_members` may be wrong, because the node has just restarted or may be cut off.
     package var doubtsMembers = false
+    /// The node has caught up since it started, and can store what it receives. Otherwise an empty answer may be wrong.
+    package var isCopyCurrent = true
     /// Members that count as down here but may well be running, because this node may be the one that is cut off.
     package var lostMembers: Set<ActorID> = []
     /// The lost members' last known health is still served. Afterwards, queries that depend on it fail.
@@ -35,6 +37,8 @@ package final class AvailabilityBoard: Sendable {
     private struct State {
         var value: Availability
         var observers: [@Sendable () -> Void] = []
+        var hosts: [ActorID: ServiceHost] = [:]
+        var hostObservers: [@Sendable () -> Void] = []
     }
 
     private let state: Mutex<State>
@@ -45,6 +49,7 @@ package final class AvailabilityBoard: Sendable {
 
     /// Cheaper than `current`, for checks on every request.
     package var hasSynced: Bool { state.withLock { $0.value.hasSynced } }
+    package var isCopyCurrent: Bool { state.withLock { $0.value.isCopyCurrent } }
     package var lastContact: Instant? { state.withLock { $0.value.lastContact } }
 
     /// Calls `observer` after every change for as long as the board exists, on the node's event loop. It must not block.
@@ -54,6 +59,21 @@ package final class AvailabilityBoard: Sendable {
         let observers = state.withLock { state in
             defer { state.value = availability }
             return state.value == availability ? [] : state.observers
+        }
+        for observer in observers { observer() }
+    }
+
+    // MARK: The members, for the service catalog
+
+    package var hosts: [ActorID: ServiceHost] { state.withLock { $0.hosts } }
+
+    /// Like `observe`, for changes of `hosts`.
+    package func observeHosts(_ observer: @escaping @Sendable () -> Void) { state.withLock { $0.hostObservers.append(observer) } }
+
+    package func publish(_ changes: ServiceHostChanges) {
+        let observers = state.withLock { state in
+            for (actor, host) in changes { state.hosts[actor] = host }
+            return state.hostObservers
         }
         for observer in observers { observer() }
     }

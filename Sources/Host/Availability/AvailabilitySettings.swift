@@ -4,10 +4,13 @@ package struct AvailabilitySettings: Hashable, Sendable {
     package var isStrict = true
     /// Members that are lost within this time count as lost at once.
     package var isolationWindow = Duration.seconds(30)
-    /// How long an isolated node serves the last known health.
+    /// How long the last known health is served in an isolation, or of a host that cannot store its results.
     package var lastKnownTime = Duration.seconds(300)
     /// How long it then returns errors, before it accepts the loss.
     package var errorTime = Duration.seconds(300)
+    /// How long the instances of a host that has stopped gracefully are last known ones, and how long a host that returns has to run its
+    /// checks.
+    package var restartTime = Duration.seconds(15)
     /// The longest time for which a new or restored node delays writes while it catches up.
     package var writeDelay = Duration.seconds(20)
 

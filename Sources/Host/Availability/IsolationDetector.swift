@@ -4,7 +4,7 @@ import PatinaProtocol
 ///
 /// The node is *isolated* once it has lost at least two of the other members, and more than half of them, within a window. SWIM loses
 /// members one by one, so the doubt starts earlier, while the node hears from no peer or suspects many. It also ends later, because the
-/// members return one by one too.
+/// members return one by one too. Ephemeral members are protected like the others, but losing many of them is no sign of isolation.
 struct IsolationDetector {
     /// How long the remaining lost members stay in doubt after contact is back. Each of them must first refute that it is down.
     static let recoveryTime = Duration.seconds(20)
@@ -17,6 +17,7 @@ struct IsolationDetector {
         var at: Instant
         /// The node was in contact with the rest of the cluster afterwards, so the member has failed.
         var isConfirmed = false
+        var isEphemeral = false
     }
 
     /// A period of doubt.
@@ -34,6 +35,8 @@ struct IsolationDetector {
     /// The other members that are alive or suspected.
     private var present: Set<ActorID> = []
     private var suspects: Set<ActorID> = []
+    /// The ephemeral members that are alive or suspected. They are in neither set above.
+    private var ephemeral: Set<ActorID> = []
     /// Members that went down within the window, or during the episode.
     private var losses: [ActorID: Loss] = [:]
     /// The members whose loss was accepted after an episode, as long as they outnumber those present.
@@ -50,7 +53,17 @@ struct IsolationDetector {
     /// Records the state of another member. Call `advance` afterwards.
     ///
     /// - Parameter state: nil if the member was forgotten.
-    mutating func note(_ actor: ActorID, _ state: Member.State?, now: Instant) {
+    mutating func note(_ actor: ActorID, _ state: Member.State?, isEphemeral: Bool = false, now: Instant) {
+        // The protocol forgets an ephemeral member within seconds, but it stays lost.
+        if state == nil, losses[actor]?.isEphemeral == true { return }
+        let wasPresent = ephemeral.remove(actor) != nil
+        guard isEphemeral else { return noteLasting(actor, state, now: now) }
+        let loss = wasPresent ? Loss(at: now, isEphemeral: true) : losses[actor]
+        noteLasting(actor, nil, now: now)
+        if state?.isPresent == true { ephemeral.insert(actor) } else if state == .down { losses[actor] = loss }
+    }
+
+    private mutating func noteLasting(_ actor: ActorID, _ state: Member.State?, now: Instant) {
         if state == .suspect { suspects.insert(actor) } else { suspects.remove(actor) }
         switch state {
         case .alive, .suspect:
@@ -94,11 +107,11 @@ struct IsolationDetector {
             episode = nil
         }
         guard let episode else {
-            losses = losses.mapValues { Loss(at: $0.at, isConfirmed: true) }
+            losses = losses.mapValues { Loss(at: $0.at, isConfirmed: true, isEphemeral: $0.isEphemeral) }
             return
         }
         if now - episode.began >= settings.lastKnownTime + settings.errorTime {
-            abandoned.formUnion(losses.keys)
+            abandoned.formUnion(losses.filter { !$0.value.isEphemeral }.keys)
             (losses, self.episode) = ([:], nil)
         } else {
             // unordered: a set.
@@ -106,15 +119,16 @@ struct IsolationDetector {
         }
     }
 
-    private var others: Int { present.count + losses.count }
-    private var hasLostMost: Bool { losses.count >= 2 && 2 * losses.count > others }
+    private var lossCount: Int { losses.values.count { !$0.isEphemeral } }
+    private var others: Int { present.count + lossCount }
+    private var hasLostMost: Bool { lossCount >= 2 && 2 * lossCount > others }
 
     /// Whether the losses so far may be the first of an isolation.
     private func mayBeCutOff(silence: Duration) -> Bool {
         guard others >= 2 else { return false }
         if silence >= probePeriod, !suspects.isEmpty || losses.values.contains(where: { !$0.isConfirmed }) { return true }
         // The small side of a partition still hears its own members. A large cluster always suspects a few, which must not count.
-        let troubled = suspects.count + losses.count
+        let troubled = suspects.count + lossCount
         return !suspects.isEmpty && troubled >= 2 && 4 * troubled > others
     }
 

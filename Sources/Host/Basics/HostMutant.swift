@@ -9,4 +9,8 @@ package enum HostMutant: String, Hashable, Sendable {
     case keysPurgedYoung = "keys-purged-young"
     case revocationsIgnored = "revocations-ignored"
     case writesAtOnce = "writes-at-once"
+    case claimsIgnored = "claims-ignored"
+    case evidenceIgnored = "evidence-ignored"
+    case tablesAppliedApart = "tables-applied-apart"
+    case foreignIndexTrusted = "foreign-index-trusted"
 }

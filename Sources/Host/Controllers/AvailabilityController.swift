@@ -12,7 +12,12 @@ package final class AvailabilityController: Controller {
     /// As last published.
     package private(set) var current = Availability()
     private(set) var expectsOthers: Bool
+    /// Nil unless `HostSettings.runsServices`.
+    let standings: StandingController?
     private var isolation: IsolationDetector
+    private var merges = MergeFailures()
+    /// Since when `Availability.isCopyCurrent` has been false.
+    private var staleSince: Instant?
     private let table: MemberTableController
     private let deferredVersions: () -> Int
     private let own: ActorID
@@ -47,10 +52,13 @@ package final class AvailabilityController: Controller {
             hasCredentials: environment.hasCredentials, now: now)
         roster = MemberRoster(own: own, rows: rows, membership: settings.membership, now: now)
         isolation = IsolationDetector(settings.availability, probePeriod: settings.membership.probePeriod)
+        standings = settings.runsServices ? StandingController(own: own, rows: rows, settings: settings.availability) : nil
         hadMembers = roster.hasRemembered
         var down: [ActorID: Instant] = [:]
-        for (row, since) in rows where row.record.actor != own && !row.attributes.isEphemeral {
-            if row.state == .down { down[row.record.actor] = since } else { isolation.note(row.record.actor, row.state, now: now) }
+        for (row, since) in rows where row.record.actor != own {
+            let isEphemeral = row.attributes.isEphemeral
+            if row.state == .down, !isEphemeral { down[row.record.actor] = since }
+            if row.state != .down { isolation.note(row.record.actor, row.state, isEphemeral: isEphemeral, now: now) }
         }
         isolation.recall(down, now: now)
     }
@@ -87,7 +95,8 @@ package final class AvailabilityController: Controller {
             guard let network else { return roster.restart(now: context.now) }
             readiness.move(to: network, now: context.now)
             forgetCluster(in: context)
-        case .notified, .mergesLate, .readinessChanged, .schemaFilesApplied: return
+        case .mergeFailed: merges.failed(now: context.now)
+        case .notified, .mergesLate, .readinessChanged, .schemaFilesApplied, .evidenceChanged, .ownChecks: return
         }
         update(in: context)
     }
@@ -128,12 +137,12 @@ package final class AvailabilityController: Controller {
         let now = context.now
         for actor in changes.forgotten { isolation.note(actor, nil, now: now) }
         for row in changes.rows where row.record.actor != own && context.settings.mutant != .isolationIgnored {
-            // Losing many ephemeral hosts at once is no sign of isolation.
-            isolation.note(row.record.actor, roster.isEphemeral(row.record.actor) ? nil : row.state, now: now)
+            isolation.note(row.record.actor, row.state, isEphemeral: roster.isEphemeral(row.record.actor), now: now)
         }
         // A reader that sees a member go down must already see the doubt about it.
         isolation.advance(to: now, silence: now - (context.heardAt ?? startedAt))
         publish(isWritten: false, in: context)
+        standings?.show(changes, standingFacts, in: context)
         table.show(changes, in: context)
     }
 
@@ -147,6 +156,7 @@ package final class AvailabilityController: Controller {
             write(due, in: context)
         }
         isolation.advance(to: now, silence: now - (context.heardAt ?? startedAt))
+        merges.advance(to: now, isFailing: context.node.isMergeFailing, lacksVersions: context.node.lack.versions > 0)
         var mustPrepare = false
         announceReadiness(in: context)
         if readiness.needsClock {
@@ -158,6 +168,7 @@ package final class AvailabilityController: Controller {
         }
         if storedMark != readiness.mark { store(readiness.mark, in: context) }
         publish(isWritten: table.isIdle, in: context)
+        standings?.take(standingFacts, in: context)
         // The preparation reads what was just published.
         if mustPrepare { context.emit(.prepare) }
         guard let tick else { return }
@@ -169,6 +180,7 @@ package final class AvailabilityController: Controller {
         if !table.isIdle, !table.hasFailed, !readiness.isPrepared, readiness.isCurrent { return Self.ticks.write }
         // The message that restores contact need not change any member, so nothing else would notice it.
         let isOutOfContact = current.lastContact != nil
+        if merges.isBehind { return Self.ticks.busy }
         if readiness.needsClock || isolation.needsClock || roster.needsClock || !table.isIdle || isOutOfContact { return Self.ticks.busy }
         return roster.hasRemembered ? Self.ticks.idle : nil
     }
@@ -192,6 +204,12 @@ package final class AvailabilityController: Controller {
 
     // MARK: Results
 
+    private var standingFacts: StandingTracker.Facts {
+        StandingTracker.Facts(
+            isWatching: readiness.isPrepared, lostMembers: current.lostMembers, servesLastKnown: current.servesLastKnown,
+            staleSince: staleSince)
+    }
+
     /// - Parameter isWritten: `__patina_members` is up to date. Until then no doubt is lifted, because readers still see the old rows.
     private func publish(isWritten: Bool, in context: any ControllerContext) {
         let (old, now, heardAt) = (current, context.now, context.heardAt ?? startedAt)
@@ -199,14 +217,12 @@ package final class AvailabilityController: Controller {
         (new.hasSynced, new.isCurrent, new.isReady) = (readiness.hasSynced, readiness.isCurrent, readiness.isReady)
         new.removal = context.removalProblem
         if new.removal != nil { new.isReady = false }
+        new.isCopyCurrent = (readiness.isPrepared || readiness.isStandalone) && !merges.isBehind && new.removal == nil
+        staleSince = new.isCopyCurrent ? nil : staleSince ?? now
         new.knowsMembers = hadMembers || readiness.isPrepared
         new.doubtsMembers = isolation.isInDoubt || roster.hasUnheard || !(new.knowsMembers || readiness.isStandalone)
         (new.lostMembers, new.servesLastKnown) = (isolation.lostMembers, isolation.servesLastKnown(now: now))
-        if !isWritten {
-            new.doubtsMembers = new.doubtsMembers || old.doubtsMembers
-            new.lostMembers.formUnion(old.lostMembers)
-            if !isolation.isInDoubt { new.servesLastKnown = old.servesLastKnown }
-        }
+        if !isWritten { new.doubtsMembers = new.doubtsMembers || old.doubtsMembers }
         (new.isIsolated, new.isInMinority) = (isolation.isolatedSince != nil, isolation.isInMinority)
         let hasHeard = context.heardAt != nil
         let isSilent = !hasHeard || now - heardAt >= context.settings.membership.probePeriod * IsolationDetector.silentPeriods

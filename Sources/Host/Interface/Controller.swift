@@ -28,6 +28,12 @@ package enum ControllerInput {
     case notified(NodeNotification)
     /// The node is about to merge a version that was written this long ago, which is at least a second.
     case mergesLate(Duration)
+    /// The store has failed to merge versions.
+    case mergeFailed
+    /// The `CheckEvidence` of another member has changed.
+    case evidenceChanged
+    /// The service registry reports on this host's checks.
+    case ownChecks(OwnChecks)
     /// `ReadinessTracker.hasSynced` or `isCurrent` has changed. The new `Availability` is published afterwards.
     case readinessChanged
     case schemaChanged(SchemaSummary)

@@ -12,6 +12,7 @@ package enum HostOutput {
     /// Load the rows that have arrived into whatever serves them, and then pass on `ControllerInput.prepared`.
     case prepare
     case publish(Availability)
+    case publishHosts(ServiceHostChanges)
     /// While true, the clients' transactions wait. The controllers' own writes and merges still run.
     case delayWrites(Bool)
     /// `Host.describe` has changed, so the health report should be sent now.

@@ -19,6 +19,8 @@ package struct HostSettings: Sendable {
     package var withheld: MemberFeatures = []
     /// False for a bare node, which the simulator runs unless a scenario selects an agent's defaults.
     package var runsControllers = true
+    /// The host has a service registry, which reports `ControllerInput.ownChecks`, and a service catalog.
+    package var runsServices = false
     package var mutant: HostMutant?
 
     package init() {}
@@ -35,6 +37,7 @@ package struct HostSettings: Sendable {
         if sync.copyBytes > 0 { features.insert(.snapshots) }
         if store.sharedSchema.isEnabled { features.insert(.sharedSchema) }
         if !store.builtIn.isEmpty { features.insert(.builtInTables) }
+        if runsServices { features.insert(.checkEvidence) }
         return features.subtracting(withheld)
     }
 

@@ -69,6 +69,8 @@ struct HealthGossip: Sendable {
     private var updates = Queue<ActorID>()
     private var nextSend = Instant.zero
     private var isSendScheduled = false
+    /// Increases whenever the `CheckEvidence` of another member changes.
+    private(set) var evidenceRevision: UInt64 = 0
     var comparison = Comparison()
     var survey = LagSurvey()
 
@@ -89,6 +91,7 @@ struct HealthGossip: Sendable {
         publish(EncodedHealthReport(health, of: context.own), now: now, context: context)
         passOn(now: now, context: context, into: &effects)
         compareIfDue(now: now, context: context, into: &effects)
+        askForEvidence(context: context, into: &effects)
     }
 
     mutating func receive(_ message: HealthMessage, now: Instant, context: HealthContext, into effects: inout some EffectSink) {
@@ -132,7 +135,11 @@ struct HealthGossip: Sendable {
         let (published, generation) = (entries[actor], context.own.record.generation)
         if let published, published.stamp.generation >= generation {
             let change = floor > published.stamp ? .serious : report.health.change(since: published.report.health)
-            guard change != .none, now - published.publishedAt >= Self.pause(before: change, members: context.members.count) else { return }
+            let (old, new) = (published.report.health.checks, report.health.checks)
+            // Services wait for the first evidence. This skips the pause at most twice in a process.
+            let isAwaited = old != new && (old == nil || old == .verifying)
+            let pause = isAwaited ? .zero : Self.pause(before: change, members: context.members.count)
+            guard change != .none, now - published.publishedAt >= pause else { return }
         }
         var stamp = max(floor, published?.stamp ?? .zero)
         // A random first serial keeps a generation that is used twice, as after a restore, from publishing two reports with the same stamp.
@@ -173,6 +180,10 @@ struct HealthGossip: Sendable {
 
     private mutating func keep(_ entry: Entry, of member: ActorID) {
         if entry.informant != nil, entries[member]?.informant == nil { updates.append(member) }
+        if member != actor, let checks = entry.report.health.checks {
+            let old = entries[member]
+            if old?.report.health.checks != checks || old?.stamp.generation != entry.stamp.generation { evidenceRevision += 1 }
+        }
         entries[member] = entry
     }
 

@@ -34,6 +34,8 @@ package struct NodeHealth: Hashable, Sendable {
     package var problems: [Problem] = []
     /// Nil for releases before 0.5.0, and until the node has examined its tables.
     package var schema: SchemaHealth?
+    /// Nil without `MemberFeatures.checkEvidence`, and until the agent has loaded its registrations.
+    package var checks: CheckEvidence?
 
     package init() {}
 }
@@ -60,6 +62,8 @@ extension NodeHealth {
             || differs(behind.wholeMicroseconds, published.behind.wholeMicroseconds, percent: 100)
             || differs(lags.0, lags.1, percent: 100, least: 1_000_000) || differs(freeBytes, published.freeBytes, percent: 25)
             || schema.map({ published.schema?.isAlike($0) != true }) == true
+            // Peers that trust the checks do not ask, so a lost warning is repeated.
+            || checks != published.checks || checks == .unpublished
         {
             return .serious
         }
@@ -84,7 +88,7 @@ extension NodeHealth {
         writer.writeRecord { fields in
             let start = fields.count
             fields.writePlain(build, limit: Self.nameBytes)
-            fields.write(UInt8(hasCaughtUp ? 1 : 0))
+            fields.write((hasCaughtUp ? 1 : 0) | (checks?.code ?? 0) << 1)
             fields.writeVarint(missingVersions)
             fields.writeVarint(behind.wholeMicroseconds / 1_000)
             fields.writeVarint(lag99.map { $0.wholeMicroseconds + 1 } ?? 0)
@@ -103,6 +107,9 @@ extension NodeHealth {
             fields.writeVarint(count)
             fields.write(contentsOf: list.bytes)
             schema?.write(to: &fields)
+            guard case .current(let version) = checks else { return }
+            if schema == nil { fields.writeRecord { _ in } }
+            fields.writeVarint(version)
         }
     }
 
@@ -118,7 +125,8 @@ extension NodeHealth {
     init(from reader: inout ByteReader) throws(MalformedInput) {
         var fields = try reader.readRecord()
         build = try fields.readPlain(limit: Self.nameBytes)
-        hasCaughtUp = try fields.readByte() & 1 == 1
+        let flags = try fields.readByte()
+        hasCaughtUp = flags & 1 == 1
         missingVersions = try fields.readClampedNumber()
         behind = try fields.readMilliseconds()
         let (lag, free) = (try fields.readClampedNumber(), try fields.readClampedNumber())
@@ -131,6 +139,12 @@ extension NodeHealth {
             problems.append(Problem(kind: kind, text: text, since: min(try record.readVarint(), UInt64(UInt32.max) * 1_000)))
         }
         if !fields.isAtEnd { schema = try? SchemaHealth(from: &fields) }
+        switch flags >> 1 & 3 {
+        case CheckEvidence.verifying.code: checks = .verifying
+        case CheckEvidence.unpublished.code: checks = .unpublished
+        case 0: break
+        default: checks = (try? fields.readVarint()).map { .current(version: $0) }
+        }
     }
 }
 

@@ -36,6 +36,9 @@ extension Node {
     /// In ascending order of actor, including the report that this node last gossiped. O(n).
     package var memberHealth: [MemberHealth] { healthGossip?.entries.keys.compactMap { health(of: $0) } ?? [] }
 
+    /// Increases whenever the `CheckEvidence` of another member changes.
+    package var evidenceRevision: UInt64 { healthGossip?.evidenceRevision ?? 0 }
+
     /// Nil if there is no report, it comes from a run that has been replaced by a newer one, or the member has been forgotten.
     package func health(of actor: ActorID) -> MemberHealth? {
         guard let entry = healthGossip?.entries[actor] else { return nil }

@@ -19,6 +19,7 @@ extension Node {
         switch (operations.take(token), reply) {
         case (.apply, .applied(let changes, let refused)):
             let batch = answered(token)
+            isMergeFailing = false
             sync.absent.storeSucceeded()
             var isComplete = batch.chunks.map { ledger.isComplete($0.actor, $0.version) }
             note(changes, now: now)
@@ -34,6 +35,7 @@ extension Node {
             sync.refusals.hasOnePeer = hasOnePeer
             for chunk in refused { effects.append(.notify(.chunkRefused(chunk.id, reason: chunk.reason))) }
         case (.apply, .failed):
+            isMergeFailing = true
             sync.absent.storeFailed(answered(token).chunks)
             toSync(.storeFailed, now)
         case (.read(let session), .read), (.read(let session), .failed): toSync(.read(reply, for: session), now)

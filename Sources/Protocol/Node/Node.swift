@@ -37,6 +37,8 @@ public struct Node {
     var handover: WriteHandover
     /// Nil without `MemberFeatures.healthReports`.
     var healthGossip: HealthGossip?
+    /// The store has failed in its last attempt to merge versions.
+    package internal(set) var isMergeFailing = false
     var notified = NotificationState()
     var removalState: RemovalState
     /// The member that, according to a peer, has the address that this node advertises. It explains why no peer responds.

@@ -42,6 +42,7 @@ extension NodeDriver {
         case .publish(let availability):
             link.board.publish(availability)
             if availability.isReady { link.ready.complete(()) }
+        case .publishHosts(let changes): link.board.publish(changes)
         case .delayWrites(let isDelaying): running?.writer.updateState { $0.queue.delayLocal(isDelaying) }
         case .report: if ownHealth.findings != nil { report() }
         case .log(let level, let text, let metadata):
@@ -104,6 +105,9 @@ extension NodeRuntime {
             return driver.running != nil
         } ?? false
     }
+
+    /// Passes on the state of this host's health checks. Calls from one task stay in order.
+    package func report(_ checks: OwnChecks) { driver.loop.execute { [driver] in driver.notify(.ownChecks(checks)) } }
 
     /// Makes the controllers look at everything again.
     package func reviewControllers() { driver.loop.execute { [driver] in driver.notify(.review) } }

@@ -55,6 +55,7 @@ struct NodeKey: Sendable {
         duration("availability.isolation_window", \.availability.isolationWindow),
         duration("availability.last_known_time", \.availability.lastKnownTime),
         duration("availability.error_time", \.availability.errorTime),
+        duration("availability.restart_time", \.availability.restartTime),
         duration("availability.write_delay", \.availability.writeDelay),
     ]
 

@@ -1,0 +1,88 @@
+import PatinaProtocol
+
+/// Runs `StandingTracker`: it passes on the members' evidence, and publishes the members for the service catalog.
+final class StandingController: Controller {
+    private static let tick = Duration.milliseconds(250)
+
+    /// For this host's health report.
+    private(set) var evidence: CheckEvidence?
+    private var tracker: StandingTracker
+    private var facts = StandingTracker.Facts()
+    private var isTimerSet = false
+
+    init(own: ActorID, rows: [(row: MemberChanges.Row, since: Instant)], settings: AvailabilitySettings) {
+        tracker = StandingTracker(own: own, rows: rows, settings: settings)
+    }
+
+    func handle(_ input: ControllerInput, in context: any ControllerContext) {
+        switch input {
+        case .started: advance(isThorough: true, in: context)
+        case .evidenceChanged: advance(isThorough: true, in: context)
+        case .timer:
+            isTimerSet = false
+            advance(isThorough: false, in: context)
+            // With each report, the node asks for the missing ones.
+            if tracker.awaitsEvidence(at: context.now) { context.emit(.report) }
+        case .ownChecks(let checks):
+            tracker.take(checks, now: context.now)
+            publish(in: context)
+            guard checks.evidence != evidence else { return }
+            evidence = checks.evidence
+            context.emit(.report)
+        default: break
+        }
+    }
+
+    /// Takes the changes of `__patina_members` together with the doubts about them, so that no reader sees one without the other.
+    func show(_ changes: MemberChanges, _ facts: StandingTracker.Facts, in context: any ControllerContext) {
+        let wasAwaiting = tracker.awaitsEvidence(at: context.now)
+        self.facts = facts
+        tracker.advance(to: context.now, facts, isThorough: false) { Self.evidence(of: $0, context) }
+        tracker.show(changes, now: context.now) {
+            Self.evidence(of: $0, context)
+        } isRemoved: { record in
+            context.records(of: .removal).contains { HostRemoval($0)?.covers(record) == true }
+        }
+        publish(in: context)
+        if !wasAwaiting, tracker.awaitsEvidence(at: context.now) { context.emit(.report) }
+    }
+
+    func take(_ facts: StandingTracker.Facts, in context: any ControllerContext) {
+        guard facts != self.facts else { return }
+        self.facts = facts
+        advance(isThorough: false, in: context)
+    }
+
+    private func advance(isThorough: Bool, in context: any ControllerContext) {
+        tracker.advance(to: context.now, facts, isThorough: isThorough) { Self.evidence(of: $0, context) }
+        publish(in: context)
+    }
+
+    private func publish(in context: any ControllerContext) {
+        let changes = tracker.takeChanges()
+        if !changes.isEmpty { context.emit(.publishHosts(changes)) }
+        guard tracker.needsClock, !isTimerSet else { return }
+        isTimerSet = true
+        context.wake(self, at: context.now + Self.tick)
+    }
+
+    private static func evidence(of actor: ActorID, _ context: any ControllerContext) -> StandingTracker.Evidence {
+        let node = context.node
+        guard let attributes = node.member(actor)?.attributes, !attributes.isEmpty else { return .missing }
+        guard attributes.features.contains(.checkEvidence), context.settings.mutant != .evidenceIgnored else { return .sound }
+        switch node.health(of: actor)?.health.checks {
+        case nil: return .missing
+        case .current(let version): return version == 0 || node.ledger.isComplete(actor, version) ? .sound : .pending
+        case .verifying: return .pending
+        case .unpublished: return .unpublished
+        }
+    }
+
+    func symptoms(in context: any ControllerContext) -> [Symptom] {
+        guard evidence == .unpublished else { return [] }
+        let text =
+            "this host cannot store the results of its health checks, so other hosts avoid its services: free disk space, or end the "
+            + "program that locks the database"
+        return [Symptom(.other, text, about: "unpublished checks")]
+    }
+}

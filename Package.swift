@@ -48,6 +48,10 @@ let package = Package(
             swiftSettings: strict),
         .target(name: "PatinaFeeds", dependencies: ["PatinaCore", "PatinaStore"], path: "Sources/Feeds", swiftSettings: strict),
         .target(name: "PatinaHost", dependencies: ["PatinaProtocol", "PatinaStore"], path: "Sources/Host", swiftSettings: strict),
+        .target(
+            name: "PatinaDiscovery",
+            dependencies: ["PatinaCore", "PatinaProtocol", "PatinaJSON", "PatinaStore", "PatinaFeeds", "PatinaHost"],
+            path: "Sources/Discovery", swiftSettings: strict),
         // The simulator: one library for its users, several modules for the compiler, which takes each as a whole.
         .target(
             name: "PatinaSimMeasures", dependencies: ["PatinaProtocol", "PatinaJSON"], path: "Sources/Sim/Measures", swiftSettings: strict),
@@ -62,7 +66,7 @@ let package = Package(
             name: "PatinaSimEngine",
             dependencies: [
                 "PatinaProtocol", "PatinaStore", "PatinaFeeds", "PatinaHost", "PatinaSimMeasures", "PatinaSimScenario", "PatinaSimDisk",
-                "CSQLite",
+                "PatinaDiscovery", "PatinaJSON", "CSQLite",
             ],
             path: "Sources/Sim/Engine", swiftSettings: strict),
         .target(
@@ -104,8 +108,7 @@ let package = Package(
             name: "PatinaServices",
             dependencies: [
                 "PatinaCore", "PatinaStore", "PatinaFeeds", "PatinaTOML", "PatinaHCL", "PatinaJSON", "PatinaHost", "PatinaAccess",
-                "PatinaIO",
-                "PatinaLogging", "PatinaWeb", "PatinaClient", "CLinux",
+                "PatinaDiscovery", "PatinaIO", "PatinaLogging", "PatinaWeb", "PatinaClient", "CLinux",
             ],
             path: "Sources/Services", swiftSettings: strict),
         .target(
@@ -208,7 +211,8 @@ let package = Package(
         .testTarget(
             name: "ServicesTests",
             dependencies: [
-                "PatinaServices", "PatinaHost", "PatinaJSON", "PatinaProtocol", "PatinaStore", "PatinaIO", "PatinaLogging", "TestSupport",
+                "PatinaServices", "PatinaDiscovery", "PatinaHost", "PatinaJSON", "PatinaProtocol", "PatinaStore", "PatinaIO",
+                "PatinaLogging", "TestSupport",
             ],
             path: "Tests/Services", swiftSettings: strict),
         .testTarget(

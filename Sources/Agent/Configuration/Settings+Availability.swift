@@ -15,7 +15,9 @@ extension Settings {
             if let seconds = try reader.integer(key, in: 0...86_400) { new.availability.writeDelay = .seconds(seconds) }
         },
         isolationTime("window", 30, from: 1, "within which a node must lose most members to count as isolated") { $0.isolationWindow = $1 },
-        isolationTime("last_known", 300, from: 0, "for which a node serves the last known healthy instances in an isolation, or of a full disk") {
+        isolationTime(
+            "last_known", 300, from: 0, "for which a node serves the last known healthy instances in an isolation, or of a full disk"
+        ) {
             $0.lastKnownTime = $1
         },
         isolationTime("error", 300, from: 0, "for which it then returns errors, before it accepts the loss") { $0.errorTime = $1 },

@@ -60,6 +60,7 @@ extension AgentConfiguration {
         }
         bridge.problem = problem
         bridge.hasOlderMembers = { await registry.hasOlderMembers() }
+        bridge.noteStored = { await registry.noteCopies(areStored: $0) }
         return Task { [bridge] in await bridge.run() }
     }
 }

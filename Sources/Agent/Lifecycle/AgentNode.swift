@@ -29,6 +29,9 @@ protocol AgentNode: NodeAccess, SessionSQLProvider, SchemaAccess, SurveyAccess, 
     /// Runs the subscribed queries of `__patina_services` again.
     func servicesChanged()
 
+    /// Passes on the state of this host's health checks, for its peers and its own catalog.
+    func report(_ checks: OwnChecks)
+
     /// Waits for a fatal storage error. Returns nil if the node is shut down or the task is cancelled first.
     func untilFatal() async -> StoreError?
 
@@ -48,6 +51,7 @@ extension AgentNode {
     func expectShutdown() {}
     func show(services: (any ServiceInstanceSource)?) {}
     func servicesChanged() {}
+    func report(_ checks: OwnChecks) {}
     func advertise(_ external: Address?) async -> Address? { nil }
     func prepare(with work: @escaping @Sendable () async -> Void) {}
     func addHealthCheck(_ symptoms: @escaping @Sendable () -> [Symptom]) {}

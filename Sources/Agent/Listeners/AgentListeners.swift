@@ -61,9 +61,13 @@ struct AgentListeners: Sendable {
             ca?.refresh()
             return configuration.withEffectiveCertificates
         }
+        let name = configuration.gossip.knownName
+        let discovery = NodeDiscoveryHost(node, host: name, logger: log.logger(label: "patina.services")) { node.report($0) }
         let registry = ServiceRegistry(
-            node, host: configuration.gossip.knownName, path: RegistrationFile(database: configuration.database.path).path,
-            syncsConsul: configuration.consul.isCopied, wallClock: { unixMilliseconds() }, logger: log.logger(label: "patina.services"))
+            discovery, host: name, files: RegistrationFile(database: configuration.database.path).files,
+            syncsConsul: configuration.consul.isCopied)
+        // Peers wait for this before they trust the host's services, and so does its own catalog.
+        await registry.restore()
         let reload = ConfigurationReload(file: file, configuration, node: node)
         let socket = AdminSocket(
             path: configuration.admin.socketPath, backend: node, registry: registry, log: log, databasePath: configuration.database.path,
@@ -108,7 +112,7 @@ struct AgentListeners: Sendable {
             await socket.stop(atMost: Grace.commands)
             throw error
         }
-        let services = await ServiceTableMaintenance.start(context)
+        let services = await ServiceTableMaintenance.start(context, on: discovery)
         for warning in await UnknownTables.warnings(of: tokens, at: node) { log.logger(label: "patina.agent").warning("\(warning)") }
         for warning in await UnknownTables.warnings(ofLatestWriteWins: configuration.database.store.latestWriteWins, at: node) {
             log.logger(label: "patina.agent").warning("\(warning)")

@@ -6,13 +6,13 @@ import PatinaStore
 /// Creates the service tables when they are needed, and keeps the service catalog in step with them.
 enum ServiceTableMaintenance {
     /// Returns the background task, which runs until it is cancelled.
-    static func start(_ context: ListenerContext) async -> Task<Void, Never> {
+    static func start(_ context: ListenerContext, on discovery: NodeDiscoveryHost) async -> Task<Void, Never> {
         let (node, log) = (context.node, context.log)
         // The Consul sync writes to the tables right away, so create them first.
         let areWanted = context.configuration.consul.isCopied
         let areThere = areWanted ? await provideTables(node, log) : false
-        let feed = CatalogueFeed(
-            node, into: context.catalogue, mirrors: [PreparedQueryMirror(context.catalogue)], logger: log.logger(label: "patina.services"))
+        let feed = CatalogueFeed(discovery, into: context.catalogue, mirrors: [PreparedQueryMirror(context.catalogue)])
+        let roundTrips = RoundTripFeed(node, into: context.catalogue)
         let firstQuery = OneShot<Void>()
         let onlyPassing = context.configuration.services.dnsSettings.onlyPassing
         node.show(services: InstanceRows(context.catalogue, onlyPassing: onlyPassing) { firstQuery.complete(()) })
@@ -31,6 +31,7 @@ enum ServiceTableMaintenance {
             await withTaskGroup(of: Void.self) { group in
                 if !areThere { group.addTask { await provideTablesLater(node, log) } }
                 group.addTask { await feed.run() }
+                group.addTask { await roundTrips.run() }
             }
         }
     }

@@ -37,6 +37,8 @@ public struct ConsulBridge: Sendable {
     private let consul: ConsulAgent
     private let mirror: ConsulMirror
     private let report: @Sendable (ConsulEvent) -> Void
+    /// Learns whether each attempt to write the rows has succeeded.
+    package var noteStored: @Sendable (Bool) async -> Void = { _ in }
     private let wakeup = ConsulWakeup()
 
     /// - Parameters:
@@ -98,8 +100,11 @@ public struct ConsulBridge: Sendable {
 
     private func copy(_ services: ConsulServices) async throws(ConsulError) -> Int {
         do throws(AgentClientError) {
-            return try await mirror.update(to: services, now: unixMilliseconds(), hasOlderMembers: hasOlderMembers)
+            let rows = try await mirror.update(to: services, now: unixMilliseconds(), hasOlderMembers: hasOlderMembers)
+            await noteStored(true)
+            return rows
         } catch {
+            if !Task.isCancelled { await noteStored(false) }
             let reason = "\(error)"
             let isSchema = reason.contains("no such table") || reason.contains("no such column") || reason.contains("no column named")
             throw ConsulError(isSchema ? "\(reason): `patina consul schema` prints the required tables" : reason)

@@ -4,19 +4,6 @@ import PatinaServices
 import PatinaWeb
 import Synchronization
 
-/// Data in memory whose parts have indexes, so that a client can wait for a part to change.
-protocol BlockingQuerySource: Sendable {
-    associatedtype Topic: Hashable, Sendable
-
-    func index(of topic: Topic) -> UInt64
-    /// Calls `wake` once when the topic changes. Returns a handle for `forget`, or nil if the topic's index already exceeds `index`.
-    func wait(for topic: Topic, beyond index: UInt64, _ wake: @escaping @Sendable () -> Void) -> UInt64?
-    @discardableResult func forget(_ number: UInt64, of topic: Topic) -> Bool
-}
-
-extension ServiceCatalogue: BlockingQuerySource {}
-extension KeyValueMirror: BlockingQuerySource {}
-
 /// A blocking query of Consul's API: a request that is answered when its topic changes or its wait time expires.
 ///
 /// `Sendable` is unchecked because `deadline` is confined to the event loop.
@@ -39,18 +26,12 @@ final class BlockingQuery: @unchecked Sendable {
         for topic: Source.Topic, beyond index: UInt64, in source: Source, atMost duration: Duration, on loop: EventLoop,
         foreign: ForeignIndexes
     ) -> Bool {
-        let present = source.index(of: topic)
-        var duration = duration
-        if index > present {
-            guard let delay = foreign.delay(for: index, of: topic, now: .now) else { return false }
-            duration = min(duration, delay)
-        }
-        let number = source.wait(for: topic, beyond: min(index, present)) { [self] in
+        let waiting = foreign.wait(for: topic, beyond: index, in: source, atMost: duration, now: .now) { [self] in
             end(isWoken: true)
             // Otherwise the timer would retain the request until it fires.
             loop.execute { [self] in deadline?.cancel() }
         }
-        guard let number else { return false }
+        guard let (number, duration) = waiting else { return false }
         exchange.onGone { [self] in
             if isAnswered.exchange(true, ordering: .relaxed) { return }
             source.forget(number, of: topic)

@@ -22,8 +22,9 @@ extension ConsulHandler {
     /// The headers that identify the catalog state of a response.
     func stateFields(index: UInt64, hasLeader: Bool = true, _ more: [HeaderField] = []) -> [HeaderField] {
         let silence = self.silence?.milliseconds
+        let isCurrent = hasLeader && silence == nil && reader.catalogue.availability.isCopyCurrent
         return [
-            HeaderField("x-consul-index", "\(index)"), HeaderField("x-consul-knownleader", hasLeader && silence == nil ? "true" : "false"),
+            HeaderField("x-consul-index", "\(index)"), HeaderField("x-consul-knownleader", isCurrent ? "true" : "false"),
             HeaderField("x-consul-lastcontact", silence.map { "\($0)" } ?? "0"),
         ] + more + [HeaderField("x-consul-query-backend", "blocking-query")]
     }

@@ -117,6 +117,7 @@ extension ConsulHandler {
 
     private func response(to read: KeyRead, _ document: inout KeyValueDocument, index: UInt64) -> Response {
         let fields = stateFields(index: index)
+        if document.isEmpty, !reader.catalogue.availability.isCopyCurrent { return noLeaderResponse }
         // Only the list of all keys may be empty.
         guard !document.isEmpty || !document.needsValues && read.topic == .prefix([]) else { return Self.response(404, fields: fields) }
         guard read.form == .raw else { return Self.response(200, contentType: "application/json", fields: fields, document.finish()) }

@@ -73,18 +73,22 @@ extension ConsulHandler {
         guard reader.catalogue.isServing else { return noLeaderResponse }
         // The index is read first, so that it is never newer than the definitions.
         let index = reader.catalogue.index(of: .queries)
-        let queries = reader.catalogue.queries
+        let (queries, isCurrent) = (reader.catalogue.queries, reader.catalogue.availability.isCopyCurrent)
         guard case .definition(let id) = route else {
+            guard isCurrent || !queries.all.isEmpty else { return noLeaderResponse }
             return queryResponse(.array(queries.all.map(Self.definition)), request, index: index)
         }
         guard let entry = queries.entry(id: id) else {
+            guard isCurrent else { return noLeaderResponse }
             return Self.text(Self.queryRefusal(PreparedQueryError.notFound), fields: stateFields(index: index))
         }
         return queryResponse(.array([Self.definition(entry)]), request, index: index)
     }
 
     private func resolve(_ name: String) throws(Refusal) -> PreparedQuerySet.Entry {
-        do throws(PreparedQueryError) { return try reader.catalogue.queries.resolve(name) } catch { throw Self.queryRefusal(error) }
+        do throws(PreparedQueryError) { return try reader.catalogue.queries.resolve(name) } catch {
+            throw error.kind == .notFound && !reader.catalogue.availability.isCopyCurrent ? .noLeader : Self.queryRefusal(error)
+        }
     }
 
     private func execute(_ name: String, _ request: ConsulRequest, _ exchange: Exchange, client: Address?) throws(Refusal) {

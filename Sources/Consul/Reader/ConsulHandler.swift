@@ -154,10 +154,12 @@ struct ConsulHandler: WebHandler {
         let index = call.route == .tallies ? reader.catalogue.version + 1 : reader.catalogue.index(of: call.topic)
         let fields = catalogueFields(call.request, index: index) + (call.request.isCached ? Self.cacheFields(isKnown) : [])
         let signature = call.request.signature(of: call.path)
-        let known = bodies.body(signature, asOf: index)
+        // A cached response may be an empty one, which a node whose copy is out of date must not give.
+        let usesCache = reader.catalogue.availability.isCopyCurrent
+        let known = usesCache ? bodies.body(signature, asOf: index) : nil
         let make = { @Sendable () throws(Refusal) -> [UInt8] in
             // Another request may have filled the cache meanwhile.
-            if let body = known ?? bodies.body(signature, asOf: index) { return body }
+            if usesCache, let body = known ?? bodies.body(signature, asOf: index) { return body }
             let body = Self.json(try reader.answer(call.route, call.request), call.request)
             // Round-trip times change without a new index, so responses sorted by them are not cached.
             // Neither is a region's list of services, whose index does not follow the regions of the hosts.

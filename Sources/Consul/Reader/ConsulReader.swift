@@ -72,14 +72,27 @@ struct ConsulReader: Sendable {
 
     // MARK: Answers
 
+    /// A node whose copy is out of date gives the answers that it has, and an error in place of an empty one.
     func answer(_ route: ConsulRoute, _ request: ConsulRequest) throws(Refusal) -> JSONValue {
+        let isCurrent = catalogue.availability.isCopyCurrent
+        let answer = try document(route, request)
+        guard !isCurrent, let topic = topic(of: route), topic != .nothing else { return answer }
+        if case .mesh = route { return answer }
+        guard answer != .null, answer != .array([]), answer != .object([]), answer != Self.unknownNode else { throw .noLeader }
+        return answer
+    }
+
+    private static let unknownNode = JSONValue.members(("Node", .null), ("Services", .null))
+
+    private func document(_ route: ConsulRoute, _ request: ConsulRequest) throws(Refusal) -> JSONValue {
         let documents = ConsulDocuments(datacenter: datacenter)
         let isWanted = Self.nodeFilter(request)
         func passed(_ elements: [JSONValue]) throws(Refusal) -> [JSONValue] {
             guard let filter = try filter(route, request) else { return elements }
             do throws(FilterError) { return try filter.passed(of: elements) } catch { throw Refusal(500, error.description) }
         }
-        func checks(_ all: [HealthCheck]) throws(Refusal) -> JSONValue {
+        func checks(_ all: [HealthCheck]?) throws(Refusal) -> JSONValue {
+            guard let all else { throw .noLeader }
             let wanted = isWanted.map { isWanted in all.filter { isWanted(catalogue.node($0.node) ?? ServiceNode(name: $0.node)) } }
             let ordered = sorted(wanted ?? all, by: request) { catalogue.node($0.node) ?? ServiceNode(name: $0.node) }
             return .array(try passed(ordered.map(documents.check)))
@@ -102,15 +115,15 @@ struct ConsulReader: Sendable {
             return .members(
                 ("Node", documents.node(node)), ("Services", .object(services.map { .init($0["ID"]?.string ?? "", $0) })))
         case .nodeServices(let name):
-            guard let node = catalogue.node(name) else { return .members(("Node", .null), ("Services", .null)) }
+            guard let node = catalogue.node(name) else { return Self.unknownNode }
             let services = try passed(catalogue.instances(on: name).map { documents.service($0, on: node) })
             return .members(("Node", documents.node(node)), ("Services", .array(services)))
         case .health(let name):
             let wanted = sorted(try health(of: name, request), by: request) { $0.node }
             return .array(try passed(wanted.map(documents.healthEntry)))
         case .checks(let name): return try checks(catalogue.checks(ofService: name))
-        case .nodeChecks(let name): return try checks(catalogue.checks(on: name))
-        case .state(let state): return try checks(catalogue.checks().filter { state == "any" || $0.status == state })
+        case .nodeChecks(let name): return try checks(catalogue.servedChecks(on: name))
+        case .state(let state): return try checks(catalogue.servedChecks()?.filter { state == "any" || $0.status == state })
         case .tallies: return .object(catalogue.services().map { .init($0.name, tally(of: $0.name)) })
         case .mesh, .events, .others: return .array([])
         case .leader: return .string(catalogue.node(host)?.member.map { "\($0.address)" } ?? "")
@@ -138,8 +151,8 @@ struct ConsulReader: Sendable {
     }
 
     private func health(of service: String, _ request: ConsulRequest) throws(Refusal) -> [ServiceView.Instance] {
-        guard let view = catalogue.service(service) else { return [] }
-        guard let instances = view.instances(upTo: request.onlyPassing ? .passing : .warning, where: Self.instanceFilter(request)) else {
+        let worst: ServiceHealth = request.onlyPassing ? .passing : .warning
+        guard let instances = catalogue.instances(of: catalogue.service(service), upTo: worst, where: Self.instanceFilter(request)) else {
             throw .noLeader
         }
         return request.onlyPassing ? instances.filter { $0.health == .passing } : instances

@@ -75,7 +75,15 @@ struct DNSZone {
     }
 
     /// Looks up a name. Returns nil if it is outside the zone, or a reverse lookup of an unknown address.
+    ///
+    /// A node whose copy is out of date gives the answers that it has, and does not deny a name.
     mutating func answer(_ name: DNSName, _ type: DNSType, from client: Address? = nil) -> PreparedAnswer? {
+        let answer = cachedAnswer(name, type, from: client)
+        guard case .records(let records) = answer, records.code == .noSuchName, !catalogue.availability.isCopyCurrent else { return answer }
+        return .records(DNSAnswer(code: .failure, isAuthoritative: false))
+    }
+
+    private mutating func cachedAnswer(_ name: DNSName, _ type: DNSType, from client: Address?) -> PreparedAnswer? {
         let question = Question(name: name.folded, type: type.rawValue)
         let version = catalogue.version
         let known = remembered[question]

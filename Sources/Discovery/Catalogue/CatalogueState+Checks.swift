@@ -39,6 +39,7 @@ extension CatalogueState {
             node: name, id: id, serviceID: check.serviceID, serviceName: service, serviceTags: tags, name: title, status: status,
             output: output
         ).with(check.details, check.indexes)
+        if let result = hosts[name]?.member?.unstored[id] { (found.status, found.output) = (result.status, result.output) }
         // An agent stores the reason for maintenance as the output, which older releases show. Consul reports it as notes.
         if found.details == nil, hosts[name]?.member != nil, found.health == .maintenance {
             found.details = RecordDetails(DetailFields(.members(("Type", .string("maintenance")), ("Notes", .string(output))), of: .check))
@@ -46,19 +47,20 @@ extension CatalogueState {
         return found
     }
 
-    /// The host's SWIM state, presented as Consul's `serfHealth` check. Nil for a host that is not a cluster member.
+    /// The host's standing, presented as Consul's `serfHealth` check. Nil for a host that is not a cluster member.
     func presence(of name: String) -> HealthCheck? {
         let host = hosts[name]
-        guard host?.member.map({ !$0.hasLeft }) ?? (host?.record == nil && knowsMembers) else { return nil }
+        guard host?.member.map({ $0.standing != .gone }) ?? (host?.record == nil && knowsMembers) else { return nil }
         let output =
-            switch host?.member {
+            switch host?.member?.standing {
             case nil: "No member of the cluster has this host name"
-            case let member? where member.isPresent: "Agent alive and reachable"
-            default: "Agent not live or unreachable"
+            case .trusted: "Agent alive and reachable"
+            case .doubted(let doubt), .unknown(let doubt): doubt.text
+            case .failed, .gone: host?.member?.isPresent == true ? "Agent has not run its checks yet" : "Agent not live or unreachable"
             }
         return HealthCheck(
-            node: name, id: "serfHealth", name: "Serf Health Status", status: host?.member?.isPresent == true ? "passing" : "critical",
-            output: output
+            node: name, id: HealthCheck.presenceID, name: "Serf Health Status",
+            status: host?.member?.standing == .trusted ? "passing" : "critical", output: output
         ).with(nil, host?.presenceIndexes)
     }
 }

@@ -27,7 +27,7 @@ extension CatalogueState {
     }
 
     private func withholding(on name: String) -> Withholding {
-        if let member = hosts[name]?.member { return member.hasLeft ? .everything : .nothing }
+        if let member = hosts[name]?.member { return member.standing == .gone ? .everything : .nothing }
         guard knowsMembers else { return .nothing }
         if claims.contains(name) { return .claimed }
         return hosts[name]?.record == nil ? .registered : .nothing
@@ -37,7 +37,7 @@ extension CatalogueState {
     func cost(of update: CatalogueUpdate) -> Int {
         guard let members = update.members else { return update.count }
         return namesWithRows.reduce(update.count) { sum, name in
-            guard hosts[name]?.member?.hasLeft != members[name]?.hasLeft else { return sum }
+            guard hosts[name]?.member.map({ $0.standing == .gone }) != members[name].map({ $0.standing == .gone }) else { return sum }
             return sum + (hosts[name]?.services.count ?? 0) + (withheld[name]?.services.count ?? 0)
         }
     }

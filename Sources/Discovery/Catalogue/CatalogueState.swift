@@ -39,7 +39,7 @@ struct CatalogueState {
         var presenceIndexes: RecordIndexes?
 
         var isEmpty: Bool { services.isEmpty && checks.isEmpty && member == nil && record == nil }
-        var isNode: Bool { member.map { !$0.hasLeft } ?? (record != nil) }
+        var isNode: Bool { member.map { $0.standing != .gone } ?? (record != nil) }
     }
 
     struct NodeRecord: Hashable {
@@ -82,6 +82,8 @@ struct CatalogueState {
     /// Hosts by address, computed on demand.
     private var hostAddresses: [Address: String]?
     private var viewCount = 0
+    /// The hosts whose standing has a doubt.
+    private var doubted: Set<String> = []
     /// The index of the latest change.
     private(set) var index: UInt64
     private var topics: TopicIndexes
@@ -99,7 +101,11 @@ struct CatalogueState {
     }
 
     /// The topics that have changed since the last call.
-    mutating func takeChanged() -> Set<CatalogueTopic> { topics.takeChanged() }
+    mutating func takeChanged() -> Set<CatalogueTopic> {
+        // The checks of a doubted host depend on the health of other hosts' instances.
+        if !doubted.isEmpty, topics.hasChangedHealth { for name in doubted.sorted() { touchChecks(on: name) } }
+        return topics.takeChanged()
+    }
 
     mutating func queriesChanged() { topics.touch(.queries, at: topics[.queries] + 1) }
 
@@ -196,6 +202,9 @@ struct CatalogueState {
         change(&hosts[name, default: Host()])
         guard let new = hosts[name], old?.member != new.member || old?.record != new.record else { return forgetIfEmpty(name) }
         index += 1
+        if new.member?.standing.doubt == nil { doubted.remove(name) } else { doubted.insert(name) }
+        let unstored = [old?.member?.unstored, new.member?.unstored].map { $0 ?? [:] }
+        if unstored[0] != unstored[1] { touchChecks(unstored.flatMap(\.keys), on: name) }
         // Round-trip times change constantly and should not wake blocking queries.
         let isChange = old?.record != new.record || Self.isChange(old?.member, new.member)
         if isChange {

@@ -1,4 +1,5 @@
 import PatinaCore
+import PatinaHost
 
 /// The net effect of whole commits on the catalog's tables, which `CatalogueState` applies in one step. A nil value is a deleted row.
 struct CatalogueUpdate: Sendable {
@@ -19,10 +20,9 @@ struct CatalogueUpdate: Sendable {
 
     var count: Int { services.count + checks.count + records.count + details.count + claims.count }
 
-    /// - Parameter row: the table's `columns`. Members are not set row by row.
+    /// - Parameter row: the table's `columns`.
     mutating func set(_ row: [Value], of table: CatalogueTable, exists: Bool = true) {
         switch table {
-        case .members: break
         case .nodes:
             records.updateValue(exists ? .init(address: row[1].name, meta: MetaEntry.list(json: row[2].bytes)) : nil, forKey: row[0].name)
         case .checks:
@@ -40,6 +40,22 @@ struct CatalogueUpdate: Sendable {
     mutating func setDetails(_ row: [Value], exists: Bool = true) {
         if row[1] == .text(AgentClaim.kind) { claims[row[0].name] = exists }
         if let key = RecordDetails.Key(row) { details.updateValue(exists ? RecordDetails(row[3], of: key.kind) : nil, forKey: key) }
+    }
+
+    /// If several members share a name, the live one with the lowest actor ID is preferred, or else the one that departed last.
+    mutating func setMembers(_ hosts: some Sequence<ServiceHost>) {
+        func precedes(_ left: ServiceHost, _ right: ServiceHost) -> Bool {
+            guard left.state.isPresent == right.state.isPresent else { return left.state.isPresent }
+            return left.state.isPresent || left.since == right.since ? left.record.actor < right.record.actor : left.since > right.since
+        }
+        let named = Dictionary(hosts.compactMap { host in host.name.map { ($0, host) } }) { precedes($0, $1) ? $0 : $1 }
+        members = named.mapValues { host in
+            var facts = ServiceNode.MemberFacts(
+                actor: host.record.actor, address: host.record.address, region: host.region, isPresent: host.state.isPresent,
+                hasLeft: host.state == .left, distance: host.roundTripClass.map(Int64.init))
+            (facts.standing, facts.unstored) = (host.standing, host.unstored)
+            return facts
+        }
     }
 
     /// Adds the rows of later commits.

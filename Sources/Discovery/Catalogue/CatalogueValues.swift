@@ -1,13 +1,5 @@
 import PatinaCore
 
-/// The first index of blocking queries in a process; changes count up from it.
-///
-/// It is the time in microseconds, so a restart raises all indexes, and two agents practically never report the same index for different
-/// states. The random part separates agents that start in the same millisecond.
-///
-/// - Parameter now: milliseconds since 1970.
-func initialIndex(at now: Int64) -> UInt64 { UInt64(max(1, now)) * 1_000 + .random(in: 0..<900) }
-
 extension Array where Element: Comparable {
     /// Inserts an element in sorted position unless it is already present.
     mutating func insertInOrder(_ element: Element) {
@@ -34,7 +26,7 @@ extension Array where Element: Comparable {
 
 extension Value {
     /// The value as text.
-    var name: String {
+    package var name: String {
         switch self {
         case .text(let bytes), .blob(let bytes): String(decoding: bytes, as: UTF8.self)
         case .integer(let number): "\(number)"
@@ -43,13 +35,13 @@ extension Value {
         }
     }
 
-    var bytes: [UInt8] { if case .text(let bytes) = self { bytes } else { [] } }
-    var number: Int64 { if case .integer(let number) = self { number } else { 0 } }
+    package var bytes: [UInt8] { if case .text(let bytes) = self { bytes } else { [] } }
+    package var number: Int64 { if case .integer(let number) = self { number } else { 0 } }
 }
 
 extension Array {
     /// Splits the array into consecutive slices of at most `count` elements.
-    func parts(of count: Int) -> [ArraySlice<Element>] {
+    package func parts(of count: Int) -> [ArraySlice<Element>] {
         stride(from: 0, to: self.count, by: count).map { self[$0..<Swift.min($0 + count, self.count)] }
     }
 }

@@ -1,12 +1,5 @@
 import PatinaCore
-
-/// Why a member that is down may not have failed: this node may be the one that is cut off.
-package enum HostDoubt: Hashable, Sendable {
-    /// Its instances are served with their last known health, if a query would otherwise find no healthy one.
-    case lastKnown
-    /// That health is too old, so such a query fails.
-    case expired
-}
+import PatinaHost
 
 /// Keeps "not known here" apart from "no healthy instance". Clients keep their list after an error, but drop it after an empty answer.
 extension ServiceView {
@@ -22,12 +15,14 @@ extension ServiceView {
         var served = instances.filter { !$0.lacksHost }
         if served.contains(where: { $0.health <= worst }) { return served }
         var isUnknown = instances.contains { $0.lacksHost && $0.health <= worst }
+        var hasLastKnown = false
         for (index, instance) in served.enumerated() {
-            guard let doubt = instance.node.member?.doubt, case let last = instance.lastKnown, last.health <= worst else { continue }
-            guard doubt == .lastKnown else { return nil }
-            (served[index], isUnknown) = (last, false)
+            guard let standing = instance.node.member?.standing, let doubt = standing.doubt else { continue }
+            let last = instance.lastKnown(doubt)
+            guard last.health <= worst else { continue }
+            if standing.isServed { (served[index], hasLastKnown) = (last, true) } else { isUnknown = true }
         }
-        return isUnknown ? nil : served
+        return isUnknown && !hasLastKnown ? nil : served
     }
 }
 
@@ -35,14 +30,56 @@ extension ServiceView.Instance {
     /// The instance needs its host's address or agent, and the node has not learned its members yet.
     package var lacksHost: Bool { node.awaitsAgent || node.isAwaited && address == .unknown }
 
-    /// The instance as it was before its host was lost.
-    fileprivate var lastKnown: Self {
-        let checks = checks.map { check in
-            guard check.id == "serfHealth" else { return check }
-            var check = check
-            (check.status, check.output) = ("passing", "Agent unreachable, but this node may be isolated: serving the last known health")
-            return check
+    /// The instance as it was before its host came into doubt.
+    fileprivate func lastKnown(_ doubt: HostStanding.Doubt) -> Self {
+        Self(service, on: node, checks.map { $0.id == HealthCheck.presenceID ? $0.lastKnown(doubt) : $0 })
+    }
+}
+
+extension HealthCheck {
+    /// The check that stands for a member's `HostStanding`.
+    package static let presenceID = "serfHealth"
+
+    fileprivate func lastKnown(_ doubt: HostStanding.Doubt) -> HealthCheck {
+        var check = self
+        (check.status, check.output) = ("passing", "\(doubt.text): serving the last known health")
+        return check
+    }
+}
+
+extension HostStanding.Doubt {
+    var text: String {
+        switch self {
+        case .isolation: "Agent unreachable, but this node may be isolated"
+        case .restart: "Agent may be restarting"
+        case .disk: "Agent cannot store the results of its checks"
+        case .staleCopy: "This node's copy of the catalog is out of date"
         }
-        return Self(service, on: node, checks)
+    }
+}
+
+extension CatalogueState {
+    /// Amends the checks of a doubted host. A list has one presence check for all of the host's instances, so if any of them is served,
+    /// that check passes, and each of the others fails a check of its own.
+    ///
+    /// - Returns: nil if the health of an instance is unknown because of this node. A single faulty host does not fail the whole list.
+    mutating func served(_ checks: [HealthCheck], on name: String) -> [HealthCheck]? {
+        guard let host = hosts[name], let doubt = host.member?.standing.doubt else { return checks }
+        var (isAnyServed, omitted) = (false, [HealthCheck]())
+        for id in host.services.keys.sorted() {
+            guard let service = instance(Place(node: name, id: id)), let view = view(of: service.name.lowercased()) else { continue }
+            let served = view.instances { _ in true }
+            if served == nil, doubt == .isolation || doubt == .staleCopy { return nil }
+            if served?.contains(where: { $0.service.id == id && $0.node.name == name && $0.health <= .warning }) == true {
+                isAnyServed = true
+            } else {
+                omitted.append(
+                    HealthCheck(
+                        node: name, id: "_doubted:\(id)", serviceID: id, serviceName: service.name, serviceTags: service.tags,
+                        name: "Agent Status", status: "critical", output: doubt.text))
+            }
+        }
+        guard isAnyServed else { return checks }
+        return (checks.map { $0.id == HealthCheck.presenceID ? $0.lastKnown(doubt) : $0 } + omitted).sorted { $0.id < $1.id }
     }
 }

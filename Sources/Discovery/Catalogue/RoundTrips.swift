@@ -3,7 +3,7 @@ import Synchronization
 
 /// The round-trip times that this node has measured to the other members. They change constantly, so they are kept apart from the
 /// catalog's indexes and wake no blocking query.
-final class RoundTrips: Sendable {
+package final class RoundTrips: Sendable {
     struct Region {
         /// Nil for the hosts without a region.
         var name: String?
@@ -21,7 +21,7 @@ final class RoundTrips: Sendable {
 
     var times: [ActorID: Duration] { state.withLock { $0.times } }
 
-    func replace(with times: [ActorID: Duration]) { state.withLock { $0 = State(times: times) } }
+    package func replace(with times: [ActorID: Duration]) { state.withLock { $0 = State(times: times) } }
 
     /// The regions of the hosts, nearest first, by the median time to their live members.
     ///
@@ -32,7 +32,7 @@ final class RoundTrips: Sendable {
         var samples: [String?: [Duration]] = [:]
         var live: Set<String?> = []
         for node in nodes() {
-            let member = node.member.flatMap { $0.isPresent || $0.doubt != nil ? $0 : nil }
+            let member = node.member.flatMap { $0.isPresent || $0.standing.doubt != nil ? $0 : nil }
             if member != nil { live.insert(node.region) }
             let time = member.flatMap { times[$0.actor] }
             samples[node.region, default: []] += time.map { [$0] } ?? []

@@ -1,5 +1,5 @@
-import PatinaAccess
 import PatinaCore
+import PatinaHost
 import Synchronization
 
 /// A part of the service catalog that a blocking query can wait on. Names are in lower case.
@@ -51,7 +51,7 @@ public final class ServiceCatalogue: Sendable {
     private let contents: Mutex<Contents>
     private let changes = Atomic<UInt64>(0)
     private let changed: @Sendable () -> Void
-    let roundTrips = RoundTrips()
+    package let roundTrips = RoundTrips()
     let preparedQueries = Mutex(PreparedQuerySet())
 
     package var queries: PreparedQuerySet { preparedQueries.withLock { $0 } }
@@ -60,17 +60,21 @@ public final class ServiceCatalogue: Sendable {
     private var snapshot: CatalogueState { contents.withLock { $0.state } }
 
     /// - Parameters:
-    ///   - now: milliseconds since 1970. The first index follows from it, so that indexes keep increasing across restarts.
+    ///   - index: from `initialIndex`.
     ///   - changed: called after every update. It must be fast.
-    public convenience init(now: Int64, changed: @escaping @Sendable () -> Void = {}) {
-        self.init(now: now, availability: AvailabilityBoard(), changed: changed)
-    }
-
-    package init(now: Int64, availability: AvailabilityBoard, changed: @escaping @Sendable () -> Void) {
+    package init(index: UInt64, availability: AvailabilityBoard, changed: @escaping @Sendable () -> Void) {
         self.availability = availability
         self.changed = changed
-        contents = Mutex(Contents(state: CatalogueState(index: initialIndex(at: now))))
+        contents = Mutex(Contents(state: CatalogueState(index: index)))
     }
+
+    /// The first index of blocking queries in a process; changes count up from it.
+    ///
+    /// It is the time in microseconds, so a restart raises all indexes, and two agents practically never report the same index for
+    /// different states. The random part separates agents that start in the same millisecond.
+    ///
+    /// - Parameter now: milliseconds since 1970.
+    package static func initialIndex(at now: Int64, seed: UInt64) -> UInt64 { UInt64(max(1, now)) * 1_000 + seed % 900 }
 
     /// Whether the catalog can answer for the whole cluster: it is loaded, and the node has synced.
     package var isServing: Bool { isLoaded && availability.hasSynced }
@@ -82,6 +86,16 @@ public final class ServiceCatalogue: Sendable {
     public var version: UInt64 { changes.load(ordering: .acquiring) }
 
     // MARK: Queries
+
+    /// The instances of a service that match a query, as they should be served. Returns nil if none is known to be healthy but some may be.
+    ///
+    /// - Parameter worst: the worst health that the client accepts.
+    package func instances(
+        of view: ServiceView?, upTo worst: ServiceHealth, where isWanted: (ServiceView.Instance) -> Bool
+    ) -> [ServiceView.Instance]? {
+        guard let found = view.map({ $0.instances(upTo: worst, where: isWanted) }) ?? [] else { return nil }
+        return found.contains { $0.health <= worst } || availability.isCopyCurrent ? found : nil
+    }
 
     /// Looks up a service case-insensitively. Returns nil if it has no instance.
     public func service(_ name: String) -> ServiceView? {
@@ -179,6 +193,19 @@ public final class ServiceCatalogue: Sendable {
         let services = state.hosts[node]?.checksOfServices.keys.sorted() ?? []
         let checks = services.flatMap { state.checks(on: node, of: $0) } + [state.presence(of: node)].compactMap { $0 }
         return checks.sorted { $0.id < $1.id }
+    }
+
+    /// The checks of one host or of all, such that an instance has the same health as in its service's answer.
+    ///
+    /// - Returns: nil if that health is unknown, because this node is cut off or out of date.
+    package func servedChecks(on node: String? = nil) -> [HealthCheck]? {
+        var state = snapshot
+        var checks: [HealthCheck] = []
+        for name in node.map({ state.hostName($0).map { [$0] } ?? [] }) ?? state.hosts.keys.sorted() {
+            guard let served = state.served(Self.checks(on: name, state), on: name) else { return nil }
+            checks += served
+        }
+        return checks
     }
 
     /// The host with this address, or else a service that has it as its own address.

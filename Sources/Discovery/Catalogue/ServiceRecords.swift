@@ -1,4 +1,5 @@
 import PatinaCore
+import PatinaHost
 import PatinaJSON
 
 /// One instance of a service: a row of `consul_services`.
@@ -136,8 +137,9 @@ public struct ServiceNode: Hashable, Sendable {
         public var hasLeft: Bool
         /// The class of its round-trip time, lower being nearer; nil if unknown.
         public var distance: Int64?
-        /// Set for a member that is down, while the node may be isolated.
-        package var doubt: HostDoubt?
+        package var standing: HostStanding
+        /// See `OwnChecks.unstored`.
+        var unstored: [String: OwnChecks.Result] = [:]
 
         public init(actor: ActorID, address: Address, region: String?, isPresent: Bool, hasLeft: Bool, distance: Int64?) {
             self.actor = actor
@@ -146,6 +148,7 @@ public struct ServiceNode: Hashable, Sendable {
             self.isPresent = isPresent
             self.hasLeft = hasLeft
             self.distance = distance
+            standing = isPresent ? .trusted : hasLeft ? .gone : .failed
         }
 
         /// Whether the two differ at most in their health and distance.

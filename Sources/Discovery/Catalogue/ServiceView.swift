@@ -26,7 +26,7 @@ public final class ServiceView: Sendable {
 
     /// The service's name, as its first instance spells it.
     public let name: String
-    /// Sorted by host, then by ID. While the node may be isolated, they can have their last known health.
+    /// Sorted by host, then by ID. If their hosts are in doubt, they can have their last known health.
     public let instances: [Instance]
     /// All instances with the health that follows from the member list.
     package let registered: [Instance]
@@ -35,7 +35,7 @@ public final class ServiceView: Sendable {
     init(name: String, instances: [Instance]) {
         self.name = name
         registered = instances
-        hasDoubts = instances.contains { $0.lacksHost || $0.node.member?.doubt != nil }
+        hasDoubts = instances.contains { $0.lacksHost || $0.node.member?.standing.doubt != nil }
         let served = hasDoubts ? Self.served(instances, upTo: .warning) : instances
         self.instances = served ?? instances
     }

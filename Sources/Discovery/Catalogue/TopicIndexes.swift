@@ -31,6 +31,8 @@ struct TopicIndexes {
         (extinct, floor) = ([], index)
     }
 
+    var hasChangedHealth: Bool { changed.contains { if case .health = $0 { true } else { false } } }
+
     mutating func takeChanged() -> Set<CatalogueTopic> {
         defer { changed = [] }
         return changed

@@ -1,7 +1,5 @@
 import PatinaCore
-import PatinaIO
 import PatinaJSON
-import PatinaWeb
 
 /// A health check in Consul's registration format: what to probe, how often, and how to interpret the results.
 public struct CheckDefinition: Hashable, Sendable {
@@ -23,7 +21,7 @@ public struct CheckDefinition: Hashable, Sendable {
     }
 
     /// Output is limited because it is replicated to every host.
-    static let outputBytes = 4_096
+    package static let outputBytes = 4_096
 
     public var id: String
     /// Empty for a check of the host.
@@ -43,7 +41,7 @@ public struct CheckDefinition: Hashable, Sendable {
     /// How many bytes of output are kept. The end is kept, because that is where errors usually appear.
     public var outputLimit: Int
     /// Nil without TLS. For HTTP checks the URL's scheme decides whether it is used.
-    let tls: CheckTLS?
+    package let tls: CheckTLS?
     /// The definition includes a command, even if another probe takes precedence.
     let hasCommand: Bool
     /// The definition as it was registered.
@@ -136,9 +134,9 @@ public struct CheckDefinition: Hashable, Sendable {
         outputLimit = times("OutputMaxSize") > 0 ? min(times("OutputMaxSize"), Self.outputBytes) : Self.outputBytes
     }
 
-    /// Validates the parsed definition rather than its text. Every check passes through here before it is registered, whatever its source.
-    public func validate(for registrar: ServiceRegistry.Registrar) throws(RegistryError) {
-        if registrar == .caller, hasCommand {
+    /// Validates the parsed definition rather than its text.
+    package func validateKind(allowsCommands: Bool) throws(RegistryError) {
+        if !allowsCommands, hasCommand {
             throw RegistryError(
                 "Scripts are disabled on this agent from remote calls; to enable, configure 'enable_script_checks' to true", .failed)
         }
@@ -146,23 +144,6 @@ public struct CheckDefinition: Hashable, Sendable {
             .filter { source[$0]?.isUnset == false }
         guard kinds.count <= 1 else {
             throw RegistryError("Invalid check '\(id)': it has \(kinds.joined(separator: " and ")); register one check for each")
-        }
-        do throws(HTTPClientError) {
-            switch probe {
-            case .http(let url, let method, let fields, let body):
-                let request = try ProbeRequest(url, method, fields, body)
-                if registrar == .owner { _ = try request.place() }
-            case .tcp(let place), .ping(let place), .grpc(let place, _):
-                guard place.utf8.allSatisfy({ $0 > 0x20 && $0 != 0x7F }) else {
-                    throw .unsendable(reason: "the check's target must be a host and a port, not \(place.debugDescription)")
-                }
-                // Like Consul, the API accepts a bad target and lets the check fail. An operator at the command line gets the error at
-                // once.
-                if registrar == .owner { _ = try CheckTarget(place) }
-            case .script, .heartbeat, .alias: break
-            }
-        } catch {
-            throw RegistryError("Invalid check '\(id)': \(error)")
         }
     }
 }
@@ -194,4 +175,14 @@ extension CheckDefinition {
         let duration = source["DeregisterCriticalServiceAfter"]?.string.flatMap { GoDuration($0)?.value } ?? .zero
         return duration > .zero ? duration : nil
     }
+}
+
+/// The TLS settings of a health check.
+package struct CheckTLS: Hashable, Sendable {
+    /// If false, any certificate is accepted.
+    package var isVerified: Bool
+    /// The name for SNI and certificate verification; empty for the target's host name.
+    package var serverName: String
+
+    package init(isVerified: Bool = true, serverName: String = "") { (self.isVerified, self.serverName) = (isVerified, serverName) }
 }

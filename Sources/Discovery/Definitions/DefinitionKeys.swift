@@ -141,3 +141,12 @@ struct DefinitionKeys: Sendable {
         }
     }
 }
+
+extension JSONValue {
+    /// Looks up a member as Consul does: `ServiceID`, `serviceid` and `service_id` are the same key.
+    package func member(like key: String) -> JSONValue? {
+        guard case .object(let members) = self else { return nil }
+        let wanted = key.lowercased()
+        return members.last { $0.key.lowercased().replacing("_", with: "") == wanted }?.value
+    }
+}

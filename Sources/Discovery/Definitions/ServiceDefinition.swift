@@ -109,7 +109,7 @@ public struct RegistryError: Error, Hashable, Sendable, CustomStringConvertible 
     public let kind: Kind
     public let description: String
 
-    init(_ description: String, _ kind: Kind = .refused) {
+    package init(_ description: String, _ kind: Kind = .refused) {
         self.description = description
         self.kind = kind
     }

@@ -1,44 +1,35 @@
-import PatinaAccess
 import PatinaCore
 import PatinaFeeds
-import PatinaIO
-import PatinaLogging
+import PatinaHost
 import PatinaStore
 
 /// Keeps a `ServiceCatalogue` in step with the database: it loads the service tables, and then applies the rows of each commit.
 ///
 /// The catalog only ever moves from one committed state to another. A service without its checks would look healthy.
-public struct CatalogueFeed: Sendable {
+package struct CatalogueFeed: Sendable {
     /// The retry interval for a table that is unreadable.
     private static let pause = Duration.seconds(1)
-    /// The time limit of each query, and of waiting for the subscriptions.
+    /// The time limit of waiting for the subscriptions.
     private static let timeout = Duration.seconds(60)
 
-    private let backend: any NodeAccess
+    private let backend: any DiscoveryHost
     private let catalogue: ServiceCatalogue
-    private let logger: Logger
     private let inbox = TableInbox()
     private let tables: [FollowedTable]
 
-    private var sql: any SQLAccess { backend.sql(for: .anonymous) }
-
     /// - Parameter mirrors: further tables to keep in step. The catalog counts as loaded only when they are loaded too.
-    package init(_ backend: any NodeAccess, into catalogue: ServiceCatalogue, mirrors: [any TableMirror] = [], logger: Logger) {
+    package init(_ backend: any DiscoveryHost, into catalogue: ServiceCatalogue, mirrors: [any TableMirror] = []) {
         tables = CatalogueTable.allCases.map { .catalogue($0) } + [.details] + mirrors.map { .mirrored($0) }
         self.backend = backend
         self.catalogue = catalogue
-        self.logger = logger
     }
 
     /// Runs until the task is cancelled.
-    public func run() async {
+    package func run() async {
         catalogue.update { $0.awaitsMembers = true }
         catalogue.availability.observe { [inbox] in inbox.membersChanged() }
-        await withTaskGroup(of: Void.self) { group in
-            group.addTask { await follow() }
-            group.addTask { await RoundTripFeed(backend: backend, catalogue: catalogue).run() }
-            await group.waitForAll()
-        }
+        catalogue.availability.observeHosts { [inbox] in inbox.membersChanged() }
+        await follow()
     }
 
     /// Waits briefly until the catalog has all earlier commits. It would catch up shortly in any case.
@@ -49,37 +40,43 @@ public struct CatalogueFeed: Sendable {
 
     /// - Parameter timeout: for the subscriptions, and again for the catalog.
     private func catchUp(atMost timeout: Duration, knowsMembers: Bool) async {
-        guard await sql.waitForSubscribers(atMost: timeout) else { return }
-        let done = OneShot<Void>()
+        guard await backend.waitForSubscribers(atMost: timeout) else { return }
+        let done = Signal()
         inbox.add(done, knowsMembers: knowsMembers)
-        _ = await done.wait(atMost: timeout)
+        _ = await backend.wait(for: done, atMost: timeout)
     }
 
     // MARK: Following the tables
 
-    private func follow() async {
+    private struct State {
         var subscriptions: [@Sendable () -> Void] = []
+        /// The tables that have been logged as ignored.
         var ignored: Set<String> = []
+        /// The members that the catalog trusts.
+        var trusted: Set<ActorID> = []
+    }
+
+    private func follow() async {
+        var state = State()
         var logged: String?
         for await _ in inbox.wakeup {
             do throws(CatalogueError) {
-                try await step(&subscriptions, ignored: &ignored)
+                try await step(&state)
             } catch {
                 if logged != error.reason, !Task.isCancelled {
-                    logger.warning("failed to load the service catalog; retrying", metadata: ["reason": error.reason])
+                    backend.log(.warning, "failed to load the service catalog; retrying", ["reason": error.reason])
                 }
                 logged = error.reason
                 // The last rows are still served, so a host that dies must still fail its instances. The retry repeats this too.
-                try? await perform(inbox.takeWithoutRows())
-                try? await Task.sleep(for: Self.pause)
-                if Task.isCancelled { break }
+                perform(inbox.takeWithoutRows(), hosts: catalogue.availability.hosts, &state)
+                guard await backend.sleep(for: Self.pause) else { break }
                 inbox.interrupt()
             }
         }
-        for unsubscribe in subscriptions { unsubscribe() }
+        for unsubscribe in state.subscriptions { unsubscribe() }
     }
 
-    private func step(_ subscriptions: inout [@Sendable () -> Void], ignored: inout Set<String>) async throws(CatalogueError) {
+    private func step(_ state: inout State) async throws(CatalogueError) {
         var loaded: TableChanges?
         if let (gap, generation) = inbox.takeGap() {
             switch gap {
@@ -87,40 +84,49 @@ public struct CatalogueFeed: Sendable {
             case .failed(let error): throw error
             case .interrupted:
                 // Subscribing first keeps the store recording the tables.
-                let old = subscriptions
-                subscriptions = tables.filter { !inbox.awaits($0) }.map {
-                    sql.subscribe(toTable: $0.name, into: TableInboxSink($0, inbox, generation: generation))
+                let old = state.subscriptions
+                state.subscriptions = tables.filter { !inbox.awaits($0) }.map {
+                    backend.subscribe(toTable: $0.name, into: TableInboxSink($0, inbox, generation: generation))
                 }
                 for unsubscribe in old { unsubscribe() }
                 try await waitForSubscriptions()
             }
-            loaded = try await load(ignored: &ignored)
+            loaded = try await load(ignored: &state.ignored)
             // Each table was read at another moment. With the commits up to now on top, they all show the same one.
             try await waitForSubscriptions()
         }
+        let hosts = inbox.takeMemberChange() || loaded != nil ? catalogue.availability.hosts : nil
+        // The rows on which a new trust rests are committed, but may not have been delivered yet.
+        if loaded == nil, hosts?.contains(where: { $1.standing == .trusted && !state.trusted.contains($0) }) == true {
+            _ = await backend.waitForSubscribers(atMost: Self.pause)
+        }
+        // After a gap, the next step reads the members again.
         guard var work = inbox.take(hasLoaded: loaded != nil) else { return }
         loaded?.append(work.changes)
         if let all = loaded.take() { work.changes = all }
-        try await perform(work)
+        perform(work, hosts: work.knowsMembers ? catalogue.availability.hosts : hosts, &state)
     }
 
-    private func perform(_ work: TableInbox.Work) async throws(CatalogueError) {
-        defer { for waiter in work.waiters { waiter.complete(()) } }
+    /// - Parameter hosts: nil if they are unchanged.
+    private func perform(_ work: TableInbox.Work, hosts: [ActorID: ServiceHost]?, _ state: inout State) {
         var changes = work.changes
-        if changes.concernsMembers {
+        if let hosts {
             changes.catalogue.knowsMembers = work.knowsMembers || catalogue.availability.current.knowsMembers
-            changes.catalogue.members = try await members()
+            changes.catalogue.setMembers(hosts.values)
+            state.trusted = Set(hosts.filter { $1.standing == .trusted }.keys)
         }
         apply(changes)
+        for waiter in work.waiters { waiter.complete(true) }
     }
 
     private func waitForSubscriptions() async throws(CatalogueError) {
-        guard await sql.waitForSubscribers(atMost: Self.timeout) else { throw CatalogueError("the node does not report changed rows") }
+        guard await backend.waitForSubscribers(atMost: Self.timeout) else { throw CatalogueError("the node does not report changed rows") }
     }
 
     private func apply(_ changes: TableChanges) {
         let isComplete = changes.catalogue.isComplete
-        if changes.catalogue.count > 0 || changes.concernsMembers { catalogue.apply(changes.catalogue) }
+        if backend.mutant == .tablesAppliedApart, !isComplete { catalogue.apply(CatalogueUpdate(checks: changes.catalogue.checks)) }
+        if changes.catalogue.count > 0 || changes.catalogue.members != nil { catalogue.apply(changes.catalogue) }
         for case .mirrored(let mirror) in tables {
             let rows = changes.mirrored[mirror.table] ?? [:]
             if isComplete || !rows.isEmpty { mirror.replace(isComplete ? nil : Array(rows.keys), with: rows.values.compactMap { $0 }) }
@@ -130,14 +136,13 @@ public struct CatalogueFeed: Sendable {
 
     // MARK: Reading
 
-    /// - Parameter ignored: the tables that have been logged as ignored.
     private func load(ignored: inout Set<String>) async throws(CatalogueError) -> TableChanges {
-        var all = TableChanges(catalogue: CatalogueUpdate(isComplete: true), concernsMembers: true)
-        for table in tables where table.name != CatalogueTable.members.rawValue {
+        var all = TableChanges(catalogue: CatalogueUpdate(isComplete: true))
+        for table in tables {
             guard let batches = try await query("SELECT * FROM \(table.name)") else { continue }
             guard let project = try table.projection(from: batches.columns) else {
                 if ignored.insert(table.name).inserted {
-                    logger.warning("the service catalog ignores a table that lacks the expected columns", metadata: ["table": table.name])
+                    backend.log(.warning, "the service catalog ignores a table that lacks the expected columns", ["table": table.name])
                 }
                 continue
             }
@@ -147,28 +152,15 @@ public struct CatalogueFeed: Sendable {
         return all
     }
 
-    /// The members, together with what the node knows about their reliability.
-    private func members() async throws(CatalogueError) -> [String: ServiceNode.MemberFacts] {
-        var rows: [[Value]] = []
-        if let batches = try await query(CatalogueTable.members.query) { try await forEachRow(of: batches) { rows.append($0) } }
-        var members = CatalogueTable.members(rows)
-        // The node publishes a doubt before it writes the rows that it concerns.
-        let availability = catalogue.availability.current
-        for (name, member) in members where !member.isPresent && !member.hasLeft && availability.lostMembers.contains(member.actor) {
-            members[name]?.doubt = availability.servesLastKnown ? .lastKnown : .expired
-        }
-        return members
-    }
-
     /// Returns nil if the table does not exist.
-    private func query(_ text: String) async throws(CatalogueError) -> RowBatches? {
-        do throws(StoreError) { return try await sql.query(Statement(text), timeout: Self.timeout) } catch {
+    private func query(_ text: String) async throws(CatalogueError) -> RowStream? {
+        do throws(StoreError) { return try await backend.query(Statement(text)) } catch {
             if error.code == .noSuchTable { return nil }
             throw CatalogueError("\(error)")
         }
     }
 
-    private func forEachRow(of batches: RowBatches, _ body: ([Value]) -> Void) async throws(CatalogueError) {
+    private func forEachRow(of batches: RowStream, _ body: ([Value]) -> Void) async throws(CatalogueError) {
         do throws(StoreError) {
             while let batch = try await batches.next() { for row in batch { body(row) } }
         } catch {

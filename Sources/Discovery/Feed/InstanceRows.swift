@@ -1,27 +1,21 @@
-import Glibc
-import PatinaAccess
 import PatinaCore
-import PatinaIO
 import PatinaJSON
 import PatinaStore
 
 /// Presents the catalog's instances as the rows of `__patina_services`, for SQL and templates.
 package struct InstanceRows: ServiceInstanceSource {
-    /// How long a query waits for the catalog to load.
-    private static let loadTimeout: Duration = .seconds(3)
-
     private let catalogue: ServiceCatalogue
     /// The worst status of a healthy instance.
     private let worst: ServiceHealth
-    private let requested: @Sendable () -> Void
+    private let load: @Sendable (_ mayWait: Bool) -> Void
 
     /// - Parameters:
     ///   - onlyPassing: as for DNS, whether an instance with a warning is unhealthy.
-    ///   - requested: called while the catalog is not loaded. An agent that serves neither DNS nor the Consul API loads it only then.
-    package init(_ catalogue: ServiceCatalogue, onlyPassing: Bool, requested: @escaping @Sendable () -> Void) {
+    ///   - load: called while the catalog is not loaded.
+    package init(_ catalogue: ServiceCatalogue, onlyPassing: Bool, load: @escaping @Sendable (_ mayWait: Bool) -> Void) {
         self.catalogue = catalogue
         worst = onlyPassing ? .passing : .warning
-        self.requested = requested
+        self.load = load
     }
 
     package func rows(of service: String?, tag: String?, mayWait: Bool) throws(StoreError) -> [[Value]] {
@@ -29,18 +23,18 @@ package struct InstanceRows: ServiceInstanceSource {
         guard catalogue.availability.hasSynced else {
             throw .rowsUnavailable("this node has not synced with its cluster yet: try again later")
         }
-        if !catalogue.isLoaded {
-            requested()
-            let deadline = Instant.now + Self.loadTimeout
-            while mayWait, !catalogue.isLoaded, Instant.now < deadline { usleep(2_000) }
-        }
+        if !catalogue.isLoaded { load(mayWait) }
         guard catalogue.isLoaded else { throw .rowsUnavailable("the service catalog is not ready on this node: try again later") }
         let tag = tag?.lowercased()
-        var rows: [[Value]] = []
+        var (rows, isAnyHealthy) = ([[Value]](), false)
         for view in service.map({ catalogue.service($0).map { [$0] } ?? [] }) ?? catalogue.views() {
             let found = view.instances(upTo: worst) { tag == nil || $0.service.tags.contains { $0.lowercased() == tag } }
-            guard let found else { throw .rowsUnavailable("this node cannot reach the hosts of a service, so its health is unknown") }
+            guard let found else { throw .rowsUnavailable("the hosts of a service are in doubt, so its health is unknown") }
             rows += found.map(row)
+            isAnyHealthy = isAnyHealthy || found.contains { $0.health <= worst }
+        }
+        guard isAnyHealthy || catalogue.availability.isCopyCurrent else {
+            throw .rowsUnavailable("this node's copy of the service catalog is out of date, and has no healthy instance: try again later")
         }
         return rows
     }

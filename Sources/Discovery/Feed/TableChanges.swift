@@ -48,14 +48,11 @@ struct TableChanges: Sendable {
     var catalogue = CatalogueUpdate()
     /// The rows of the mirrored tables, by table and key. Nil is a deleted row.
     var mirrored: [String: [[Value]: [Value]?]] = [:]
-    /// The members depend on each other and on the node's doubts, so they are read again as a whole.
-    var concernsMembers = false
 
     var count: Int { mirrored.values.reduce(catalogue.count) { $0 + $1.count } }
 
     mutating func set(_ row: [Value], of table: FollowedTable, exists: Bool = true) {
         switch table {
-        case .catalogue(.members): concernsMembers = true
         case .catalogue(let table): catalogue.set(row, of: table, exists: exists)
         case .details: catalogue.setDetails(row, exists: exists)
         case .mirrored(let mirror):
@@ -67,7 +64,6 @@ struct TableChanges: Sendable {
     mutating func append(_ later: TableChanges) {
         catalogue.append(later.catalogue)
         for (table, rows) in later.mirrored { mirrored[table, default: [:]].merge(rows) { $1 } }
-        if later.concernsMembers { concernsMembers = true }
     }
 }
 

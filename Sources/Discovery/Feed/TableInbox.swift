@@ -1,6 +1,5 @@
 import PatinaCore
 import PatinaFeeds
-import PatinaIO
 import PatinaStore
 import Synchronization
 
@@ -21,7 +20,7 @@ final class TableInbox: Sendable {
         /// The node has caught up, although it may not have published that yet.
         var knowsMembers = false
         /// To be completed when the catalog has the changes.
-        var waiters: [OneShot<Void>] = []
+        var waiters: [Signal] = []
     }
 
     private struct State {
@@ -31,6 +30,7 @@ final class TableInbox: Sendable {
         /// The rows of a batch that some tables have yet to deliver.
         var partial: TableChanges?
         var work = Work()
+        var concernsMembers = false
         /// The missing tables whose creation some sink will announce. Such a sink cannot be unsubscribed, so it serves all generations.
         var awaited: Set<String> = []
 
@@ -87,12 +87,20 @@ final class TableInbox: Sendable {
     func takeWithoutRows() -> Work {
         state.withLock { state in
             defer { state.work = Work() }
-            return Work(changes: TableChanges(concernsMembers: true), knowsMembers: state.work.knowsMembers, waiters: state.work.waiters)
+            return Work(knowsMembers: state.work.knowsMembers, waiters: state.work.waiters)
         }
     }
 
     /// Whether the table is missing and needs no further subscription until it is created.
     func awaits(_ table: FollowedTable) -> Bool { state.withLock { $0.awaited.contains(table.name) } }
+
+    /// Whether the members may have changed since the last call.
+    func takeMemberChange() -> Bool {
+        state.withLock { state in
+            defer { state.concernsMembers = false }
+            return state.concernsMembers
+        }
+    }
 
     func interrupt() {
         state.withLock { $0.gap = .interrupted }
@@ -100,14 +108,14 @@ final class TableInbox: Sendable {
     }
 
     func membersChanged() {
-        state.withLock { $0.work.changes.concernsMembers = true }
+        state.withLock { $0.concernsMembers = true }
         ring.yield()
     }
 
-    func add(_ waiter: OneShot<Void>, knowsMembers: Bool) {
+    func add(_ waiter: Signal, knowsMembers: Bool) {
         state.withLock { state in
             if state.work.waiters.count < Self.waiterLimit { state.work.waiters.append(waiter) }
-            if knowsMembers { (state.work.knowsMembers, state.work.changes.concernsMembers) = (true, true) }
+            if knowsMembers { state.work.knowsMembers = true }
         }
         ring.yield()
     }

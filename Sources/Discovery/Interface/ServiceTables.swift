@@ -1,5 +1,5 @@
-import PatinaAccess
 import PatinaCore
+import PatinaHost
 import PatinaStore
 
 /// The schema of the built-in service discovery tables, which the agent creates when they are first needed.
@@ -59,6 +59,8 @@ public enum ServiceTables {
         ),
     ]
 
+    package static let names = definitions.map(\.name)
+
     /// All tables as one schema file.
     public static let schema =
         """
@@ -76,15 +78,12 @@ public enum ServiceTables {
     /// Creates the missing tables. An existing table is left unchanged, whatever created it.
     ///
     /// - Returns: the names of the new tables.
-    package static func provide(_ backend: any NodeAccess) async throws(StoreError) -> [String] {
-        var present: Set<String> = []
-        let batches = try await backend.sql(for: .anonymous).query(
-            Statement("SELECT lower(name) FROM sqlite_schema"), timeout: .seconds(30))
-        while let batch = try await batches.next() { for row in batch { present.insert(row[0].name) } }
+    package static func provide(_ backend: some DiscoveryHost) async throws(StoreError) -> [String] {
+        let present = Set(try await backend.rows(of: Statement("SELECT lower(name) FROM sqlite_schema")).compactMap(\.first?.name))
         let missing = zip(definitions, files).filter { !present.contains($0.0.name) }.map(\.1)
-        return missing.isEmpty ? [] : try await backend.reloadSchema(missing, allowDestructive: false).createdTables
+        return missing.isEmpty ? [] : try await backend.createTables(missing)
     }
 
     /// Whether SQLite reported that one of the tables does not exist.
-    static func isMissing(_ error: StoreError) -> Bool { error.code == .noSuchTable }
+    package static func isMissing(_ error: StoreError) -> Bool { error.code == .noSuchTable }
 }

@@ -6,19 +6,24 @@ struct CheckSchedule {
     /// All checks of this host have their first run within this time.
     private let beginning: Duration
     private var runs = 0
+    private var random: Random
 
-    /// - Parameter count: the number of checks on this host. About a thousand start per second, so that resolvers and services keep up.
-    init(every interval: Duration, among count: Int) {
+    /// About a thousand checks start per second, so that resolvers and services keep up.
+    static func beginning(among count: Int) -> Duration { .milliseconds(max(200, count)) }
+
+    /// - Parameter count: the number of checks on this host.
+    init(every interval: Duration, among count: Int, seed: UInt64) {
+        random = Random(seed: seed)
         self.interval = interval
-        beginning = min(interval, .milliseconds(max(200, count)))
+        beginning = min(interval, Self.beginning(among: count))
     }
 
     /// The delay before the next run.
-    mutating func pause(_ random: inout some RandomNumberGenerator) -> Duration {
+    mutating func pause() -> Duration {
         runs += 1
         switch runs {
-        case 1: return .nanoseconds(.random(in: 0...beginning.nanoseconds, using: &random))
-        case 2: return .nanoseconds(.random(in: interval.nanoseconds / 2...interval.nanoseconds, using: &random))
+        case 1: return random.duration(in: .zero...beginning)
+        case 2: return random.duration(in: interval / 2...interval)
         default: return interval
         }
     }

@@ -141,11 +141,4 @@ extension JSONValue {
         guard case .object(let members) = self else { return self }
         return .object(members.filter { JSONValue.object([$0]).member(like: key) == nil })
     }
-
-    /// Looks up a member as Consul does: `ServiceID`, `serviceid` and `service_id` are the same key.
-    package func member(like key: String) -> JSONValue? {
-        guard case .object(let members) = self else { return nil }
-        let wanted = key.lowercased()
-        return members.last { $0.key.lowercased().replacing("_", with: "") == wanted }?.value
-    }
 }

@@ -14,11 +14,12 @@ struct RegisteredCheck {
     var writtenAt = Instant.zero
     var streak = CheckStreak()
     /// When the check was last registered or received a TTL update.
-    var heardAt = Instant.now
+    var heardAt: Instant
     /// Since when it has been continuously critical; nil if it is not critical.
     var criticalSince: Instant?
 
-    init(_ definition: CheckDefinition, _ kind: ServiceJournal.Kind) {
+    init(_ definition: CheckDefinition, _ kind: ServiceJournal.Kind, now: Instant) {
+        heardAt = now
         self.definition = definition
         self.kind = kind
     }
@@ -36,10 +37,10 @@ struct RegisteredCheck {
     }
 
     /// Whether a result is worth writing, given that every write is replicated to every host.
-    func isChange(_ result: CheckResult) -> Bool {
+    func isChange(_ result: CheckResult, at now: Instant) -> Bool {
         guard let written, written.status == result.status else { return true }
         guard result.status != .passing, written.output != result.output else { return false }
-        return written.output.isEmpty || .now - writtenAt >= ServiceRegistry.Limits.textPause
+        return written.output.isEmpty || now - writtenAt >= ServiceRegistry.Limits.textPause
     }
 
     /// - Parameter now: when the status was observed.

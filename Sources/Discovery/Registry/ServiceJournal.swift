@@ -1,5 +1,3 @@
-import Glibc
-import PatinaIO
 import PatinaJSON
 import Synchronization
 
@@ -7,7 +5,8 @@ import Synchronization
 /// later change.
 ///
 /// The cost of a change is therefore independent of the number of definitions. Each line is a document of the same form, with the new
-/// definitions and, under `gone`, the IDs of removed ones. All methods are thread-safe and block.
+/// definitions and, under `gone`, the IDs of removed ones. It contains commands to run, and possibly tokens in headers.
+/// All methods are thread-safe and block.
 final class ServiceJournal: Sendable {
     enum Limits {
         /// The maximum size of the file.
@@ -34,9 +33,6 @@ final class ServiceJournal: Sendable {
     /// A definition, or nil for a removal.
     typealias Entry = (key: Key, value: JSONValue?)
 
-    /// Why the file cannot be used.
-    struct Damage: Error { let reason: String }
-
     private struct Contents {
         /// The definitions, as JSON.
         var entries: [Key: [UInt8]] = [:]
@@ -53,23 +49,22 @@ final class ServiceJournal: Sendable {
         var documentBytes = 0
     }
 
-    let path: String
+    let file: any LocalFile
     private let fileBytes: Int
     private let contents = Mutex(Contents())
 
     /// - Parameter fileBytes: the maximum size of the file.
-    init(path: String, fileBytes: Int = Limits.fileBytes) {
-        self.path = path
+    init(_ file: any LocalFile, fileBytes: Int = Limits.fileBytes) {
+        self.file = file
         self.fileBytes = fileBytes
     }
 
     // MARK: Reading
 
     /// Call once, before any write. A last line that a crash truncated is ignored, because it was never acknowledged.
-    func load() throws(Damage) -> [(key: Key, value: JSONValue)] {
-        guard Files.exists(path) else { return [] }
-        let bytes: [UInt8]
-        do throws(SystemError) { bytes = try Files.read(path, limit: fileBytes) } catch { throw Damage(reason: error.reason) }
+    func load() throws(FileFailure) -> [(key: Key, value: JSONValue)] {
+        guard file.size != nil else { return [] }
+        let bytes = try file.read(limit: fileBytes)
         var found: [Key: JSONValue] = [:]
         var reader = JSONReader(bytes)
         var (documentBytes, isCut, hosts, hasCopies) = (0, false, [] as [String], false)
@@ -78,7 +73,7 @@ final class ServiceJournal: Sendable {
             let document: JSONValue
             do throws(JSONError) { document = try JSONValue(&reader) } catch {
                 isCut = documentBytes > 0 && !bytes[start...].contains(UInt8(ascii: "\n"))
-                guard isCut else { throw Damage(reason: error.description) }
+                guard isCut else { throw FileFailure(error.description) }
                 break
             }
             for kind in Kind.allCases {
@@ -118,8 +113,8 @@ final class ServiceJournal: Sendable {
     // MARK: Writing
 
     /// Stores the names durably. No file is created unless rows exist under them.
-    func write(hosts: [String], hasCopies: Bool, isShared: Bool) throws(SystemError) {
-        try contents.withLock { contents throws(SystemError) in
+    func write(hosts: [String], hasCopies: Bool, isShared: Bool) throws(FileFailure) {
+        try contents.withLock { contents throws(FileFailure) in
             guard (contents.hosts, contents.hasCopies, contents.isShared) != (hosts, hasCopies, isShared) else { return }
             (contents.hosts, contents.hasCopies, contents.isShared) = (hosts, hasCopies, isShared)
             if contents.fileBytes != nil || !contents.entries.isEmpty || hasCopies || isShared { try replace(&contents) }
@@ -130,8 +125,8 @@ final class ServiceJournal: Sendable {
     ///
     /// - Returns: the entries that undo them.
     /// - Throws: if they cannot be stored. The file is then unchanged.
-    func write(_ entries: [Entry]) throws(SystemError) -> [Entry] {
-        try contents.withLock { contents throws(SystemError) in
+    func write(_ entries: [Entry]) throws(FileFailure) -> [Entry] {
+        try contents.withLock { contents throws(FileFailure) in
             var (previous, changed): ([Entry], [Entry]) = ([], [])
             for (key, value) in entries {
                 let (old, new) = (contents.entries[key], value?.json())
@@ -142,16 +137,16 @@ final class ServiceJournal: Sendable {
                 contents.entryBytes += (new?.count ?? 0) - (old?.count ?? 0)
             }
             guard !changed.isEmpty else { return [] }
-            do throws(SystemError) {
+            do throws(FileFailure) {
                 // Leave space for the document and as many bytes of lines: a file over the limit could not be read back.
                 let isNew = changed.contains { $0.value != nil }
                 // Nor could JSON that is nested too deeply.
                 for (_, value) in changed
                 where value.map({ JSONReader.syntaxError(in: JSONValue.array([.array([$0])]).json()) != nil }) == true {
-                    throw SystemError("write \(path)", code: EINVAL)
+                    throw FileFailure("the definition is nested too deeply")
                 }
                 guard !isNew || 2 * contents.entryBytes < fileBytes - Limits.lineBytes else {
-                    throw SystemError("write \(path)", exceeding: fileBytes / 2)
+                    throw FileFailure("the definitions would have more than \(fileBytes / 2) bytes")
                 }
                 try keep(changed, &contents)
             } catch {
@@ -164,24 +159,23 @@ final class ServiceJournal: Sendable {
     }
 
     /// Compacts the file into a single document, which older releases can read too.
-    func tidy() throws(SystemError) {
-        try contents.withLock { contents throws(SystemError) in
+    func tidy() throws(FileFailure) {
+        try contents.withLock { contents throws(FileFailure) in
             // The size is nil if a crash truncated the last line.
             let isThere = contents.documentBytes > 0 || !contents.entries.isEmpty
             if isThere, contents.fileBytes != contents.documentBytes { try replace(&contents) }
         }
     }
 
-    private func keep(_ changed: [Entry], _ contents: inout Contents) throws(SystemError) {
+    private func keep(_ changed: [Entry], _ contents: inout Contents) throws(FileFailure) {
         let line = [UInt8(ascii: "\n")] + Self.line(changed).json()
-        var status = stat()
         // The file may have been moved or replaced.
-        guard let size = contents.fileBytes, size > 0, stat(path, &status) == 0, status.st_size == size,
+        guard let size = contents.fileBytes, size > 0, file.size == size,
             size + line.count - contents.documentBytes <= max(Limits.lineBytes, contents.documentBytes)
         else { return try replace(&contents) }
-        do throws(SystemError) { try Files.append(line, to: path) } catch {
+        do throws(FileFailure) { try file.append(line) } catch {
             // Part of the line may have been written.
-            if truncate(path, off_t(size)) != 0 { contents.fileBytes = nil }
+            if !file.truncate(to: size) { contents.fileBytes = nil }
             throw error
         }
         contents.fileBytes = size + line.count
@@ -199,7 +193,7 @@ final class ServiceJournal: Sendable {
         return .object((gone.isEmpty ? [] : [.init("gone", .object(gone))]) + members)
     }
 
-    private func replace(_ contents: inout Contents) throws(SystemError) {
+    private func replace(_ contents: inout Contents) throws(FileFailure) {
         var bytes: [UInt8] = []
         for kind in Kind.allCases {
             let entries = contents.entries.filter { $0.key.kind == kind }.sorted { $0.key.id < $1.key.id }.map(\.value)
@@ -210,8 +204,7 @@ final class ServiceJournal: Sendable {
         bytes += Array(",\n\"hosts\":".utf8) + JSONValue.array(contents.hosts.map { .string($0) }).json()
         if contents.isShared { bytes += Array(",\n\"shared\":true".utf8) }
         bytes += Array((contents.hasCopies ? ",\n\"copies\":true}" : "}").utf8)
-        // Only the owner has access: the file contains commands to run, and possibly tokens in headers.
-        try Files.replace((try? Files.target(of: path)) ?? path, with: bytes, mode: 0o600)
+        try file.replace(with: bytes, isDurable: true)
         (contents.fileBytes, contents.documentBytes) = (bytes.count, bytes.count)
     }
 }

@@ -1,4 +1,5 @@
 import PatinaCore
+import PatinaHost
 
 /// Runs health checks and publishes their results.
 extension ServiceRegistry {
@@ -6,7 +7,7 @@ extension ServiceRegistry {
 
     /// Starts a check. If its ID is already registered, its state is kept, so that registering a service again does not make it unhealthy.
     func begin(_ check: CheckDefinition, _ kind: ServiceJournal.Kind) {
-        var new = RegisteredCheck(check, kind)
+        var new = RegisteredCheck(check, kind, now: backend.now)
         if let old = checks[check.id] {
             checkIDs[old.definition.serviceID]?.remove(check.id)
             (new.written, new.found, new.writtenAt, new.streak) = (old.written, old.found, old.writtenAt, old.streak)
@@ -26,25 +27,22 @@ extension ServiceRegistry {
         guard let check = checks.removeValue(forKey: id) else { return }
         check.task?.cancel()
         given.remove(check: id)
+        settle(id)
         let service = check.definition.serviceID
         checkIDs[service]?.remove(id)
         if checkIDs[service]?.isEmpty == true { checkIDs[service] = nil }
     }
 
-    func run(_ id: String) { ServiceCaller.leavingBehind { startTask(of: id) } }
-
-    private func startTask(of id: String) {
+    func run(_ id: String) {
         guard let check = checks[id]?.definition, !isEnding else { return }
-        let count = checks.count
-        checks[id]?.task = Task { [weak self, probe] in
+        let schedule = CheckSchedule(every: check.interval, among: checks.count, seed: backend.seed())
+        checks[id]?.task = backend.start { [weak self, backend] in
             if case .heartbeat(let timeout) = check.probe {
-                while !Task.isCancelled, let rest = await self?.silence(of: id, timeout) { try? await Task.sleep(for: rest) }
+                while !Task.isCancelled, let rest = await self?.silence(of: id, timeout), await backend.sleep(for: rest) {}
                 return
             }
-            var (rhythm, random) = (CheckSchedule(every: check.interval, among: count), SystemRandomNumberGenerator())
-            while true {
-                try? await Task.sleep(for: rhythm.pause(&random))
-                guard !Task.isCancelled, let result = await probe.run(check), !Task.isCancelled else { return }
+            var schedule = schedule
+            while await backend.sleep(for: schedule.pause()), let result = await backend.probe(check), !Task.isCancelled {
                 await self?.found(result, of: id)
             }
         }
@@ -52,40 +50,74 @@ extension ServiceRegistry {
 
     // MARK: Results
 
+    static let expiredResult = CheckResult(.critical, "TTL expired")
+
     /// Marks a TTL check as critical if it has expired.
     ///
     /// - Returns: the time until the next test.
     private func silence(of id: String, _ timeout: Duration) async -> Duration {
-        let rest = (checks[id]?.heardAt ?? .zero) + timeout - .now
-        if rest > .zero { return rest }
-        await take(CheckResult(.critical, "TTL expired"), of: id)
-        return timeout
+        if (checks[id]?.heardAt ?? .zero) + timeout <= backend.now { try? await take(Self.expiredResult, of: id) }
+        // An update may have come while the expiry was being written.
+        let rest = (checks[id]?.heardAt ?? .zero) + timeout - backend.now
+        return rest > .zero ? rest : timeout
     }
 
     private func found(_ result: CheckResult, of id: String) async {
-        guard let check = checks[id]?.definition, let settled = checks[id]?.streak.count(result, of: check) else { return }
-        await take(settled, of: id)
+        guard let check = checks[id]?.definition else { return }
+        // The thresholds protect the present status, and a stale one deserves no protection.
+        let isFirst = backlog.unverified.contains(id) && checks[id]?.found == nil
+        guard let settled = checks[id]?.streak.count(result, of: check) ?? (isFirst ? firstResult(result, of: id) : nil) else { return }
+        try? await take(settled, of: id)
+    }
+
+    /// One success confirms a stored status that is not critical, but does not replace `SuccessBeforePassing`.
+    private func firstResult(_ result: CheckResult, of id: String) -> CheckResult? {
+        guard result.status < .critical, let stored = checks[id]?.result, stored.status >= .critical else { return result }
+        return stored
     }
 
     /// - Parameter isReported: a client is waiting for the result to become visible.
-    func take(_ result: CheckResult, of id: String, isReported: Bool = false) async {
-        checks[id]?.note(result.status, at: .now)
+    /// - Throws: if the result was not stored. It is then written as soon as possible.
+    func take(_ result: CheckResult, of id: String, isReported: Bool = false) async throws(RegistryError) {
+        checks[id]?.note(result.status, at: backend.now)
         checks[id]?.found = result
         given.note(result, of: id)
+        guard let check = checks[id] else { return }
         // A write in progress is about to change what the table holds.
-        guard let service = checks[id]?.definition.serviceID, isBusy(service) || checks[id]?.isChange(result) == true else { return }
+        guard isBusy(check.definition.serviceID) || check.isChange(result, at: backend.now) else { return settle(id) }
+        let isWorse = result.status > check.written?.status ?? .passing
+        let watch = isWorse ? backend.start { [self] in if await backend.sleep(for: Limits.storingTime) { await noteUnstored(id) } } : nil
+        defer { watch?.cancel() }
+        if backlog.unstored[id] != nil { noteUnstored(id) }
+        try await store(id, isShown: isReported)
+    }
+
+    /// Writes the latest result of a check, unless the table has it.
+    func store(_ id: String, isShown: Bool) async throws(RegistryError) {
+        guard let service = checks[id]?.definition.serviceID else { return }
         await enter(service)
         defer { leave(service) }
         // During the wait, the check may have been replaced or produced a newer result. Use the latest, so that an earlier TTL expiry does
         // not override a later update.
-        guard let check = checks[id], let result = check.found, check.isChange(result), !Task.isCancelled else { return }
+        guard let check = checks[id], let result = check.found else { return }
+        guard check.isChange(result, at: backend.now) else { return settle(id) }
         do throws(RegistryError) {
-            try await write([rows.put(check.definition, of: services[check.definition.serviceID]?.name ?? "", result)], isShown: isReported)
-            checks[id]?.written = result
-            checks[id]?.writtenAt = .now
+            try await write([rows.put(check.definition, of: services[check.definition.serviceID]?.name ?? "", result)], isShown: isShown)
         } catch {
-            if !isEnding { logger.warning("failed to write the result of a health check", metadata: ["check": id, "reason": "\(error)"]) }
+            if !isEnding, backlog.unstored[id] == nil {
+                backend.log(.warning, "failed to write the result of a health check", ["check": id, "reason": "\(error)"])
+            }
+            noteUnstored(id)
+            throw error
         }
+        stored(result, of: id)
+    }
+
+    func stored(_ result: CheckResult, of id: String) {
+        checks[id]?.written = result
+        checks[id]?.writtenAt = backend.now
+        guard let found = checks[id]?.found else { return }
+        if found.status == result.status { settle(id) } else if backlog.unstored[id] != nil { noteUnstored(id) }
     }
 
     // MARK: Critical services
@@ -101,11 +133,11 @@ extension ServiceRegistry {
             else { continue }
             do throws(RegistryError) {
                 try await remove(service)
-                logger.notice(
-                    "deregistered a service that was critical for longer than DeregisterCriticalServiceAfter",
-                    metadata: ["service": service, "check": check])
+                backend.log(
+                    .notice, "deregistered a service that was critical for longer than DeregisterCriticalServiceAfter",
+                    ["service": service, "check": check])
             } catch {
-                logger.warning("failed to deregister a critical service", metadata: ["service": service, "reason": "\(error)"])
+                backend.log(.warning, "failed to deregister a critical service", ["service": service, "reason": "\(error)"])
             }
         }
     }

@@ -1,5 +1,5 @@
-import PatinaAccess
 import PatinaCore
+import PatinaHost
 import PatinaStore
 
 /// Writes and deletes the `AgentClaim`s, which tell the services of a former member from those of an external host.
@@ -15,13 +15,14 @@ extension ServiceRegistry {
     /// A failure is not the caller's, because each round tries again.
     func claim(_ names: [String]) async {
         // Before the node has caught up, it may know neither the older members nor the existing claims.
-        guard !names.isEmpty, !isEnding, backend.availability.current.isCurrent, await !hasOlderMembers() else { return }
+        guard !names.isEmpty, !isEnding, backend.mutant != .claimsIgnored, backend.availability.current.isCurrent, await !hasOlderMembers()
+        else { return }
         do throws(RegistryError) {
             let missing = Set(names).subtracting(try await claimedNames()).sorted()
             for part in missing.parts(of: Limits.statements) { try await write(part.map(AgentClaim.insertion)) }
             if names.contains(rows.host) { hasClaimedName = true }
         } catch {
-            if !isEnding { logger.warning("failed to record which hosts run an agent", metadata: ["reason": "\(error)"]) }
+            if !isEnding { backend.log(.warning, "failed to record which hosts run an agent", ["reason": "\(error)"]) }
         }
     }
 
@@ -40,7 +41,7 @@ extension ServiceRegistry {
         }
         guard changes.contains(where: { $0.table != .nodes }), name != rows.host, try await !isMember(name) else { return }
         // The protocol's view is asked too, because `__patina_members` withholds the name of a successor at first.
-        let members = await backend.snapshot(including: .hosts)?.hosts.map(\.member.member)
+        let members = await backend.hosts()?.map(\.member.member)
         if members?.contains(where: { $0.attributes.host == name }) == true { return }
         // Under the claim, the new rows would not be served, so the client has to know.
         guard seesWholeCluster, members?.contains(where: { $0.state.isPresent && $0.attributes.isEmpty }) == false else {
@@ -88,6 +89,6 @@ extension ServiceRegistry {
         }
         try await write(statements)
         try await removeOrphanedDetails(on: name)
-        logger.notice("removed the services of a host that is no longer a member", metadata: ["host": name])
+        backend.log(.notice, "removed the services of a host that is no longer a member", ["host": name])
     }
 }

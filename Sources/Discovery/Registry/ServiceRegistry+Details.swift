@@ -1,5 +1,5 @@
-import PatinaAccess
 import PatinaCore
+import PatinaHost
 import PatinaJSON
 import PatinaStore
 
@@ -28,14 +28,14 @@ extension ServiceRegistry {
             try await write(details: details.filter { !goFirst || !($0.isUrgent || $0.key.kind == .check) })
         } catch {
             // The main rows are committed, so the registration stands.
-            if !isEnding { logger.warning("failed to write the details of a service or check", metadata: ["reason": "\(error)"]) }
+            if !isEnding { backend.log(.warning, "failed to write the details of a service or check", ["reason": "\(error)"]) }
         }
         if isShown { await feed?.refresh() }
     }
 
     private func write(details: [DetailsWrite]) async throws(RegistryError) {
         guard !details.isEmpty else { return }
-        do throws(StoreError) { _ = try await writingAccess.transact(details.map(\.statement), timeout: .seconds(30)) } catch {
+        do throws(StoreError) { _ = try await backend.transact(details.map(\.statement)) } catch {
             throw RegistryError("\(error)", .failed)
         }
     }
@@ -93,12 +93,7 @@ extension ServiceRegistry {
 
     /// Runs a query. A table that does not exist has no rows.
     func select(_ sql: String, _ values: [Value]) async throws(RegistryError) -> [[Value]] {
-        do throws(StoreError) {
-            let batches = try await backend.sql(for: .anonymous).query(Statement(sql, .positional(values)), timeout: .seconds(30))
-            var rows: [[Value]] = []
-            while let batch = try await batches.next() { rows += batch }
-            return rows
-        } catch {
+        do throws(StoreError) { return try await backend.rows(of: Statement(sql, .positional(values))) } catch {
             guard ServiceTables.isMissing(error) else { throw RegistryError("\(error)", .failed) }
             return []
         }
@@ -107,12 +102,12 @@ extension ServiceRegistry {
     /// Whether a live member would defer writes to `consul_details` and report that as a problem. The type and timing of a check are not
     /// worth that, and are written once all members are upgraded.
     package func hasOlderMembers() async -> Bool {
-        if let known = olderMembers, .now - known.at < Limits.memberCacheAge { return known.exist }
-        let exist = await backend.memberReports().contains { report in
-            let (member, features) = (report.member, report.member.attributes.features)
+        if let known = olderMembers, backend.now - known.at < Limits.memberCacheAge { return known.exist }
+        let exist = (await backend.hosts() ?? []).map(\.member.member).contains { member in
+            let features = member.attributes.features
             return (member.state == .alive || member.state == .suspect) && !features.isEmpty && !features.contains(.builtInTables)
         }
-        olderMembers = (exist, .now)
+        olderMembers = (exist, backend.now)
         return exist
     }
 
@@ -135,15 +130,17 @@ extension ServiceRegistry {
                 return DetailsUpdate(key, fields, next: nil, present: mark).statement(replacing: stored[key]) != nil
             }
             var wrong: [(service: String, check: String?)] = []
+            // unordered: sorted below.
             for (id, service) in services where differs(.service, id, service.details, marks[id]) { wrong.append((id, nil)) }
             for check in checks.values.map(\.definition) where knowsMembers || !check.details.isOnlyDescriptive {
                 if differs(.check, check.id, check.details, .string(check.name)) { wrong.append((check.serviceID, check.id)) }
             }
+            wrong.sort { ($0.service, $0.check ?? "") < ($1.service, $1.check ?? "") }
             for part in wrong.parts(of: Limits.statements) { try await rewriteDetails(part) }
             // A registration in progress has its details before its row.
             if knowsMembers, busy.isEmpty, !stored.isEmpty { try await removeOrphanedDetails(on: rows.host) }
         } catch {
-            if !isEnding { logger.warning("failed to reconcile the details of the registered services", metadata: ["reason": "\(error)"]) }
+            if !isEnding { backend.log(.warning, "failed to reconcile the details of the registered services", ["reason": "\(error)"]) }
         }
     }
 

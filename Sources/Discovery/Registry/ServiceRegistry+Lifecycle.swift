@@ -1,7 +1,5 @@
-import Glibc
-import PatinaAccess
 import PatinaCore
-import PatinaIO
+import PatinaHost
 import PatinaJSON
 import PatinaStore
 
@@ -16,18 +14,34 @@ extension ServiceRegistry {
         // `stop` may have run meanwhile, and would not cancel tasks that are started now.
         guard !isEnding else { return }
         for id in checks.keys.sorted() where checks[id]?.task == nil { run(id) }
-        reaper = Task { [weak self, rounds] in
+        let rounds = backend.start { [weak self, backend, rounds] in
             var pause = rounds.first
-            while !Task.isCancelled {
-                try? await Task.sleep(for: pause)
-                pause = await self?.runRound() ?? rounds.pause
-            }
+            while await backend.sleep(for: pause), let next = await self?.runRound() { pause = next }
         }
+        let timekeeper = backend.start { await self.keepTimes() }
+        (tasks, self.timekeeper) = ([rounds, timekeeper, backend.start { await self.failUnverifiedChecks() }], timekeeper)
     }
+
+    /// Waits until the stored registrations are read, and the host knows whether their results are fresh. This needs no database.
+    package func restore() async {
+        let restoring = restoring ?? backend.start { await self.load() }
+        self.restoring = restoring
+        await restoring.value
+    }
+
+    /// Also waits until the tables are reconciled with them.
+    func open() async {
+        let opening = opening ?? backend.start { await self.reconcileStored() }
+        self.opening = opening
+        await opening.value
+    }
+
+    /// Whether a file has any registrations. False if it cannot be read.
+    package static func hasRegistrations(in file: any LocalFile) -> Bool { (try? ServiceJournal(file).load())?.isEmpty == false }
 
     /// - Returns: the time until the next round.
     private func runRound() async -> Duration {
-        await reap(at: rounds.now())
+        await reap(at: backend.now)
         await checkHostNames()
         await reconcileRows()
         await markUnregistered(isDue: hasNamesakes == true)
@@ -35,35 +49,34 @@ extension ServiceRegistry {
         await claimAgentNames()
         await removeForgottenHosts()
         // After a quick rebuild, the member with this host's name is a predecessor that is about to be declared down.
-        let isEarly = firstCheck.map { rounds.now() - $0 < rounds.pause } ?? false
+        let isEarly = firstCheck.map { backend.now - $0 < rounds.pause } ?? false
         return hasLiveNamesake && isEarly ? min(rounds.pause, .seconds(1)) : rounds.pause
     }
 
     public func stop() async {
         isEnding = true
-        reaper?.cancel()
-        for check in checks.values { check.task?.cancel() }
+        for task in tasks + checks.keys.sorted().compactMap({ checks[$0]?.task }) { task.cancel() }
+        await timekeeper?.value
         await tidy()
     }
 
     /// Compacts the journal, so that an older release can read it.
     private func tidy() async {
-        _ = await onThread { [journal] in Result { () throws(SystemError) in try journal.tidy() } }
+        _ = await backend.runBlocking { [journal] in Result { () throws(FileFailure) in try journal.tidy() } }
     }
 
-    func load() async {
+    private func load() {
+        defer { judgeStoredResults(CheckTimes.read(timesFile)) }
         let entries: [(key: ServiceJournal.Key, value: JSONValue)]
-        do throws(ServiceJournal.Damage) { entries = try journal.load() } catch {
+        do throws(FileFailure) { entries = try journal.load() } catch {
             knowsAll = false
-            let kept = "\(journal.path)-unreadable"
             // Otherwise the next registration would overwrite it.
-            let isKept = rename(journal.path, kept) == 0
-            logger.error(
-                "failed to read the registered services, so their checks are not running: register them again",
-                metadata: ["path": isKept ? kept : journal.path, "reason": error.reason])
+            let path = journal.file.setAside() ?? journal.file.path
+            backend.log(
+                .error, "failed to read the registered services, so their checks are not running: register them again",
+                ["path": path, "reason": error.reason])
             return
         }
-        var foreignCommands: [String] = []
         for (key, value) in entries {
             do throws(RegistryError) {
                 switch key.kind {
@@ -79,22 +92,27 @@ extension ServiceRegistry {
                 }
             } catch {
                 knowsAll = false
-                logger.error(
-                    "a stored service or check definition is no longer valid: register it again",
-                    metadata: ["id": key.id, "reason": "\(error)"])
+                backend.log(
+                    .error, "a stored service or check definition is no longer valid: register it again",
+                    ["id": key.id, "reason": "\(error)"])
             }
         }
+    }
+
+    private func reconcileStored() async {
+        await restore()
         await keepName()
         await reconcileRows()
         await reconcileDetails(knowsMembers: false)
-        for id in checks.keys { if let status = checks[id]?.result.status { checks[id]?.note(status, at: .now) } }
+        // unordered: each check is handled by itself.
+        for id in checks.keys { if let status = checks[id]?.result.status { checks[id]?.note(status, at: backend.now) } }
         await forget(foreignCommands)
     }
 
     private func remember(_ check: CheckDefinition, _ kind: ServiceJournal.Kind) {
         // Files of older releases can list one check under two services. The last one wins.
         if let old = checks[check.id] { checkIDs[old.definition.serviceID]?.remove(check.id) }
-        checks[check.id] = RegisteredCheck(check, kind)
+        checks[check.id] = RegisteredCheck(check, kind, now: backend.now)
         checkIDs[check.serviceID, default: []].insert(check.id)
         given.put(check)
     }
@@ -103,18 +121,13 @@ extension ServiceRegistry {
     private func forget(_ foreignCommands: [String]) async {
         guard !foreignCommands.isEmpty else { return }
         for id in foreignCommands {
-            logger.warning("removed a script check that was registered over HTTP, which is not allowed", metadata: ["check": "\(id)"])
+            backend.log(.warning, "removed a script check that was registered over HTTP, which is not allowed", ["check": "\(id)"])
         }
         do {
             try await write(foreignCommands.map(rows.deletion(ofCheck:)))
             try await forget(foreignCommands.map { (ServiceJournal.Key(kind: .check, id: $0), nil) })
         } catch {
-            logger.warning("failed to delete the rows of a removed check", metadata: ["reason": "\(error)"])
+            backend.log(.warning, "failed to delete the rows of a removed check", ["reason": "\(error)"])
         }
     }
-}
-
-/// Runs blocking work on a thread of its own.
-func onThread<Result: Sendable>(_ body: @escaping @Sendable () -> Result) async -> Result {
-    await withCheckedContinuation { continuation in startThread(named: "patina-services") { continuation.resume(returning: body()) } }
 }

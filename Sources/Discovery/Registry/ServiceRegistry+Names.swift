@@ -1,6 +1,5 @@
-import PatinaAccess
 import PatinaCore
-import PatinaIO
+import PatinaHost
 import PatinaStore
 
 /// Handles the host name under which this host's rows are stored. It can change between runs, and other hosts may use it too.
@@ -9,7 +8,7 @@ extension ServiceRegistry {
     func keepName() async {
         let isSame = journal.hosts.last == rows.host
         // The other host with this name may be down right now, and so unknown to this process.
-        if isSame, journal.isShared { seenNames[rows.host] = rounds.now() }
+        if isSame, journal.isShared { seenNames[rows.host] = backend.now }
         // Do this before the services appear under the new name. A failure is retried in each round.
         nameInMaintenance = isSame ? nil : journal.hosts.last
         try? await carryMaintenance()
@@ -21,15 +20,15 @@ extension ServiceRegistry {
 
     /// Arguments that are nil stay unchanged.
     private func keep(names: [String]? = nil, hasCopies: Bool? = nil, isShared: Bool? = nil) async {
-        let outcome = await onThread { [journal] in
-            Result { () throws(SystemError) in
+        let outcome = await backend.runBlocking { [journal] in
+            Result { () throws(FileFailure) in
                 try journal.write(
                     hosts: names ?? journal.hosts, hasCopies: hasCopies ?? journal.hasCopies, isShared: isShared ?? journal.isShared)
             }
         }
         if case .failure(let error) = outcome {
-            logger.warning(
-                "failed to record the host name in the services file", metadata: ["path": journal.path, "reason": error.reason])
+            backend.log(
+                .warning, "failed to record the host name in the services file", ["path": journal.file.path, "reason": error.reason])
         }
     }
 
@@ -47,8 +46,8 @@ extension ServiceRegistry {
                     try await write(deletions(under: name, "source = 'patina'"))
                     if journal.hasCopies { try await write(deletions(under: name, "source IS NULL")) }
                     try await removeOrphanedDetails(on: name)
-                    logger.notice(
-                        "removed the services registered under this host's previous name", metadata: ["former": name, "new": rows.host])
+                    backend.log(
+                        .notice, "removed the services registered under this host's previous name", ["former": name, "new": rows.host])
                 }
                 await keep(names: journal.hosts.filter { $0 != name })
             }
@@ -59,12 +58,12 @@ extension ServiceRegistry {
                 // Nothing keeps these rows up to date any more.
                 try await write(deletions(under: rows.host, "source IS NULL"))
                 await keep(hasCopies: false)
-                logger.notice("removed the services synced from Consul, because consul.sync is off")
+                backend.log(.notice, "removed the services synced from Consul, because consul.sync is off", [:])
             }
             // Agents on the same machine may share a name, because their services do run on that host.
             reportDuplicate(services.isEmpty ? nil : members.elsewhere)
         } catch {
-            if !isEnding { logger.warning("failed to check for duplicate host names", metadata: ["reason": "\(error)"]) }
+            if !isEnding { backend.log(.warning, "failed to check for duplicate host names", ["reason": "\(error)"]) }
         }
     }
 
@@ -101,7 +100,7 @@ extension ServiceRegistry {
             """, .positional([.text(name), own]))
         var ownAddress: Address?
         var (here, away): ([Address], [Address]) = ([], [])
-        for row in try await all(query) {
+        for row in try await backend.rows(of: query) {
             guard let address = Address(row[0].name) else { continue }
             if row[1] == .integer(1) {
                 ownAddress = address
@@ -114,7 +113,7 @@ extension ServiceRegistry {
         // A member with this node's own gossip address cannot be running.
         here.removeAll { $0 == ownAddress }
         if name == rows.host { hasLiveNamesake = !here.isEmpty }
-        let (ownHost, now) = (ownAddress?.host, rounds.now())
+        let (ownHost, now) = (ownAddress?.host, backend.now)
         let firstCheck = firstCheck ?? now
         self.firstCheck = firstCheck
         if !here.isEmpty { seenNames[name] = now }
@@ -124,17 +123,10 @@ extension ServiceRegistry {
         let others = Statement(
             "SELECT count(*), count(host) FROM __patina_members WHERE state IN ('alive', 'suspect') AND actor IS NOT ?",
             .positional([own]))
-        let counts = try await all(others).first ?? []
+        let counts = try await backend.rows(of: others).first ?? []
         // An earlier member with this address is this same host, before it was reinstalled.
         let isCertain = counts.first != .integer(0) && counts.first == counts.last && away.allSatisfy { $0.host == ownHost }
         return (isCertain ? false : nil, nil)
-    }
-
-    func all(_ query: Statement) async throws(StoreError) -> [[Value]] {
-        let batches = try await backend.sql(for: .anonymous).query(query, timeout: .seconds(30))
-        var rows: [[Value]] = []
-        while let batch = try await batches.next() { rows += batch }
-        return rows
     }
 
     private func reportDuplicate(_ namesake: Address?) {
@@ -146,6 +138,6 @@ extension ServiceRegistry {
             defer { problems = problem.map { [$0] } ?? [] }
             return problems.first != problem
         }
-        if isNew, let problem { logger.warning("\(problem)") }
+        if isNew, let problem { backend.log(.warning, problem, [:]) }
     }
 }

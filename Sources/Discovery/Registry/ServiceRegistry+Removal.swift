@@ -1,6 +1,5 @@
-import PatinaAccess
 import PatinaCore
-import PatinaIO
+import PatinaHost
 import PatinaStore
 
 /// Makes the cluster forget a dead host, and deletes the rows of removed hosts.
@@ -14,23 +13,23 @@ extension ServiceRegistry {
     ///
     /// - Parameter prunes: also deletes the host's rows now, unless another member has its name.
     package func forceLeave(_ name: String, prunes: Bool) async throws(RegistryError) {
-        guard let status = await backend.snapshot(including: [.hosts, .register]) else { throw RegistryError("shutting down", .failed) }
-        let named = status.hosts.filter { $0.member.member.attributes.host == name }
-        guard !named.isEmpty || status.register.hosts.contains(where: { $0.name == name }) else {
+        guard let hosts = await backend.hosts() else { throw RegistryError("shutting down", .failed) }
+        let named = hosts.map(\.member.member).filter { $0.attributes.host == name }
+        if named.isEmpty, await !backend.hasKnownHost(named: name) {
             throw RegistryError("agent: No node found with name '\(name)'", .failed)
         }
-        guard try await !forget(name, status.hosts, prunes: prunes), named.contains(where: { !$0.isSelf }),
+        guard try await !forget(name, hosts, prunes: prunes), named.contains(where: { $0.record.actor != backend.actor }),
             leavingHosts.insert(name).inserted
         else { return }
-        Task {
-            defer { leavingHosts.remove(name) }
-            let deadline = Instant.now + Self.failureTimeout
-            while Instant.now < deadline, !isEnding {
-                try? await Task.sleep(for: Self.failureCheckInterval)
-                guard let hosts = await backend.snapshot(including: .hosts)?.hosts else { return }
-                do throws(RegistryError) { if try await forget(name, hosts, prunes: prunes) { return } } catch {
-                    return logger.warning("force-leave failed", metadata: ["host": name, "reason": "\(error)"])
-                }
+        backend.start { await self.forgetOnceFailed(name, prunes: prunes) }
+    }
+
+    private func forgetOnceFailed(_ name: String, prunes: Bool) async {
+        defer { leavingHosts.remove(name) }
+        let deadline = backend.now + Self.failureTimeout
+        while backend.now < deadline, await backend.sleep(for: Self.failureCheckInterval), !isEnding, let hosts = await backend.hosts() {
+            do throws(RegistryError) { if try await forget(name, hosts, prunes: prunes) { return } } catch {
+                return backend.log(.warning, "force-leave failed", ["host": name, "reason": "\(error)"])
             }
         }
     }
@@ -42,20 +41,12 @@ extension ServiceRegistry {
         let departed = members.filter { !$0.member.state.isPresent && $0.standing != .unheard }.map(\.member)
         guard members.isEmpty || !departed.isEmpty else { return false }
         await claimAgentNames()
-        let author = (actor: backend.actor, name: rows.host)
-        let changes = departed.map { member -> ClusterRecordChange in
-            let removal = HostRemoval(
+        let removals = departed.map { member in
+            HostRemoval(
                 actor: member.record.actor, name: name, scope: .forgotten(throughGeneration: member.record.generation),
-                author: author.actor,
-                authorName: author.name, time: UInt64(clamping: unixMilliseconds()))
-            return .put(removal.record)
+                author: backend.actor, authorName: rows.host, time: UInt64(clamping: backend.wall))
         }
-        do throws(StoreError) {
-            if !changes.isEmpty {
-                try await ClusterChange.requireClusterRecords(at: backend)
-                _ = try await backend.changeClusterRecords(changes)
-            }
-        } catch {
+        do throws(StoreError) { if !removals.isEmpty { try await backend.record(removals) } } catch {
             throw RegistryError("\(error)", .failed)
         }
         if prunes { try await deleteRows(of: name, where: "true", unlessHeldByOtherThan: departed.map(\.record.actor)) }
@@ -66,7 +57,7 @@ extension ServiceRegistry {
     ///
     /// - Parameter onlyListed: only the hosts in `consul_nodes`, which need no scan to find.
     func deleteRowsOfRemovedHosts(onlyListed: Bool = false) async throws {
-        let removals = try await backend.clusterRecords(of: .removal).compactMap { HostRemoval($0) }.filter(\.isPermanent)
+        let removals = try await backend.removals().filter(\.isPermanent)
         guard !removals.isEmpty else { return }
         let times = Dictionary(removals.map { ($0.name, Int64(clamping: $0.time)) }, uniquingKeysWith: max)
         let claimed = try await claimedNames()
@@ -76,8 +67,10 @@ extension ServiceRegistry {
             !listed.contains(name) ? "true" : claimed.contains(name) ? AgentClaim.rows : "source = 'patina'"
         }
         let scan = Statement("SELECT node FROM consul_services UNION SELECT node FROM consul_checks")
-        let names = (onlyListed ? listed : claimed.union(try await all(scan).compactMap(\.first?.name))).filter { times[$0] != nil }
-        guard !names.isEmpty, let hosts = await backend.snapshot(including: .hosts)?.hosts else { return }
+        let names = (onlyListed ? listed : claimed.union(try await backend.rows(of: scan).compactMap(\.first?.name))).filter {
+            times[$0] != nil
+        }
+        guard !names.isEmpty, let hosts = await backend.hosts() else { return }
         for name in names.subtracting(hosts.compactMap(\.member.member.attributes.host)).sorted() {
             let writes = Self.leftovers(where: condition(name)).map { "SELECT updated_at \($0)" }
             let query = "SELECT max(updated_at) FROM (\(writes.joined(separator: " UNION ALL ")))"
@@ -96,7 +89,7 @@ extension ServiceRegistry {
         }
         guard hasRows else { return }
         // The protocol's view is asked, because `__patina_members` withholds the name of a successor at first.
-        guard let members = await backend.snapshot(including: .hosts)?.hosts.map(\.member.member) else { return }
+        guard let members = await backend.hosts()?.map(\.member.member) else { return }
         let others = members.filter { $0.state.isPresent || !gone.contains($0.record.actor) }
         guard !others.contains(where: { $0.attributes.host == name || $0.state.isPresent && $0.attributes.isEmpty }) else { return }
         try await deleteRows(ofFormerMember: name, where: condition)

@@ -1,5 +1,5 @@
-import PatinaAccess
 import PatinaCore
+import PatinaHost
 import PatinaStore
 
 /// Reconciles this host's rows with its registrations. They can diverge after a crash between the journal and the table write, a failed
@@ -32,7 +32,7 @@ extension ServiceRegistry {
         } catch {
             if isEmpty, let error = error as? StoreError, ServiceTables.isMissing(error) { return }
             if !isEnding {
-                logger.warning("failed to reconcile the registered services with their tables", metadata: ["reason": "\(error)"])
+                backend.log(.warning, "failed to reconcile the registered services with their tables", ["reason": "\(error)"])
             }
         }
     }
@@ -86,9 +86,9 @@ extension ServiceRegistry {
         rows.put(check.definition, of: services[check.definition.serviceID]?.name ?? "", check.result)
     }
 
-    private func ownRows(of table: CatalogueTable) async throws(StoreError) -> RowBatches {
+    private func ownRows(of table: CatalogueTable) async throws(StoreError) -> RowStream {
         let query = Statement(table.query + " WHERE node = ? AND source = 'patina'", .positional([.text(rows.host)]))
-        return try await backend.sql(for: .anonymous).query(query, timeout: .seconds(30))
+        return try await backend.query(query)
     }
 
     /// Writes the rows from the current registrations, which may have changed since the rows were read.
@@ -98,25 +98,25 @@ extension ServiceRegistry {
         for service in touched { await enter(service) }
         defer { for service in touched { leave(service) } }
         var changes: [ServiceRowChange] = []
-        var results: [String: CheckResult] = [:]
+        var results: [(id: String, result: CheckResult)] = []
         for difference in wrong {
             if difference.isLeftOver {
                 if let id = difference.check {
                     if checks[id] == nil { changes.append(rows.deletion(ofCheck: id)) }
                 } else if services[difference.service] == nil {
                     changes.append(rows.deletion(ofService: difference.service))
-                    logger.notice("removed a service that is not registered on this host", metadata: ["service": difference.service])
+                    backend.log(.notice, "removed a service that is not registered on this host", ["service": difference.service])
                 }
             } else if let id = difference.check {
                 guard let check = checks[id], check.definition.serviceID == difference.service else { continue }
                 changes.append(change(for: check))
-                results[id] = check.result
+                results.append((id, check.result))
             } else if var service = services[difference.service] {
                 service.tags = difference.tags ?? service.tags
                 changes.append(rows.put(service))
             }
         }
         try await write(changes, isShown: false)
-        for (id, result) in results { checks[id]?.written = result }
+        for (id, result) in results { stored(result, of: id) }
     }
 }

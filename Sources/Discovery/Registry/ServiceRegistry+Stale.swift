@@ -1,5 +1,5 @@
-import PatinaAccess
 import PatinaCore
+import PatinaHost
 import PatinaStore
 
 /// Keeps rows that no agent maintains from looking healthy: those of this host's predecessor, and those of forgotten hosts.
@@ -35,7 +35,7 @@ extension ServiceRegistry {
             UNION ALL SELECT service_id, 0, '' FROM consul_checks WHERE node = ?1 AND id GLOB ?2
             """, .positional([.text(rows.host), .text(Self.unregistered + "*")]))
         do {
-            let found = try await all(query)
+            let found = try await backend.rows(of: query)
             let stray = found.filter { $0[1] == .integer(1) && !hasLiveNamesake && services[$0[0].name] == nil }
             markedServices = Set(found.filter { $0[1] == .integer(0) }.compactMap(\.first?.name))
             for id in markedServices.subtracting(stray.compactMap(\.first?.name)).sorted() { try await unmark(id) }
@@ -50,7 +50,7 @@ extension ServiceRegistry {
             }
         } catch {
             if isEnding || (error as? StoreError).map(ServiceTables.isMissing) == true { return }
-            logger.warning("failed to check for services that are not registered on this host", metadata: ["reason": "\(error)"])
+            backend.log(.warning, "failed to check for services that are not registered on this host", ["reason": "\(error)"])
         }
     }
 
@@ -72,25 +72,26 @@ extension ServiceRegistry {
         do {
             let least = Statement("SELECT min(actor) FROM __patina_members WHERE state IN ('alive', 'suspect')")
             let isInContact = seesWholeCluster && !isEnding
-            guard isInContact, try await all(least).first?.first == .blob(backend.actor.bytes) else {
+            guard isInContact, try await backend.rows(of: least).first?.first == .blob(backend.actor.bytes) else {
                 forgottenSince = [:]
                 // That member may run an earlier release, which takes every host in `consul_nodes` for an external one.
                 if isInContact { try await deleteRowsOfRemovedHosts(onlyListed: true) }
                 return
             }
             try await deleteRowsOfRemovedHosts()
-            let members = try await all(Statement("SELECT host FROM __patina_members WHERE host IS NOT NULL")).compactMap(\.first?.name)
-            let unclaimed = try await all(Statement(Self.forgottenQuery)).compactMap(\.first?.name)
-            let (names, now) = (try await claimedNames().subtracting(members).union(unclaimed), rounds.now())
+            let members = try await backend.rows(of: Statement("SELECT host FROM __patina_members WHERE host IS NOT NULL")).compactMap(
+                \.first?.name)
+            let unclaimed = try await backend.rows(of: Statement(Self.forgottenQuery)).compactMap(\.first?.name)
+            let (names, now) = (try await claimedNames().subtracting(members).union(unclaimed), backend.now)
             forgottenSince = Dictionary(names.map { ($0, forgottenSince[$0] ?? now) }, uniquingKeysWith: min)
-            for (name, since) in forgottenSince where now - since >= Limits.forgottenHostTime {
+            for (name, since) in forgottenSince.sorted(by: { $0.key < $1.key }) where now - since >= Limits.forgottenHostTime {
                 let isMaintenance = "id = '\(Self.maintenance(of: nil))' OR id GLOB '\(Self.maintenance(of: "*"))'"
                 try await deleteRows(ofFormerMember: name, where: "source = 'patina' AND NOT (\(isMaintenance))")
                 forgottenSince[name] = nil
             }
         } catch {
             if isEnding || (error as? StoreError).map(ServiceTables.isMissing) == true { return }
-            logger.warning("failed to remove the services of former members", metadata: ["reason": "\(error)"])
+            backend.log(.warning, "failed to remove the services of former members", ["reason": "\(error)"])
         }
     }
 }

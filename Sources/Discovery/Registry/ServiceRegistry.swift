@@ -1,9 +1,8 @@
-import PatinaAccess
 import PatinaCore
-import PatinaIO
+import PatinaHost
 import PatinaJSON
-import PatinaLogging
 import PatinaStore
+import Synchronization
 
 /// The services registered on this host. The registry stores their definitions in a file, runs their health checks, and writes the rows
 /// through which all hosts discover them. It needs no Consul agent.
@@ -23,6 +22,14 @@ public actor ServiceRegistry {
         static let statements = 500
         /// How long a host must be no member before its rows are deleted.
         static let forgottenHostTime: Duration = .seconds(24 * 3_600)
+        /// How long a check with a stale result may take to produce a new one after the start.
+        static let verifyingTime: Duration = .seconds(1)
+        /// A result that takes longer to write counts as not stored, because another program may hold the database's lock.
+        static let storingTime: Duration = .seconds(2)
+        /// The pause before results that were not stored are written again.
+        static let retryPause: Duration = .seconds(1)
+        /// Up to this many results that were not stored, each change is reported at once.
+        static let promptResults = 64
         /// How long the registry relies on what it knows about the releases of other members.
         static let memberCacheAge: Duration = .seconds(1)
     }
@@ -35,7 +42,14 @@ public actor ServiceRegistry {
         /// A host that has been down for less than this is expected to return. For the same time after startup, the member list is treated
         /// as incomplete.
         var absence: Duration = .seconds(600)
-        var now: @Sendable () -> Instant = { .now }
+    }
+
+    /// The files of a registry.
+    package struct Files: Sendable {
+        let definitions: any LocalFile
+        let times: any LocalFile
+
+        package init(definitions: any LocalFile, times: any LocalFile) { (self.definitions, self.times) = (definitions, times) }
     }
 
     /// Where a registration comes from.
@@ -46,18 +60,17 @@ public actor ServiceRegistry {
         case caller
     }
 
-    let backend: any NodeAccess
+    let backend: any DiscoveryHost
     let rows: ServiceRows
     let journal: ServiceJournal
-    let logger: Logger
-    let probe: CheckProbe
+    let timesFile: any LocalFile
     let rounds: Rounds
     /// Whether this agent syncs services from a local Consul agent.
     let syncsConsul: Bool
     /// The full definitions. Readable from any thread.
     public nonisolated let given = RegisteredDefinitions()
     /// Health problems to report. Readable from any thread.
-    public nonisolated let problems = Monitor<[String]>([])
+    package nonisolated let problems = Mutex<[String]>([])
     /// Whether other members use this host's name; nil while unknown.
     var hasNamesakes: Bool?
     var hasLiveNamesake = false
@@ -86,46 +99,35 @@ public actor ServiceRegistry {
     /// This host has its `AgentClaim`, as far as this process knows.
     var hasClaimedName = false
     var isEnding = false
-    var reaper: Task<Void, Never>?
-    /// Loads the stored registrations. All operations wait for it.
-    private var opening: Task<Void, Never>?
+    var backlog = CheckBacklog()
+    /// The tasks that run until the registry stops, apart from those of the checks.
+    var tasks: [Task<Void, Never>] = []
+    /// The one of them that writes the `CheckTimes`.
+    var timekeeper: Task<Void, Never>?
+    /// Reads the stored registrations.
+    var restoring: Task<Void, Never>?
+    /// Also reconciles the tables with them. All operations wait for it.
+    var opening: Task<Void, Never>?
+    /// The stored checks that must be removed because they have a command.
+    var foreignCommands: [String] = []
     /// The locked services and their waiters. Each waiter is a request or a check's task, which bounds their number.
     private(set) var busy: [String: [CheckedContinuation<Void, Never>]] = [:]
 
     /// - Parameters:
     ///   - host: the name of this host in the tables.
-    ///   - path: the file that stores the definitions.
-    ///   - copiesConsul: this agent syncs services from a local Consul agent. Once that is turned off, the synced rows are deleted.
-    ///   - wallClock: milliseconds since 1970, for `updated_at`.
-    package init(
-        _ backend: any NodeAccess, host: String, path: String, syncsConsul: Bool, wallClock: @escaping @Sendable () -> Int64,
-        logger: Logger
-    ) {
-        self.init(backend, host: host, path: path, syncsConsul: syncsConsul, rounds: Rounds(), wallClock: wallClock, logger: logger)
+    ///   - syncsConsul: this agent syncs services from a local Consul agent. Once that is turned off, the synced rows are deleted.
+    package init(_ backend: any DiscoveryHost, host: String, files: Files, syncsConsul: Bool = false) {
+        self.init(backend, host: host, files: files, syncsConsul: syncsConsul, rounds: Rounds())
     }
 
-    init(
-        _ backend: any NodeAccess, host: String, path: String, syncsConsul: Bool = false, rounds: Rounds,
-        wallClock: @escaping @Sendable () -> Int64, logger: Logger
-    ) {
-        self.backend = backend
-        rows = ServiceRows(host: host, wallClock: wallClock)
-        journal = ServiceJournal(path: path)
-        self.logger = logger
-        probe = CheckProbe(backend, host: host)
-        self.rounds = rounds
-        self.syncsConsul = syncsConsul
+    init(_ backend: any DiscoveryHost, host: String, files: Files, syncsConsul: Bool, rounds: Rounds) {
+        (self.backend, self.rounds, self.syncsConsul) = (backend, rounds, syncsConsul)
+        rows = ServiceRows(host: host) { backend.wall }
+        (journal, timesFile) = (ServiceJournal(files.definitions), files.times)
     }
 
     /// Makes registrations visible in the feed's catalog before they are acknowledged.
-    public func show(by feed: CatalogueFeed) { self.feed = feed }
-
-    /// Waits until the stored registrations are loaded.
-    func open() async {
-        let opening = opening ?? ServiceCaller.leavingBehind { Task { await load() } }
-        self.opening = opening
-        await opening.value
-    }
+    package func show(by feed: CatalogueFeed) { self.feed = feed }
 
     // MARK: Serializing changes
 
@@ -156,7 +158,7 @@ public actor ServiceRegistry {
     public func register(
         _ service: ServiceDefinition, for registrar: Registrar, replacesChecks: Bool = false
     ) async throws(RegistryError) {
-        for check in service.checks { try check.validate(for: registrar) }
+        for check in service.checks { try validate(check, for: registrar) }
         await open()
         await enter(service.id)
         defer { leave(service.id) }
@@ -197,7 +199,7 @@ public actor ServiceRegistry {
 
     /// Adds a check for a local service or for the host, or replaces the one with the same ID.
     public func register(_ check: CheckDefinition, for registrar: Registrar = .caller) async throws(RegistryError) {
-        try check.validate(for: registrar)
+        try validate(check, for: registrar)
         await open()
         await enter(check.serviceID)
         defer { leave(check.serviceID) }
@@ -224,8 +226,14 @@ public actor ServiceRegistry {
         guard case .heartbeat = checks[id]?.definition.probe else {
             throw RegistryError("CheckID \"\(id)\" does not have associated TTL")
         }
-        checks[id]?.heardAt = .now
-        await take(result, of: id, isReported: true)
+        checks[id]?.heardAt = backend.now
+        try await take(result, of: id, isReported: true)
+    }
+
+    /// Every check passes through here before it is registered, whatever its source.
+    private func validate(_ check: CheckDefinition, for registrar: Registrar) throws(RegistryError) {
+        try check.validateKind(allowsCommands: registrar == .owner)
+        try backend.validateTarget(of: check, isStrict: registrar == .owner)
     }
 
     private func known(_ id: String) throws(RegistryError) {
@@ -266,6 +274,7 @@ public actor ServiceRegistry {
             throw RegistryError("more than \(Limits.checks) checks are registered here")
         }
         let previous = try await keep(entries(of: change))
+        let results = change.checks.compactMap { check in checks[check.id].map { (id: check.id, result: $0.result) } }
         do throws(RegistryError) { try await write(rows(of: change)) } catch {
             _ = try? await keep(previous)
             throw error
@@ -276,6 +285,7 @@ public actor ServiceRegistry {
             given.put(service)
         }
         for check in change.checks { begin(check, change.kind) }
+        for (id, result) in results where checks[id]?.written != result { stored(result, of: id) }
     }
 
     private func rows(of change: Change) -> [ServiceRowChange] {
@@ -335,9 +345,9 @@ public actor ServiceRegistry {
 
     /// - Returns: the entries that undo the write.
     private func keep(_ entries: [ServiceJournal.Entry]) async throws(RegistryError) -> [ServiceJournal.Entry] {
-        let outcome = await onThread { [journal] in Result { () throws(SystemError) in try journal.write(entries) } }
-        do throws(SystemError) { return try outcome.get() } catch {
-            throw RegistryError("failed to store the definition in \(journal.path): \(error.reason)", .failed)
+        let outcome = await backend.runBlocking { [journal] in Result { () throws(FileFailure) in try journal.write(entries) } }
+        do throws(FileFailure) { return try outcome.get() } catch {
+            throw RegistryError("failed to store the definition in \(journal.file.path): \(error.reason)", .failed)
         }
     }
 
@@ -352,14 +362,14 @@ public actor ServiceRegistry {
 
     func write(_ statements: [Statement]) async throws(RegistryError) {
         do throws(StoreError) {
-            do throws(StoreError) {
-                _ = try await writingAccess.transact(statements, timeout: .seconds(30))
-            } catch {
+            var version: UInt64?
+            do throws(StoreError) { version = try await backend.transact(statements) } catch {
                 // Without DNS or the Consul API, the tables are created for the first service.
                 guard ServiceTables.isMissing(error) else { throw error }
                 _ = try await ServiceTables.provide(backend)
-                _ = try await writingAccess.transact(statements, timeout: .seconds(30))
+                version = try await backend.transact(statements)
             }
+            backlog.version = max(backlog.version, version ?? 0)
         } catch {
             throw RegistryError("\(error)", .failed)
         }

@@ -176,7 +176,9 @@ struct StandingTracker {
             guard facts.lostMembers.contains(entry.host.record.actor) else { return .failed }
             standing = facts.servesLastKnown && entry.wait?.isServed != false ? .doubted(.isolation) : .unknown(.isolation)
         case .alive, .suspect:
-            if let wait = entry.wait { standing = now >= wait.until ? .unknown(wait.doubt) : wait.isServed ? .doubted(wait.doubt) : .failed }
+            if let wait = entry.wait {
+                standing = now >= wait.until ? .unknown(wait.doubt) : wait.isServed ? .doubted(wait.doubt) : .failed
+            }
         }
         if copy == .unknown, standing.isServed { return .unknown(.staleCopy) }
         return copy == .doubted && standing == .trusted ? .doubted(.staleCopy) : standing

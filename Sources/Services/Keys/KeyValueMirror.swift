@@ -4,7 +4,7 @@ import PatinaIO
 import Synchronization
 
 /// A thread-safe `KeyValueIndex` that knows whether it matches the table, and wakes blocking queries. `KeyValueStore` keeps it up to date.
-package final class KeyValueMirror: Sendable {
+package final class KeyValueMirror: BlockingQuerySource {
     /// A key with its new cell, or with nil if it was deleted.
     typealias Change = (key: [UInt8], cell: KeyValueCell?)
 

@@ -7,7 +7,7 @@ package struct ServiceCaller: Sendable {
     /// The name under which the current task's writes are logged; nil for the agent itself.
     @TaskLocal static var writer: String?
 
-    private static let tables = [CatalogueTable.services, .checks, .nodes].map(\.rawValue)
+    private static let tables = ServiceTables.names
     private let bearer: TokenBearer
 
     package init(_ bearer: TokenBearer) { self.bearer = bearer }
@@ -39,10 +39,4 @@ package struct ServiceCaller: Sendable {
 
     /// Starts tasks that outlive the current request, without letting them inherit the caller's name.
     static func leavingBehind<Result>(_ start: () -> Result) -> Result { $writer.withValue(nil, operation: start) }
-}
-
-extension ServiceRegistry {
-    /// SQL access for the registry's writes. The listener has already authorized the caller and the statements are the registry's own,
-    /// so only the caller's name is passed on.
-    var writingAccess: any SQLAccess { backend.sql(for: ServiceCaller.writer.map { .unrestricted(name: $0) } ?? .anonymous) }
 }

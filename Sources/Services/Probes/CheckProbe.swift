@@ -4,17 +4,6 @@ import PatinaIO
 import PatinaStore
 import PatinaWeb
 
-/// The outcome of one run of a health check.
-public struct CheckResult: Hashable, Sendable {
-    public var status: ServiceHealth
-    public var output: String
-
-    public init(_ status: ServiceHealth, _ output: String) {
-        self.status = status
-        self.output = output
-    }
-}
-
 /// Runs a health check once. Every run uses a new connection, as a new client would.
 struct CheckProbe: Sendable {
     enum Limits {

@@ -53,11 +53,3 @@ struct CheckTarget: Hashable, Sendable {
         }
     }
 }
-
-/// The TLS settings of a health check.
-struct CheckTLS: Hashable, Sendable {
-    /// If false, any certificate is accepted.
-    var isVerified = true
-    /// The name for SNI and certificate verification; empty for the target's host name.
-    var serverName = ""
-}

@@ -17,6 +17,7 @@ extension Simulation {
             case .wake(let instant): schedule(.wake, at: host, max(instant, clock.now))
             case .prepare: schedule(.preparation, at: host)
             case .publish(let availability): agents?.availability.published(availability, by: host)
+            case .publishHosts: break
             case .delayWrites(let isDelaying):
                 process.agent?.delaysWrites = isDelaying
                 // A stopping agent refuses the transactions that it has delayed.

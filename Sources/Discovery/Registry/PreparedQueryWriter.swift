@@ -1,4 +1,3 @@
-import PatinaAccess
 import PatinaCore
 import PatinaJSON
 import PatinaStore
@@ -20,7 +19,7 @@ package struct PreparedQueryWriter: Sendable {
         guard catalogue.queries.count < PreparedQuerySet.limit else {
             throw PreparedQueryError(.invalid, "the cluster has \(PreparedQuerySet.limit) prepared queries: delete some, or use a template")
         }
-        query.id = ActorID(high: .random(in: 0...UInt64.max), low: .random(in: 0...UInt64.max)).description
+        query.id = ActorID(high: registry.backend.seed(), low: registry.backend.seed()).description
         try await write(query, replacing: [])
         return query.id
     }
@@ -74,7 +73,7 @@ package struct PreparedQueryWriter: Sendable {
 extension ServiceRegistry {
     /// Returns when the catalog shows the change, so that the client can use the query at once.
     fileprivate func writeQueries(_ statements: [Statement]) async throws(StoreError) {
-        _ = try await writingAccess.transact(statements, timeout: .seconds(30))
+        _ = try await backend.transact(statements)
         await feed?.refresh()
     }
 }

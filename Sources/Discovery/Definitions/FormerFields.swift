@@ -2,13 +2,15 @@ import PatinaJSON
 
 /// Removes from a service file what releases up to 0.2.0 accepted without obeying it, and what a registration may no longer have. The file
 /// keeps working, and its user gets a warning.
-struct FormerFields {
-    private(set) var warnings: [String] = []
+package struct FormerFields {
+    package private(set) var warnings: [String] = []
+
+    package init() {}
 
     /// The keys of each kind of probe, in the order in which they take precedence.
     private static let probes = [["HTTP"], ["TCP"], ["H2PING"], ["GRPC"], ["Args"], ["AliasService", "AliasNode"], ["TTL"]]
 
-    mutating func service(_ value: JSONValue) -> JSONValue {
+    package mutating func service(_ value: JSONValue) -> JSONValue {
         guard case .object(var members) = without(["Proxy", "Namespace", "Partition"], of: .service, value) else { return value }
         for index in members.indices {
             let given = members[index].value
@@ -22,7 +24,7 @@ struct FormerFields {
         return .object(members)
     }
 
-    mutating func check(_ value: JSONValue) -> JSONValue {
+    package mutating func check(_ value: JSONValue) -> JSONValue {
         guard case .object(var members) = without(["Namespace", "Partition"], of: .check, value),
             let read = try? DefinitionKeys.check.read(value, isStored: true)
         else { return value }
